@@ -1,7 +1,4 @@
-"""kubectl of every version that people have, against one server.
-
-The ordinary suite takes the oldest and the newest; the others run in the soak step.
-"""
+"""Run each test with several kubectl versions. The default suite uses only the newest."""
 
 from __future__ import annotations
 
@@ -9,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import clients
+from tests.support import programs
 from tests.support.kubectl import Kubectl
 from tests.support.servers import Server
 
 VERSIONS = [
-    pytest.param(minor, id=f"1.{minor}", marks=() if minor in clients.ORDINARY else pytest.mark.soak)
-    for minor in clients.MINORS
+    pytest.param(minor, id=f"1.{minor}", marks=() if program is programs.DEFAULT_KUBECTL else pytest.mark.soak)
+    for minor, program in programs.KUBECTL.items()
 ]
 
 
@@ -24,4 +21,4 @@ def kubectl(request: pytest.FixtureRequest, full_server: Server, namespace: str,
     """One version of kubectl for the shared full server, in the test's namespace."""
     home = tmp_path / "home"
     home.mkdir()
-    return Kubectl(full_server.kubeconfig, home, namespace, clients.kubectl(request.param), request.param)
+    return Kubectl(full_server.kubeconfig, home, namespace, programs.KUBECTL[request.param].path(), request.param)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import clients
+from tests.support import programs
 from tests.support.helm import Helm, remarks
 from tests.support.kubectl import Kubectl
 from tests.support.servers import Server
@@ -18,18 +18,11 @@ TOO_LARGE = "--set=memory=64Mi"
 """What no board has room for: the pods of such an upgrade stay Pending."""
 
 
-slow_for_helm_3 = pytest.mark.parametrize(
-    "helm", [pytest.param(32, id="helm3", marks=pytest.mark.soak), pytest.param(37, id="helm4")], indirect=True
-)
-"""Waiting in vain takes its time: helm 3 does it in the soak step."""
-
-
-@pytest.fixture(params=[pytest.param(minor, id=f"helm{major}") for minor, major in clients.HELMS.items()])
+@pytest.fixture(params=[pytest.param(3, id="helm3", marks=pytest.mark.soak), pytest.param(4, id="helm4")])
 def helm(request: pytest.FixtureRequest, full_server: Server, namespace: str, tmp_path: Path) -> Helm:
     home = tmp_path / "home"
     home.mkdir()
-    minor: int = request.param
-    return Helm(clients.helm(minor), int(clients.HELMS[minor]), full_server.kubeconfig, home, namespace)
+    return Helm(programs.HELM[request.param].path(), request.param, full_server.kubeconfig, home, namespace)
 
 
 @pytest.fixture
@@ -96,7 +89,6 @@ def test_kinds_that_are_only_stored(helm, kubectl):
     helm.quietly("uninstall", "lamp", *PATIENT)
 
 
-@slow_for_helm_3
 def test_an_upgrade_that_fails(helm, kubectl):
     helm.quietly("install", "lamp", CHART, *waiting(helm, *PATIENT))
     briefly = waiting(helm, "--wait", "--timeout=2s")
@@ -120,7 +112,6 @@ def test_a_test_that_fails(helm):
     assert "Phase:          Failed" in helm.run("test", "lamp").stdout
 
 
-@slow_for_helm_3
 def test_an_installation_that_fails_leaves_nothing(helm, kubectl):
     rolling_back = "--atomic" if helm.major < 4 else "--rollback-on-failure"
     options = waiting(helm, "--timeout=3s", rolling_back)

@@ -6,14 +6,14 @@ import json
 import subprocess
 from pathlib import Path
 
-from tests.support import clients
+from tests.support import programs
 
 STEPS = ["version", "list", "patch", "apply", "objects of any kind", "watch", "informer", "delete"]
 
 
 def work_a_session(kubeconfig: Path, namespace: str) -> None:
     done = subprocess.run(
-        [clients.node(), str(clients.NODE / "session.mjs"), str(kubeconfig), namespace],
+        [programs.node(), str(programs.NODE_PROJECT / "session.mjs"), str(kubeconfig), namespace],
         check=False,
         stdin=subprocess.DEVNULL,
         capture_output=True,

@@ -9,7 +9,7 @@ import pytest
 
 from tests.conformance.judging import judge
 from tests.conformance.kubectl_player import RELEASE, alike, load_commands, play_commands
-from tests.support import clients
+from tests.support import programs
 from tests.support.servers import Server, running_server
 
 CASES = load_commands()
@@ -25,7 +25,7 @@ def open_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
 @pytest.mark.parametrize("identity", CASES)
 def test_commands(identity: str, open_server: Server) -> None:
     case = CASES[identity]
-    judge(identity, case, play_commands(case, open_server.url, Path(clients.kubectl(RELEASE))))
+    judge(identity, case, play_commands(case, open_server.url, Path(programs.KUBECTL[RELEASE].path())))
 
 
 def test_what_differs_every_time_is_made_alike() -> None:

@@ -9,7 +9,7 @@ from kube32_sim.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.conformance.kubectl_player import RELEASE, load_commands, play_commands
 from tests.conformance.player import load_cases, play
-from tests.support import clients
+from tests.support import programs
 
 
 def options() -> ServeOptions:
@@ -26,6 +26,6 @@ async def test_an_account_without_bindings_may_do_nothing() -> None:
 async def test_a_stranger_may_do_nothing() -> None:
     case = load_commands()["kubectl/discovery"]
     async with Cluster(options()) as cluster:
-        kubectl = Path(await asyncio.to_thread(clients.kubectl, RELEASE))
+        kubectl = Path(await asyncio.to_thread(programs.KUBECTL[RELEASE].path))
         result = await asyncio.to_thread(play_commands, case, cluster.url, kubectl)
     assert result.differing == {}

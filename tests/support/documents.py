@@ -9,7 +9,7 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.support.kubectl import kubectl_binary
+from tests.support.programs import DEFAULT_KUBECTL
 from tests.support.servers import CLONE, command_environment
 
 
@@ -37,7 +37,7 @@ def commands(document: str) -> list[Command]:
 
 def user_environment(home: Path, kubeconfig: Path) -> dict[str, str]:
     """The environment of a user who has kubectl and reads a document."""
-    path = os.pathsep.join((str(Path(kubectl_binary()).parent), os.environ["PATH"]))
+    path = os.pathsep.join((str(Path(DEFAULT_KUBECTL.path()).parent), os.environ["PATH"]))
     return command_environment(HOME=str(home), PATH=path, KUBECONFIG=str(kubeconfig))
 
 

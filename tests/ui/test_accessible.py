@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from kube32_sim.server import pages
-from tests.support import clients
+from tests.support import programs
 from tests.support.fake_api import FakeApi
 from tests.support.http import Http
 from tests.support.webdriver import Browser
@@ -25,13 +25,13 @@ SHAPES = ("edge", "bar", "bar-full", "good", "waiting", "bad", "done", "focus")
 
 @pytest.mark.parametrize("theme", ["light", "dark"])
 def test_axe_finds_nothing(page: Browser, api: Http, theme: str) -> None:
-    clients.node()  # fetches axe-core, where that is to be done
+    programs.node()  # fetches axe-core, where that is to be done
     vast = {"name": "c", "image": "i", "resources": {"requests": {"memory": "100Gi"}}}
     body = {"metadata": {"name": "vast"}, "spec": {"containers": [vast]}}
     api.post("/api/v1/namespaces/default/pods", body)
     page.emulate(prefers_color_scheme=theme, prefers_reduced_motion="reduce")
     page.wait("document.querySelector('#waiting').innerText.includes('vast')")
-    page.run((clients.NODE / "node_modules/axe-core/axe.min.js").read_text(encoding="utf-8"))
+    page.run((programs.NODE_PROJECT / "node_modules/axe-core/axe.min.js").read_text(encoding="utf-8"))
     found = page.run_async("return (await axe.run(document, { resultTypes: ['violations'] })).violations")
     told = {one["id"]: [where["html"][:200] for where in one["nodes"]] for one in found}
     assert told == {}
@@ -187,5 +187,5 @@ def test_nothing_sticks_out_of_a_narrow_window(page: Browser) -> None:
 
 
 def test_axe_is_pinned() -> None:
-    lock = Path(clients.NODE / "package-lock.json").read_text(encoding="utf-8")
+    lock = Path(programs.NODE_PROJECT / "package-lock.json").read_text(encoding="utf-8")
     assert re.search(r'"node_modules/axe-core": \{\s+"version": "[\d.]+",\s+"(resolved|integrity)"', lock)

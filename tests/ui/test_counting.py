@@ -18,7 +18,7 @@ from kube32_controllers.scheduler_figures import amount, pod_request
 from kube32_sim.api.yamltext import YamlError, loads
 from kube32_sim.kestrel.profiles import KUBE32
 from kube32_sim.server import pages
-from tests.support import clients
+from tests.support import programs
 
 SHOWN = ("memory", "esp32.io/psram", "esp32.io/gpio")
 PLACES = [KUBE32.fitted.index(name) for name in SHOWN]
@@ -41,7 +41,7 @@ class Modules:
 
 @contextmanager
 def running_modules() -> Iterator[Modules]:
-    command = [clients.node(), "--no-warnings", str(Path(__file__).with_name("evaluate.mjs")), str(pages.FOLDER)]
+    command = [programs.node(), "--no-warnings", str(Path(__file__).with_name("evaluate.mjs")), str(pages.FOLDER)]
     with subprocess.Popen(command, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         yield Modules(process)
         assert process.stdin is not None

@@ -1,0 +1,40 @@
+"""Installation of the external programs that tests run."""
+
+import json
+
+import pytest
+
+from tests.support import programs
+
+
+def test_npm_lock_file_pins_hashes_and_names_no_host():
+    packages = json.loads((programs.NODE_PROJECT / "package-lock.json").read_text())["packages"]
+    assert len(packages) > 10
+    for name, package in packages.items():
+        assert "resolved" not in package
+        assert name == "" or package["integrity"].startswith("sha512-")
+
+
+def test_failed_installation_is_reported_and_retried(monkeypatch, tmp_path):
+    attempts = []
+
+    async def install(program):
+        attempts.append(program)
+        program.prefix.mkdir(exist_ok=True)
+        if len(attempts) == 1:
+            raise OSError("connection reset")
+
+    monkeypatch.setattr(programs, "TOOLS", tmp_path)
+    monkeypatch.setattr(programs, "_install", install)
+    with pytest.raises(SystemExit, match=f"cannot install {programs.ETCD.spec} from conda-forge: connection reset"):
+        programs.main([programs.ETCD.spec])
+    programs.main([programs.ETCD.spec])
+    programs.main([programs.ETCD.spec])
+    assert attempts == [programs.ETCD] * 2
+
+
+def test_missing_program_fails_the_test_that_needs_it(monkeypatch, tmp_path):
+    monkeypatch.setattr(programs, "TOOLS", tmp_path)
+    monkeypatch.setattr(programs, "_install_in_subprocess", lambda program: "cannot install etcd")
+    with pytest.raises(pytest.fail.Exception, match="cannot install etcd"):
+        programs.ETCD.path()
