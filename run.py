@@ -1,27 +1,13 @@
 #!/usr/bin/env python3
-"""Run kube32-sim from a clone, on a machine with nothing but Python 3.11 and git.
+"""Run kube32-sim or its tests from a clone. Requires only Python 3.11 or newer.
 
-    python3 run.py serve      [OPTION]...  start the simulator
-    python3 run.py kubelet    [OPTION]...  run simulated boards in a process of their own
-    python3 run.py top        [OPTION]...  show boards and pods, live in a terminal
-    python3 run.py preview    [OPTION]...  tell where the pods of manifests would go
-    python3 run.py why        pod/NAME     tell why a pod is where it is, or is not
-    python3 run.py clock      ACTION...    tell the time of a running simulator, or move it on
-    python3 run.py faults     ACTION...    let boards break, and requests of clients fail
-    python3 run.py fork       [NAME]       branch a running simulator, to try something on the copy
-    python3 run.py diff       A B          tell what became of two branches
-    python3 run.py snapshot   ACTION...    save the state of a cluster in a file, or load it
-    python3 run.py record     FILE         record what clients do to a running simulator
-    python3 run.py replay     FILE         play a recording, and compare where pods go
-    python3 run.py scenario   FILE...      run scenarios: what happens when, and what has to be so then
-    python3 run.py completion SHELL        print a script that completes commands in a shell
-    python3 run.py test       [OPTION]...  run the whole test suite (options are pytest's)
+    python3 run.py COMMAND [OPTION]...        Run a kube32-sim command (listed below)
+    python3 run.py test [OPTION]...           Run the default test suite; options are passed to pytest
+    python3 run.py test --all [OPTION]...     Also run the slow suites, which need Chromium and chromedriver
 
-`python3 run.py serve --help` tells the options of a command.
-
-The first time, what it needs is installed into the folder .venv of the clone; after that it starts at once.
-Outside the clone only pip's cache is touched, and `serve` writes a kubeconfig: ~/.kube/kube32-sim, unless --kubeconfig
-names another file.
+The first run installs the versions locked in requirements/ into .venv. The tests also install kubectl and other
+programs into .tools. Outside the clone, only package caches change, and `serve` writes ~/.kube/kube32-sim unless
+--kubeconfig names another file.
 """
 
 from __future__ import annotations
@@ -34,6 +20,7 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import NoReturn
 
 CLONE = os.path.dirname(os.path.abspath(__file__))
@@ -42,117 +29,109 @@ WINDOWS = os.name == "nt"
 PYTHON = os.path.join(VENV, "Scripts", "python.exe") if WINDOWS else os.path.join(VENV, "bin", "python")
 
 PARALLEL = ("-n", str(min(4, (os.cpu_count() or 1) + 1)), "--dist=worksteal")
-"""The tests run in one process more than there are processors, since many wait for others; `test -n 0`: a debugger."""
-CLIENT_TESTS = (os.path.join("tests", "clients"), os.path.join("tests", "conformance", "test_kubectl.py"))
+"""One more worker than there are CPUs, because many tests wait for subprocesses. Use `test -n 0` to debug."""
 PROGRAM = "KUBE32_SIM_PROGRAM"
-"""Environment variable: how usage lines call the program (see kube32_sim/arguments.py)."""
+"""Environment variable that sets the program name in usage messages."""
 
 
 def main(arguments: list[str]) -> None:
-    if sys.version_info < (3, 11):  # noqa: UP036 - an older one gets here, and should be told
+    if sys.version_info < (3, 11):  # noqa: UP036 - users may start this script with any Python
         run_with_newer_python()
-    if not arguments or arguments[0] in ("-h", "--help"):
-        explain()
-        return
-    if arguments[0] == "test":
-        prepare("dev")
-        os.chdir(CLONE)
-        if need_clients(arguments[1:]):
-            fetch_clients()
-        become([PYTHON, "-m", "pytest", *PARALLEL, *arguments[1:]])
-    prepare("run")
+    if arguments[:1] == ["test"]:
+        run_tests(arguments[1:])
     os.environ[PROGRAM] = "python3 run.py"
-    become([PYTHON, "-m", "kube32_sim", *arguments])
+    if not arguments or arguments[0] in ("-h", "--help"):
+        print_help()
+        return
+    prepare("runtime")
+    execute([PYTHON, "-m", "kube32_sim", *arguments])
 
 
-def explain() -> None:
+def run_tests(options: list[str]) -> NoReturn:
+    prepare("dev")
+    os.chdir(CLONE)
+    install_programs = [PYTHON, "-m", "tests.support.programs"]
+    if "--all" in options:
+        install_programs.append("--all")
+        # The last -m wins, so this overrides the one in pyproject.toml but not the user's.
+        options = ["-m", "", *(option for option in options if option != "--all")]
+    if subprocess.call(install_programs) != 0:
+        log("some programs could not be installed; the tests that need them will fail")
+    execute([PYTHON, "-m", "pytest", *PARALLEL, *options])
+
+
+def print_help() -> None:
+    from kube32_sim.arguments import build_parser  # Needs Python 3.11, but no installed packages.
+
     try:
-        print((__doc__ or "").strip(), flush=True)
-    except BrokenPipeError:  # `| head`: nor may the interpreter try at its end
+        print(__doc__, build_parser().format_help(), sep="\n", end="", flush=True)
+    except BrokenPipeError:  # Prevent a second error when the interpreter flushes stdout at exit.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
 def run_with_newer_python() -> NoReturn:
     for minor in (14, 13, 12, 11):
         newer = shutil.which(f"python3.{minor}")
-        if newer:
-            become([newer, *sys.argv])
-    sys.exit(f"run.py: Python 3.11 or newer is needed; this is {sys.version.split()[0]} ({sys.executable})")
+        # Version managers put shims on PATH that fail unless their version is selected.
+        if newer and can_import("sys", newer):
+            execute([newer, *sys.argv])
+    sys.exit(f"run.py: Python 3.11 or newer is required; this is {sys.version.split()[0]} ({sys.executable})")
 
 
-def become(command: list[str]) -> NoReturn:
-    """Go on as another program: it gets our signals, and its exit code is ours."""
+def execute(command: list[str]) -> NoReturn:
+    """Replace this process with a command, so that it receives signals and sets the exit code."""
     if WINDOWS:
         sys.exit(subprocess.call(command))
     sys.stdout.flush()
     os.execv(command[0], command)
 
 
-def prepare(purpose: str) -> None:
-    """Make .venv hold what pyproject.toml asks for, to `run` or as `dev` for the tests too; at once if it does."""
+def prepare(group: str) -> None:
+    """Install the "runtime" or "dev" lock file into .venv, unless it is up to date. "dev" includes "runtime"."""
     wanted = fingerprint()
-    if wanted in (prepared_for("dev"), prepared_for(purpose)):
+    if wanted in (read_stamp("dev"), read_stamp(group)):
         return
-    with only_one():
-        if wanted in (prepared_for("dev"), prepared_for(purpose)):
-            return  # another run did it while this one waited
-        if prepared_for("dev"):
-            purpose = "dev"  # do not take the tests' tools away again
-        needed = "what the tests need" if purpose == "dev" else "what it needs"
-        say(f"installing {needed} into {VENV} (once, about a minute)")
-        if prepared_for("run") == wanted:
-            install(find_pip(), tools())  # and nothing else is touched: others may be running from there
-        else:
-            install(make_venv(), ["--editable", CLONE + ("[dev]" if purpose == "dev" else "")])
-        with open(stamp(purpose), "w") as file:
-            file.write(wanted)
+    with install_lock():
+        if wanted in (read_stamp("dev"), read_stamp(group)):
+            return  # Another process installed it while this one was waiting.
+        if read_stamp("dev"):
+            group = "dev"  # Keep the test tools when rebuilding the environment.
+        log(f"installing {group} dependencies into {VENV} (first run only, about a minute)")
+        # Extend an up-to-date runtime environment in place, because a server may be running from it.
+        rebuild = read_stamp("runtime") != wanted
+        pip = create_venv() if rebuild else find_pip()
+        install(pip, ["--require-hashes", "--requirement", lock_file(group)])
+        if rebuild:
+            install(pip, ["--no-build-isolation", "--editable", CLONE])
+        stamp(group).write_text(wanted)
 
 
-def tools() -> list[str]:
-    """What the tests need besides, with what it has to go with."""
-    import tomllib
-
-    with open(os.path.join(CLONE, "pyproject.toml"), "rb") as file:
-        project = tomllib.load(file)["project"]
-    return [*project["dependencies"], *project["optional-dependencies"]["dev"]]
-
-
-def need_clients(options: list[str]) -> bool:
-    """Whether pytest comes to tests that drive other clients; it comes to all where the options name no path."""
-    named = (option.partition("::")[0] for option in options if not option.startswith("-"))
-    folders = [os.path.join(os.path.abspath(path), "") for path in named if os.path.exists(path)]
-    driving = [os.path.join(CLONE, tests, "") for tests in CLIENT_TESTS]
-    return not folders or any(one.startswith(other) or other.startswith(one) for one in folders for other in driving)
-
-
-def fetch_clients() -> None:
-    """What the tests drive besides (kubectl of other versions, helm, npm's packages); at once if it is there."""
-    if subprocess.call([PYTHON, "-m", "tests.support.clients"]) != 0:
-        say("some clients cannot be fetched; the tests that need them will fail")
+def lock_file(group: str) -> str:
+    return os.path.join(CLONE, "requirements", f"{group}.txt")
 
 
 def fingerprint() -> str:
-    """Of everything that decides what .venv has to hold: dependencies, interpreter, place."""
-    with open(os.path.join(CLONE, "pyproject.toml"), "rb") as file:
-        return hashlib.sha256(file.read() + repr((sys.version, CLONE)).encode()).hexdigest()
+    """Hash everything that determines the contents of .venv: dependencies, interpreter and location."""
+    files = (os.path.join(CLONE, "pyproject.toml"), lock_file("runtime"), lock_file("dev"))
+    contents = b"".join(Path(file).read_bytes() for file in files)
+    return hashlib.sha256(contents + repr((sys.version, CLONE)).encode()).hexdigest()
 
 
-def stamp(purpose: str) -> str:
-    return os.path.join(VENV, f"prepared-to-{purpose}")
+def stamp(group: str) -> Path:
+    return Path(VENV, f"installed-{group}")
 
 
-def prepared_for(purpose: str) -> str:
-    """The fingerprint of what .venv holds; "" where it holds nothing."""
+def read_stamp(group: str) -> str:
+    """Return the fingerprint with which a group was installed, or "" if it is not installed."""
     try:
-        with open(stamp(purpose)) as file:
-            return file.read()
+        return stamp(group).read_text()
     except OSError:
         return ""
 
 
 @contextmanager
-def only_one() -> Iterator[None]:
-    """Wait until no other run prepares .venv, and keep others out meanwhile."""
+def install_lock() -> Iterator[None]:
+    """Hold an exclusive lock on .venv."""
     try:
         os.makedirs(VENV, exist_ok=True)
         lock = os.open(os.path.join(VENV, "lock"), os.O_RDWR | os.O_CREAT, 0o644)
@@ -160,77 +139,79 @@ def only_one() -> Iterator[None]:
         sys.exit(f"run.py: cannot write to {VENV}: {error.strerror}")
     try:
         if not WINDOWS:
-            take(lock)
+            acquire(lock)
         yield
     finally:
         os.close(lock)
 
 
-def take(lock: int) -> None:
-    """Lock a file and write our process id into it; who waits for another tells whom."""
+def acquire(lock: int) -> None:
+    """Lock a file and write this process's ID to it, so that waiting processes can report the holder."""
     import fcntl
 
     try:
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
         pid = os.pread(lock, 20, 0).decode() or "just started"
-        say(f"waiting for another run.py (pid {pid}) to finish installing")
+        log(f"waiting for another run.py (pid {pid}) to finish installing")
         fcntl.flock(lock, fcntl.LOCK_EX)
     os.ftruncate(lock, 0)
     os.pwrite(lock, str(os.getpid()).encode(), 0)
 
 
-def make_venv() -> list[str]:
-    """An empty .venv; answers the pip to fill it with."""
+def create_venv() -> list[str]:
+    """Create an empty .venv and return the pip command that installs into it."""
     for entry in os.scandir(VENV):
         if entry.is_dir(follow_symlinks=False):
             shutil.rmtree(entry.path)
         elif entry.name != "lock":
             os.remove(entry.path)
     make = [sys.executable, "-m", "venv"]
-    with_pip = has("ensurepip") and subprocess.call([*make, VENV], stdout=subprocess.DEVNULL) == 0
+    with_pip = can_import("ensurepip") and subprocess.call([*make, VENV], stdout=subprocess.DEVNULL) == 0
     if not with_pip and subprocess.call([*make, "--without-pip", VENV]) != 0:
-        sys.exit("run.py: this Python cannot make virtual environments (on Debian: apt install python3-venv)")
+        sys.exit("run.py: this Python cannot create virtual environments (on Debian: apt install python3-venv)")
     return find_pip()
 
 
 def find_pip() -> list[str]:
-    """The pip of .venv or, where Python came without, another."""
-    if has("pip", PYTHON):
+    """Return a pip command for .venv, downloading pip if this Python has none."""
+    if can_import("pip", PYTHON):
         return [PYTHON, "-m", "pip"]
-    if has("pip"):
+    if can_import("pip"):
         return [sys.executable, "-m", "pip", "--python", PYTHON]
     return [PYTHON, os.path.join(fetch_pip(), "pip")]
 
 
-def has(module: str, python: str = sys.executable) -> bool:
+def can_import(module: str, python: str = sys.executable) -> bool:
     return subprocess.call([python, "-c", f"import {module}"], stderr=subprocess.DEVNULL) == 0
 
 
-def install(pip: list[str], what: list[str]) -> None:
-    options = ["--quiet", "--disable-pip-version-check", "--no-input"]
+def install(pip: list[str], arguments: list[str]) -> None:
+    options = ["--quiet", "--disable-pip-version-check", "--no-input", "--no-deps"]
+    if not sys.dont_write_bytecode:
+        options.append("--no-compile")  # Python compiles modules on first import, and most are never imported.
     environment = {**os.environ, "PIP_REQUIRE_VIRTUALENV": "0", "PIP_USER": "0"}
-    if subprocess.call([*pip, "install", *options, *what], env=environment) != 0:
-        sys.exit("run.py: installing failed; what pip said is above")
+    if subprocess.call([*pip, "install", *options, *arguments], env=environment) != 0:
+        sys.exit("run.py: installation failed; see pip's output above")
 
 
 def fetch_pip() -> str:
-    """pip's wheel from the package index; a wheel can be run as it is."""
+    """Download pip's wheel, which runs without being installed, and return its path."""
     import json
     from urllib.parse import urljoin
     from urllib.request import Request, urlopen
 
     page = os.environ.get("PIP_INDEX_URL", "https://pypi.org/simple").rstrip("/") + "/pip/"
     try:
-        with urlopen(Request(page, headers={"Accept": "application/vnd.pypi.simple.v1+json"}), timeout=60) as answer:
-            files = json.load(answer)["files"]
+        with urlopen(Request(page, headers={"Accept": "application/vnd.pypi.simple.v1+json"}), timeout=60) as response:
+            files = json.load(response)["files"]
         wheel = max((file for file in files if not file.get("yanked")), key=lambda file: version(file["filename"]))
-        with urlopen(urljoin(page, wheel["url"]), timeout=60) as answer:
-            content = answer.read()
+        with urlopen(urljoin(page, wheel["url"]), timeout=60) as response:
+            content = response.read()
     except (OSError, ValueError, LookupError) as error:
         sys.exit(f"run.py: this Python has no pip, and fetching it from {page} failed: {error}")
     if hashlib.sha256(content).hexdigest() != wheel["hashes"]["sha256"]:
-        sys.exit(f"run.py: {wheel['filename']} from {page} is damaged")
+        sys.exit(f"run.py: {wheel['filename']} from {page} does not match its checksum")
     path = os.path.join(VENV, wheel["filename"])
     with open(path, "wb") as file:
         file.write(content)
@@ -238,12 +219,12 @@ def fetch_pip() -> str:
 
 
 def version(filename: str) -> list[int]:
-    """To compare wheels by; anything else, and what is not released, comes first."""
+    """Return a sort key for a pip wheel. Pre-releases and other files sort first."""
     found = re.fullmatch(r"pip-([0-9.]+)-py3-none-any\.whl", filename)
     return [int(part) for part in found[1].split(".")] if found else []
 
 
-def say(text: str) -> None:
+def log(text: str) -> None:
     print(f"run.py: {text}", file=sys.stderr, flush=True)
 
 
