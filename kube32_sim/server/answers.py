@@ -10,10 +10,12 @@ import zlib
 from collections.abc import Callable, Sequence
 from typing import Any
 
+import orjson
 from aiohttp import web
 from multidict import CIMultiDict
 
 from kube32_sim.api import media, paths
+from kube32_sim.api.errors import ApiError
 from kube32_sim.server.encodings import encoded, encoding_of
 
 GZIP_FROM = 128 << 10
@@ -58,6 +60,11 @@ def warning(text: str) -> tuple[str, str]:
     return "Warning", f'299 - "{clean}"'
 
 
+def status_body(error: ApiError) -> bytes:
+    """Serialize an error as a compact JSON Status with a final newline."""
+    return orjson.dumps(error.status(), option=orjson.OPT_APPEND_NEWLINE)
+
+
 def plain_not_found() -> web.Response:
     return web.Response(status=404, text=paths.PLAIN_NOT_FOUND)
 
@@ -93,8 +100,12 @@ async def finish(request: web.BaseRequest, response: web.Response) -> None:
     if not isinstance(body, bytes) or not body:
         return
     encoding = encoding_of(response.headers["Content-Type"])
-    if encoding == "json" and wants_pretty(request) and not request.rel_url.raw_path.startswith("/openapi"):
-        encoding = "pretty"
+    if encoding == "json" and (response.status >= 400 or request.rel_url.raw_path.startswith("/api")):
+        # Only API objects pass through upstream's serializer; /version, OpenAPI and OpenID documents do not.
+        if wants_pretty(request):
+            encoding = "pretty"
+        elif not body.endswith(b"\n"):  # Lists already have the newline, which saves copying them.
+            body = response.body = body + b"\n"
     if encoding not in ("", "json"):
         body = response.body = await _aside(encoded, body, encoding)
     if len(body) > GZIP_FROM and takes_gzip(request):

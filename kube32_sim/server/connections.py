@@ -11,7 +11,6 @@ import socket
 from collections.abc import Iterable
 from typing import Any
 
-import orjson
 from aiohttp import StreamReader, web
 from aiohttp.http_exceptions import InvalidHeader, LineTooLong
 
@@ -19,6 +18,7 @@ from kube32_sim.api import errors, media
 from kube32_sim.api.errors import ApiError
 from kube32_sim.limits import Limits
 from kube32_sim.option_fields import flag
+from kube32_sim.server.answers import status_body
 from kube32_sim.server.refusals import Refusals
 
 LOOK_EVERY = 1.0
@@ -130,7 +130,7 @@ class Connection(web.RequestHandler):
         self._connections.refusals.note(error)
         self._connections.heads.pop(self, None)
         if self.transport is not None:
-            body = orjson.dumps(error.status())
+            body = status_body(error)
             headers = [("Content-Type", media.JSON), ("Content-Length", str(len(body))), ("Connection", "close")]
             lines = [f"HTTP/1.1 {error.code} {REASONS[error.code]}"]
             lines += [f"{name}: {value}" for name, value in (*headers, *error.headers)]
@@ -149,7 +149,7 @@ class Connection(web.RequestHandler):
             return super().handle_error(request, status, exc, message)
         error = self._fault(exc, message)
         self._connections.refusals.note(error)
-        response = web.Response(status=error.code, body=orjson.dumps(error.status()), content_type=media.JSON)
+        response = web.Response(status=error.code, body=status_body(error), content_type=media.JSON)
         response.force_close()
         return response
 

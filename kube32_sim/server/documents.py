@@ -100,7 +100,7 @@ class Documents:
             media.check_route(accept, media.JSON)
             return Found(orjson.dumps(discovery.version_document(), option=orjson.OPT_INDENT_2))
         if info.kind == "index":
-            return Found(orjson.dumps(discovery.index_document(self._table, _OTHERS)))
+            return Found(orjson.dumps(discovery.index_document(self._table, _OTHERS), option=orjson.OPT_INDENT_2))
         if info.kind == "metrics":
             return Found(self._metrics().encode(), PROMETHEUS)
         if info.kind == "health":

@@ -105,7 +105,7 @@ def _json_pieces(listing: Listing) -> Iterator[bytes]:
         yield before
         yield item
         before = b","
-    yield b"]}"
+    yield b"]}\n"
 
 
 def _indented_pieces(listing: Listing) -> Iterator[bytes]:

@@ -90,7 +90,7 @@ class Form(Protocol):
 
 def listing(form: Form, row: ResourceType, page: Page) -> Listing:
     """The list that `many` makes, its objects one by one."""
-    empty = form.many(row, replace(page, items=()))
+    empty = form.many(row, replace(page, items=())).removesuffix(b"\n")
     head = empty.removesuffix(b',"%b":[]}' % form.array.encode()) + b"}"
     return Listing(head, form.array, form.items(row, page))
 
@@ -130,9 +130,9 @@ class JsonForm:
         else:
             items = [self._shapes.item(row, stored) for stored in page.items]
         if not items:
-            return [head + b"]}"]
+            return [head + b"]}\n"]
         items[0] = head + items[0]
-        items[-1] += b"]}"
+        items[-1] += b"]}\n"
         return items
 
     def items(self, row: ResourceType, page: Page) -> Iterator[bytes]:

@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import logging
 
-import orjson
 from aiohttp import web
 
 from kube32_sim.api import errors, media, paths
@@ -25,7 +24,7 @@ from kube32_sim.registry.registry import Registry
 from kube32_sim.server import impersonation, openid
 from kube32_sim.server.accidents import tell_accident
 from kube32_sim.server.aggregation import refuse_aggregated
-from kube32_sim.server.answers import answer, finish, plain_not_found, warning
+from kube32_sim.server.answers import answer, finish, plain_not_found, status_body, warning
 from kube32_sim.server.authentication import Authenticator
 from kube32_sim.server.authorization import attributes_of, demand, demand_creation
 from kube32_sim.server.call import Call
@@ -107,7 +106,7 @@ class Handler:
     def _failure(self, error: ApiError, accept: str) -> web.Response:
         self.refusals.note(error)
         form = media.error_form(accept)
-        return answer(orjson.dumps(error.status()), error.code, form.content_type, (), error.headers)
+        return answer(status_body(error), error.code, form.content_type, (), error.headers)
 
     async def _answer(self, request: web.BaseRequest, accept: str, about: _About) -> web.StreamResponse:
         target = request.rel_url.raw_path_qs

@@ -6,12 +6,11 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 
-import orjson
 from aiohttp import web
 
 from kube32_sim.api import errors
 from kube32_sim.api.errors import ApiError
-from kube32_sim.server.answers import answer
+from kube32_sim.server.answers import answer, status_body
 from kube32_sim.server.handler import Handler
 from kube32_sim.server.refusals import Refusals
 from kube32_sim.server.streaming import Streams
@@ -51,4 +50,4 @@ class Waking:
 
 
 def _refused(error: ApiError) -> web.Response:
-    return answer(orjson.dumps(error.status()), error.code)
+    return answer(status_body(error), error.code)

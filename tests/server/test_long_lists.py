@@ -58,6 +58,14 @@ async def test_a_long_list_is_whole_and_the_connection_goes_on(bare: Cluster, wi
     assert page.json()["items"] == long.json()["items"][:299]
 
 
+async def test_streamed_lists_end_with_one_newline_unless_indented(bare: Cluster, wire: Wire) -> None:
+    await fill(bare, 300)
+    assert (await wire("GET", LIST)).body.endswith(b"]}\n")
+    assert gzip.decompress((await wire("GET", LIST, Accept_Encoding="gzip")).body).endswith(b"]}\n")
+    assert (await wire("GET", LIST, Accept="application/json;as=Table;g=meta.k8s.io;v=v1")).body.endswith(b"]}\n")
+    assert (await wire("GET", f"{LIST}?pretty=true")).body.endswith(b"]\n}")
+
+
 async def test_a_long_list_shows_the_moment_it_was_asked_for(bare: Cluster, wire: Wire) -> None:
     await fill(bare, 300)
     await wire.ask("GET", LIST, Connection="close")
