@@ -15,6 +15,14 @@ def object_key(row: ResourceType, namespace: str, name: str) -> str:
     return f"{namespace}/{name}" if row.namespaced else name
 
 
+def parse_revision(resource_version: str) -> int | None:
+    """Return an object's resourceVersion as a uint64: 0 if it is empty, None if it is not such a number."""
+    digits = resource_version.lstrip("0") or "0"
+    if len(digits) <= 20 and digits.isascii() and digits.isdigit() and (revision := int(digits)) < 1 << 64:
+        return revision
+    return None
+
+
 def at(obj: Any, path: str) -> Any:
     """The value at a dotted path of field names, None where there is none."""
     for part in path.split("."):

@@ -18,6 +18,7 @@ from kube32_sim.api.errors import (
     path_not_found,
     scale_missing,
 )
+from kube32_sim.api.meta import parse_revision
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.api.selectors import label_selector, label_set
 
@@ -98,7 +99,7 @@ def apply_scale(row: ResourceType, obj: JsonObject, scale: JsonObject) -> JsonOb
     if uid not in ("", metadata.get("uid")):
         why = f"Precondition failed: UID in precondition: {uid}, UID in object meta: {metadata.get('uid', '')}"
         raise conflict(row.group, f"{row.plural}/scale", name, why)
-    if version not in ("", "0", metadata.get("resourceVersion")):
+    if parse_revision(version) not in (0, parse_revision(metadata.get("resourceVersion", ""))):
         raise conflict(row.group, row.plural, name, MODIFIED)
     *above, last = replicas_path(row)
     part = obj

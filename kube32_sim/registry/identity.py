@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.api import errors
+from kube32_sim.api.meta import parse_revision
 from kube32_sim.ids import Ids
 from kube32_sim.registry.asked import Asked
 from kube32_sim.storage.interface import JsonObject, Store
@@ -76,14 +77,23 @@ def precondition_failed(asked: Asked, what: str, wanted: str, found: str) -> err
     return errors.conflict(row.group, row.plural, asked.name, why)
 
 
+def check_unversioned(asked: Asked, metadata: JsonObject) -> None:
+    """Reject a new object whose resourceVersion is a nonzero uint64, and discard any other value.
+
+    Upstream checks this in the storage layer, so validation errors come first and a dry run echoes the value.
+    """
+    if not asked.dry_run and parse_revision(metadata.pop("resourceVersion", "")):
+        raise errors.bad_request("resourceVersion should not be set on objects to be created")
+
+
 def check_current(asked: Asked, metadata: JsonObject, old: JsonObject, patch: bool) -> None:
     """409 where the object asked for has another uid or revision; 422 where it has to say which."""
     row, version = asked.row, metadata.get("resourceVersion", "")
     uid = metadata.get("uid")
     if uid and uid != old.get("uid") and not patch:
         raise precondition_failed(asked, "UID", uid, old.get("uid", ""))
-    if version and version != "0":
-        if version != old["resourceVersion"]:
+    if (revision := parse_revision(version)) != 0:
+        if str(revision) != old["resourceVersion"]:
             raise errors.conflict(row.group, row.plural, asked.name, errors.MODIFIED)
     elif not row.strategy.unconditional_update and not patch:
         failure = errors.invalid_value("metadata.resourceVersion", 0, "must be specified for an update")

@@ -21,6 +21,7 @@ from kube32_sim.api.resources import ResourceType
 from kube32_sim.api.validation import names
 from kube32_sim.registry.asked import Asked, Result
 from kube32_sim.registry.deletion import check_preconditions
+from kube32_sim.registry.identity import check_unversioned
 from kube32_sim.registry.reading import Page, decode_continue
 from kube32_sim.storage.interface import JsonObject, Store
 from kube32_sim.storage.objects import Decoded, StoredObject
@@ -116,8 +117,7 @@ class Own:
         row = asked.row
         made = self._makes(row, "create")
         metadata = obj.setdefault("metadata", {})
-        if metadata.get("resourceVersion"):
-            raise errors.bad_request("resourceVersion should not be set on objects to be created")
+        check_unversioned(asked, metadata)
         name = metadata.get("name") or ""
         prefix = "" if name else metadata.get("generateName") or ""
         problems = names.dns1123_subdomain(name or prefix, prefix=not name) if name or prefix else []

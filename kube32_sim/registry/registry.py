@@ -31,7 +31,14 @@ from kube32_sim.ids import Ids
 from kube32_sim.registry.asked import Asked, Computed, Hooks, Result
 from kube32_sim.registry.deletion import background, check_preconditions, plan_deletion
 from kube32_sim.registry.dynamic_admission import DynamicAdmission, Through
-from kube32_sim.registry.identity import check_named, fit_namespace, free_name, precondition_failed, taken
+from kube32_sim.registry.identity import (
+    check_named,
+    check_unversioned,
+    fit_namespace,
+    free_name,
+    precondition_failed,
+    taken,
+)
 from kube32_sim.registry.lookup import StoreLookup, removed, still_there
 from kube32_sim.registry.own import Own
 from kube32_sim.registry.steps import Change, Steps, Update
@@ -125,8 +132,6 @@ class Registry:
         self.refuse_computed(row, "create")
         metadata = obj.setdefault("metadata", {})
         fit_namespace(asked, metadata)
-        if metadata.get("resourceVersion"):
-            raise errors.bad_request("resourceVersion should not be set on objects to be created")
         if asked.name and "name" in metadata:
             check_named(metadata, asked.name)
         asked = asked._replace(name=metadata.get("name", "") or asked.name)
@@ -143,6 +148,7 @@ class Registry:
         if stage is not None:
             warnings += await stage.validate(asked.name, obj)
             self.steps.admit_again(asked, obj, None)
+        check_unversioned(asked, obj["metadata"])
         stored, obj, found = await self._stored_new(asked, obj)
         warnings += found
         if stored is None:
@@ -217,8 +223,13 @@ class Registry:
         if metadata.get("uid"):
             why = f"uid mismatch: the provided object specified uid {metadata['uid']}, and no existing object was found"
             raise errors.conflict(asked.row.group, asked.row.plural, asked.name, why)
-        metadata.pop("resourceVersion", None)
-        return await self.create(asked, obj, managed=True)
+        return await self._create_on_update(asked, obj, managed=True)
+
+    async def _create_on_update(self, asked: Asked, obj: JsonObject, *, managed: bool = False) -> Result:
+        """Create the missing target of a PUT or an apply. Unlike POST, these ignore the resourceVersion."""
+        if not asked.dry_run:
+            obj["metadata"].pop("resourceVersion", None)
+        return await self.create(asked, obj, managed=managed)
 
     async def _change(self, asked: Asked, change: Change, how: Update, through: Through | None = None) -> Result:
         row, outcome = asked.row, _Outcome()
@@ -256,7 +267,7 @@ class Registry:
             if meant:
                 raise precondition_failed(asked, "UID", meant, "") from None
             if not how.patch and row.strategy.create_on_update and not asked.subresource:
-                return await self.create(asked, change({}))
+                return await self._create_on_update(asked, change({}))
             raise errors.not_found(row.group, row.plural, asked.name) from None
         if not asked.dry_run:
             await self._hooks.settled(row, stored)
