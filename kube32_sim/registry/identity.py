@@ -86,6 +86,17 @@ def check_unversioned(asked: Asked, metadata: JsonObject) -> None:
         raise errors.bad_request("resourceVersion should not be set on objects to be created")
 
 
+def prepare_upsert(asked: Asked, obj: JsonObject) -> JsonObject:
+    """Return the object that a PUT or an apply creates. Unlike POST, these ignore a numeric resourceVersion."""
+    version = obj["metadata"].get("resourceVersion", "")
+    if parse_revision(version) is None:  # Upstream returns a 500.
+        error = errors.invalid_value("metadata.resourceVersion", version, "must be empty or an unsigned integer")
+        raise errors.invalid(asked.row.group, asked.row.kind, asked.name, [error])
+    if not asked.dry_run:
+        obj["metadata"].pop("resourceVersion", None)
+    return obj
+
+
 def check_current(asked: Asked, metadata: JsonObject, old: JsonObject, patch: bool) -> None:
     """409 where the object asked for has another uid or revision; 422 where it has to say which."""
     row, version = asked.row, metadata.get("resourceVersion", "")
@@ -95,7 +106,7 @@ def check_current(asked: Asked, metadata: JsonObject, old: JsonObject, patch: bo
     if (revision := parse_revision(version)) != 0:
         if str(revision) != old["resourceVersion"]:
             raise errors.conflict(row.group, row.plural, asked.name, errors.MODIFIED)
-    elif not row.strategy.unconditional_update and not patch:
+    elif not row.strategy.unconditional_update:
         failure = errors.invalid_value("metadata.resourceVersion", 0, "must be specified for an update")
         raise errors.invalid(row.group, row.plural, asked.name, [failure])
 

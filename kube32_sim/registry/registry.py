@@ -28,17 +28,10 @@ from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.api.strategies.base import Context
 from kube32_sim.clock import Clock, turn
 from kube32_sim.ids import Ids
+from kube32_sim.registry import identity
 from kube32_sim.registry.asked import Asked, Computed, Hooks, Result
 from kube32_sim.registry.deletion import background, check_preconditions, plan_deletion
 from kube32_sim.registry.dynamic_admission import DynamicAdmission, Through
-from kube32_sim.registry.identity import (
-    check_named,
-    check_unversioned,
-    fit_namespace,
-    free_name,
-    precondition_failed,
-    taken,
-)
 from kube32_sim.registry.lookup import StoreLookup, removed, still_there
 from kube32_sim.registry.own import Own
 from kube32_sim.registry.steps import Change, Steps, Update
@@ -131,9 +124,9 @@ class Registry:
         row = asked.row
         self.refuse_computed(row, "create")
         metadata = obj.setdefault("metadata", {})
-        fit_namespace(asked, metadata)
+        identity.fit_namespace(asked, metadata)
         if asked.name and "name" in metadata:
-            check_named(metadata, asked.name)
+            identity.check_named(metadata, asked.name)
         asked = asked._replace(name=metadata.get("name", "") or asked.name)
         warnings = self.steps.begin(asked, obj, managed=managed)
         stage = None
@@ -142,13 +135,13 @@ class Registry:
             warnings += found
             obj, asked = stage.obj, named_anew(asked, stage.obj)
         if not obj["metadata"].get("name") and obj["metadata"].get("generateName"):
-            asked = asked._replace(name=free_name(asked, obj, self.ids, self.store))
+            asked = asked._replace(name=identity.free_name(asked, obj, self.ids, self.store))
             obj["metadata"]["name"] = asked.name
         self.steps.check_new(asked, obj, more=stage is not None)
         if stage is not None:
             warnings += await stage.validate(asked.name, obj)
             self.steps.admit_again(asked, obj, None)
-        check_unversioned(asked, obj["metadata"])
+        identity.check_unversioned(asked, obj["metadata"])
         stored, obj, found = await self._stored_new(asked, obj)
         warnings += found
         if stored is None:
@@ -167,7 +160,7 @@ class Registry:
         for _ in range(ATTEMPTS):
             async with self._deciding(row, asked.namespace):
                 if store.get(row.storage, asked.key) is not None and await still_there(store, row.storage, asked.key):
-                    raise taken(asked, obj, store)
+                    raise identity.taken(asked, obj, store)
                 warnings = self.steps.complete_new(asked, obj, anew=store.optimistic)
                 if asked.dry_run:
                     return None, obj, warnings
@@ -177,7 +170,7 @@ class Registry:
                 except (KeyExists, Outrun) as error:
                     self._hooks.release(row, obj)
                     if isinstance(error, KeyExists):
-                        raise taken(asked, obj, store) from None
+                        raise identity.taken(asked, obj, store) from None
                     obj = orjson.loads(pristine)
         raise errors.conflict(row.group, row.plural, asked.name, errors.MODIFIED)
 
@@ -189,8 +182,8 @@ class Registry:
     async def update(self, asked: Asked, obj: JsonObject) -> Result:
         """PUT: the whole object, or with asked.subresource its part."""
         metadata = obj.setdefault("metadata", {})
-        fit_namespace(asked, metadata)
-        check_named(metadata, asked.name)
+        identity.fit_namespace(asked, metadata)
+        identity.check_named(metadata, asked.name)
         pristine = orjson.dumps(obj) if self.store.optimistic else b""
         change: Change = (lambda current: orjson.loads(pristine)) if pristine else (lambda current: obj)
         return await self._change(asked, change, Update(patch=False))
@@ -219,17 +212,11 @@ class Registry:
                 raise
         obj = change(None)
         metadata = obj["metadata"]
-        check_named(metadata, asked.name)
+        identity.check_named(metadata, asked.name)
         if metadata.get("uid"):
             why = f"uid mismatch: the provided object specified uid {metadata['uid']}, and no existing object was found"
             raise errors.conflict(asked.row.group, asked.row.plural, asked.name, why)
-        return await self._create_on_update(asked, obj, managed=True)
-
-    async def _create_on_update(self, asked: Asked, obj: JsonObject, *, managed: bool = False) -> Result:
-        """Create the missing target of a PUT or an apply. Unlike POST, these ignore the resourceVersion."""
-        if not asked.dry_run:
-            obj["metadata"].pop("resourceVersion", None)
-        return await self.create(asked, obj, managed=managed)
+        return await self.create(asked, identity.prepare_upsert(asked, obj), managed=True)
 
     async def _change(self, asked: Asked, change: Change, how: Update, through: Through | None = None) -> Result:
         row, outcome = asked.row, _Outcome()
@@ -264,10 +251,10 @@ class Registry:
             stored = await (retried(asked, wait_and_write) if concerned else write(updater))
         except KeyMissing:
             meant = "" if how.patch else change({})["metadata"].get("uid", "")
-            if meant:
-                raise precondition_failed(asked, "UID", meant, "") from None
+            if meant and (row.strategy.create_on_update or not asked.dry_run):
+                raise identity.precondition_failed(asked, "UID", meant, "") from None
             if not how.patch and row.strategy.create_on_update and not asked.subresource:
-                return await self._create_on_update(asked, change({}))
+                return await self.create(asked, identity.prepare_upsert(asked, change({})))
             raise errors.not_found(row.group, row.plural, asked.name) from None
         if not asked.dry_run:
             await self._hooks.settled(row, stored)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 
 import orjson
 
@@ -24,9 +25,6 @@ from kube32_sim.option_fields import flag
 from kube32_sim.registry.asked import Asked, Hooks
 from kube32_sim.registry.identity import check_current, check_named, fit_namespace
 from kube32_sim.storage.interface import JsonObject
-
-SYSTEM_FIELDS = ("creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "generation", "selfLink")
-"""Metadata that an update never changes: what the server set stays."""
 
 Change = Callable[[JsonObject], JsonObject]
 """(the current object) -> the object wanted, decoded; raises ApiError.
@@ -93,6 +91,7 @@ class Steps:
         """Defaults, managedFields, built-in mutators; answers warnings, as all steps do."""
         asked.row.strategy.default(obj)
         if not managed:
+            _wipe_system_fields(obj["metadata"])  # The field manager must not record them.
             self.fields.created(self.writer(asked), obj)
         return self.mutate_new(asked, obj)
 
@@ -102,8 +101,7 @@ class Steps:
     def check_new(self, asked: Asked, obj: JsonObject, *, more: bool) -> None:
         """Prepare and validate.  more: others will be asked before the quotas are."""
         row, metadata, context = asked.row, obj["metadata"], self.context(asked)
-        for name in ("deletionTimestamp", "deletionGracePeriodSeconds", "selfLink"):
-            metadata.pop(name, None)
+        _wipe_system_fields(metadata)
         metadata["uid"] = self._ids.uid()
         metadata["creationTimestamp"] = context.now
         row.strategy.prepare_create(obj, context)
@@ -157,7 +155,8 @@ class Steps:
             validate = strategy.validate_update
         metadata = obj["metadata"]
         failures = errors.failures_of(lambda: validate(obj, old, context))
-        failures = errors.failures_of(lambda: validate_metadata_update(metadata, old["metadata"], asked.row)) + failures
+        check = partial(validate_metadata_update, metadata, old["metadata"], asked.row, asked.subresource)
+        failures = errors.failures_of(check) + failures
         if failures:
             raise self.invalid(asked, failures)
         admission.validate("update", obj, old, context, self._before_quota if more else self._config)
@@ -202,13 +201,25 @@ class Steps:
         admission.validate("delete", old, old, self.context(asked), self._config)
 
 
+def _wipe_system_fields(metadata: JsonObject) -> None:
+    for name in ("deletionTimestamp", "deletionGracePeriodSeconds", "selfLink"):
+        metadata.pop(name, None)
+
+
 def _keep_system_fields(metadata: JsonObject, old: JsonObject) -> None:
-    metadata.setdefault("uid", old.get("uid", ""))
-    for name in SYSTEM_FIELDS:
+    """Restore system-owned metadata that an update cannot overwrite or omit.
+
+    Validation rejects the remaining changes: a different uid or grace period, and a first deletionTimestamp.
+    """
+    for name in ("generation", "selfLink", "creationTimestamp"):
+        if name not in old:
+            metadata.pop(name, None)
+    for name in ("generation", "selfLink", "creationTimestamp", "deletionTimestamp"):
         if name in old:
             metadata[name] = old[name]
-        else:
-            metadata.pop(name, None)
+    for name in ("uid", "deletionGracePeriodSeconds"):
+        if name in old:
+            metadata.setdefault(name, old[name])
 
 
 def _only_status(obj: JsonObject, old: JsonObject) -> bool:

@@ -11,7 +11,7 @@ from typing import Any
 from kube32_sim.api.errors import FieldError, forbidden_field
 from kube32_sim.api.rbac import escalation
 from kube32_sim.api.strategies.base import Context, Strategy
-from kube32_sim.api.strategies.spec import ALL_METADATA, CreatedByPut, SpecStrategy, Unversioned
+from kube32_sim.api.strategies.spec import CreatedByPut, SpecStrategy, Unversioned
 from kube32_sim.api.validation import config_data as data
 from kube32_sim.api.validation import config_extend as extend
 from kube32_sim.api.validation import config_limits as limits
@@ -226,7 +226,7 @@ _NOT_FORWARDED = {
 
 
 class ApiService(Unversioned):
-    status_locks = ALL_METADATA
+    status_locks = ("labels", "annotations", "finalizers", "ownerReferences")
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         service = spec.get("service")

@@ -75,7 +75,7 @@ class PodStrategy(Strategy):
 
     def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
         """Status and metadata change, but for owners; what a report leaves out of what was observed stays."""
-        keep_all_but_status(obj, old, "ownerReferences")
+        keep_all_but_status(obj, old, "ownerReferences", "deletionTimestamp")
         status, before = obj["status"], old.get("status", {})
         for field in ("qosClass", "observedGeneration"):
             if field in before and not status.get(field):
@@ -158,7 +158,7 @@ _RESIZED = ("resources", "resizePolicy")
 def _kept_metadata(obj: JsonObject, old: JsonObject) -> JsonObject:
     """A subresource that changes the spec leaves metadata alone, apart from what the write itself brings."""
     kept = dict(old["metadata"])
-    for key in ("resourceVersion", "managedFields"):
+    for key in ("resourceVersion", "managedFields", "uid", "deletionGracePeriodSeconds"):
         if key in obj["metadata"]:
             kept[key] = obj["metadata"][key]
     return kept

@@ -88,7 +88,7 @@ class RuntimeClass(Strategy):
 
 
 class FlowSchema(SpecStrategy):
-    status_locks = ALL_METADATA
+    status_locks = (*ALL_METADATA, "uid", "deletionGracePeriodSeconds")
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         if not spec.get("matchingPrecedence"):
@@ -102,7 +102,7 @@ class FlowSchema(SpecStrategy):
 
 
 class PriorityLevelConfiguration(SpecStrategy):
-    status_locks = ALL_METADATA
+    status_locks = (*ALL_METADATA, "uid", "deletionGracePeriodSeconds")
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         exempt, limited = spec.get("exempt"), spec.get("limited")

@@ -10,7 +10,7 @@ from typing import Any
 
 from kube32_sim.api.errors import FieldError
 from kube32_sim.api.strategies.base import Context, Strategy
-from kube32_sim.api.strategies.spec import SpecStrategy
+from kube32_sim.api.strategies.spec import ALL_METADATA, SpecStrategy
 from kube32_sim.api.validation import services_endpoints as endpoints
 from kube32_sim.api.validation import services_net as net
 from kube32_sim.api.validation import services_warnings as warnings
@@ -294,6 +294,8 @@ class IPAddress(SpecStrategy):
 
 
 class ServiceCIDR(SpecStrategy):
+    status_locks = ALL_METADATA
+
     def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
         return net.validate_service_cidr(obj["spec"])
 

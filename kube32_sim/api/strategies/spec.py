@@ -63,7 +63,7 @@ class SpecStrategy(Strategy):
 
 
 #: what a write to /status leaves alone where upstream resets all metadata (`ResetObjectMetaForStatus`).
-ALL_METADATA = ("labels", "annotations", "finalizers", "ownerReferences")
+ALL_METADATA = ("labels", "annotations", "finalizers", "ownerReferences", "deletionTimestamp")
 
 
 class Unversioned(SpecStrategy):

@@ -37,9 +37,7 @@ _VALIDATED_AGAIN = frozenset(
         ("", "Secret"),
         ("", "Service"),
         ("", "Pod"),
-        ("", "PersistentVolume"),
         ("", "ServiceAccount"),
-        ("", "LimitRange"),
         ("", "ResourceQuota"),
         ("", "PodTemplate"),
         ("", "ReplicationController"),
@@ -58,6 +56,24 @@ _VALIDATED_AGAIN = frozenset(
 )
 """Kinds whose update validates their metadata as a new object's once more: causes are repeated then."""
 
+_WITHOUT_UPDATE_CHECK = {
+    "": {"events": 0, "limitranges": 1, "persistentvolumes": 2},
+    "admissionregistration.k8s.io": {
+        "mutatingadmissionpolicies": 1,
+        "mutatingadmissionpolicybindings": 1,
+        "mutatingwebhookconfigurations": 1,
+        "validatingadmissionpolicies": 1,
+        "validatingadmissionpolicies/status": 0,
+        "validatingadmissionpolicybindings": 1,
+        "validatingwebhookconfigurations": 1,
+    },
+    "batch": {"cronjobs/status": 0},
+    "discovery.k8s.io": {"endpointslices": 1},
+    "flowcontrol.apiserver.k8s.io": {"flowschemas": 1, "prioritylevelconfigurations": 1},
+    "policy": {"poddisruptionbudgets": 0, "poddisruptionbudgets/status": 0},
+    "storage.k8s.io": {"csinodes": 2, "volumeattachments": 2, "volumeattachments/status": 0},
+}
+"""Resources whose own validation does not compare old and new metadata, and how often it checks the new metadata."""
 
 IMMUTABLE = "field is immutable"
 
@@ -232,7 +248,7 @@ def validate_finalizer_names(finalizers: Sequence[str], path: str) -> list[Field
 
 
 def validate_metadata_update(
-    new: JsonObject, old: JsonObject, row: ResourceType | None = None, path: str = "metadata"
+    new: JsonObject, old: JsonObject, row: ResourceType | None = None, subresource: str = "", path: str = "metadata"
 ) -> list[FieldError]:
     """Failures of changed metadata (which has what the server set, as it was).
 
@@ -250,8 +266,11 @@ def validate_metadata_update(
     names = validate_finalizer_names(finalizers, f"{path}.finalizers")
     if not (changed or fresh or names):
         return []
+    target = f"{row.plural}/{subresource}" if subresource else row.plural
+    if (passes := _WITHOUT_UPDATE_CHECK.get(row.group, {}).get(target)) is not None:
+        return [*fresh, *changed, *(fresh + names) * passes]
     found = [*fresh, *changed, *changed, *names]
-    return [*found, *fresh, *names] if (row.group, row.kind) in _VALIDATED_AGAIN else found
+    return [*found, *fresh, *names] if (row.group, row.kind) in _VALIDATED_AGAIN and not subresource else found
 
 
 def _validate_changed(new: JsonObject, old: JsonObject, path: str) -> list[FieldError]:
