@@ -8,6 +8,7 @@ from kube32_sim.api import errors
 from kube32_sim.api.customs.version import CustomVersion
 from kube32_sim.api.errors import FieldError
 from kube32_sim.api.strategies.base import Context, Strategy
+from kube32_sim.api.validation.meta import finalizer_warnings
 
 JsonObject = dict[str, Any]
 
@@ -62,3 +63,6 @@ class CustomStrategy(Strategy):
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
         return self._version.validate(obj, old, only_status=True)
+
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
+        return finalizer_warnings(obj["metadata"], old["metadata"] if old else {})

@@ -114,7 +114,8 @@ class NamespaceStrategy(Strategy):
         for finalizer in obj["spec"].get("finalizers") or ():
             found += validate_finalizers([finalizer], path)
             found += [
-                FieldError(wrong.reason, path, wrong.message) for wrong in validate_finalizer_names([finalizer], path)
+                FieldError(wrong.reason, path, wrong.message)
+                for wrong in validate_finalizer_names([finalizer], context.row, path)
             ]
         return found
 

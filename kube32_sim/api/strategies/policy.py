@@ -10,6 +10,7 @@ from kube32_sim.api.strategies.spec import ALL_METADATA, SpecStrategy, Unversion
 from kube32_sim.api.validation import node_labels
 from kube32_sim.api.validation import policy_flow as flow
 from kube32_sim.api.validation import policy_rules as rules
+from kube32_sim.api.validation.names import path_segment
 from kube32_sim.api.validation.policy_autoscaler import validate_autoscaler, validate_autoscaler_status
 
 JsonObject = dict[str, Any]
@@ -17,6 +18,9 @@ JsonObject = dict[str, Any]
 
 class PodDisruptionBudget(Unversioned):
     counters = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods")
+
+    def validate_name(self, name: str, *, prefix: bool) -> list[str]:
+        return path_segment(name, prefix=prefix)
 
     def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
         return rules.validate_disruption_budget(obj["spec"])

@@ -24,6 +24,14 @@ ANNOTATIONS_LIMIT = 256 * 1024
 _SHORT = 150
 """Labels that are shorter are the same ones again and again, and remembered; their bound is that of the memory."""
 _STANDARD_FINALIZERS = frozenset(("kubernetes", "orphan", "foregroundDeletion"))
+_ANY_FINALIZER_GROUPS = (
+    "admissionregistration.k8s.io",
+    "apiextensions.k8s.io",
+    "apiregistration.k8s.io",
+    "coordination.k8s.io",
+    "node.k8s.io",
+    "policy",
+)
 _OWNER_KEYS = ("apiVersion", "kind", "name", "uid", "controller", "blockOwnerDeletion")
 _BANNED_OWNERS = frozenset((("v1", "Event"),))
 _IMMUTABLE = ("name", "namespace", "uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds")
@@ -82,7 +90,7 @@ def validate_metadata(metadata: JsonObject, row: ResourceType, path: str = "meta
     """Failures of a new object's metadata, in upstream's order."""
     found = validate_object_metadata(metadata, row.namespaced, row.strategy.validate_name, path)
     if finalizers := metadata.get("finalizers"):
-        found += validate_finalizer_names(finalizers, f"{path}.finalizers")
+        found += validate_finalizer_names(finalizers, row, f"{path}.finalizers")
     return found
 
 
@@ -237,13 +245,26 @@ def validate_finalizers(finalizers: Sequence[str], path: str) -> list[FieldError
     return found
 
 
-def validate_finalizer_names(finalizers: Sequence[str], path: str) -> list[FieldError]:
-    """A finalizer is one of Kubernetes' own or carries a domain."""
+def validate_finalizer_names(finalizers: Sequence[str], row: ResourceType, path: str) -> list[FieldError]:
+    """Require standard or domain-qualified finalizers, for the resource types where upstream does."""
+    if row.custom is not None or row.group in _ANY_FINALIZER_GROUPS or (row.group, row.kind) == ("", "Event"):
+        return []
     why = "name is neither a standard finalizer name nor is it fully qualified"
     return [
         invalid_value(f"{path}[{index}]", finalizer, why)
         for index, finalizer in enumerate(finalizers)
         if "/" not in finalizer and finalizer not in _STANDARD_FINALIZERS
+    ]
+
+
+def finalizer_warnings(new: JsonObject, old: JsonObject) -> list[str]:
+    """Warn about finalizers added to the metadata that are neither standard nor domain-qualified."""
+    added = set(new.get("finalizers") or ()).difference(old.get("finalizers") or (), _STANDARD_FINALIZERS)
+    return [
+        f"metadata.finalizers: {go_value(name)}: prefer a domain-qualified finalizer name "
+        f"{'including a path (/) ' if '.' in name else ''}to avoid accidental conflicts with other finalizer writers"
+        for name in sorted(added)
+        if "/" not in name
     ]
 
 
@@ -263,7 +284,7 @@ def validate_metadata_update(
         return changed
     finalizers = new.get("finalizers") or ()
     fresh = _validate_rest(new, path) + validate_finalizers(finalizers, f"{path}.finalizers")
-    names = validate_finalizer_names(finalizers, f"{path}.finalizers")
+    names = validate_finalizer_names(finalizers, row, f"{path}.finalizers")
     if not (changed or fresh or names):
         return []
     target = f"{row.plural}/{subresource}" if subresource else row.plural
