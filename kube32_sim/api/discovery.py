@@ -51,12 +51,12 @@ def version_document() -> JsonObject:
     }
 
 
-def _version_rank(version: str) -> tuple[int, ...]:
-    """Newest and most stable first: v2, v1, v1beta2, v1alpha1, then the rest."""
+def version_rank(version: str) -> tuple[int, int, int, str]:
+    """Sort key for API versions by priority: v2, v1, v1beta2, v1alpha1, then other names alphabetically."""
     match = _VERSION(version)
     if match is None:
-        return (1,)
-    return (0, -_STAGES[match[2]], -int(match[1]), -int(match[3] or 0))
+        return (1, 0, 0, version)
+    return (-_STAGES[match[2]], -int(match[1]), -int(match[3] or 0), version)
 
 
 def groups_in_order(table: ResourceTable) -> dict[str, list[str]]:
@@ -65,7 +65,7 @@ def groups_in_order(table: ResourceTable) -> dict[str, list[str]]:
     builtin = [group for group in GROUP_ORDER if group in groups]
     others = sorted(group for group in groups if group not in GROUP_ORDER)
     ordered = {group: groups[group] for group in builtin}
-    ordered.update((group, sorted(groups[group], key=lambda v: (_version_rank(v), v))) for group in others)
+    ordered.update((group, sorted(groups[group], key=version_rank)) for group in others)
     return ordered
 
 

@@ -238,10 +238,10 @@ def method_not_allowed() -> ApiError:
     return ApiError(405, "MethodNotAllowed", "the server does not allow this method on the requested resource", {})
 
 
-def method_not_supported(group: str, plural: str, verb: str, why: str) -> ApiError:
-    """405 for a verb that a served resource lacks (for us: writes to computed resources).  why: appended, our own."""
-    message = f'{verb} is not supported on resources of kind "{qualified(group, plural)}": {why}'
-    return ApiError(405, "MethodNotAllowed", message, _details(group, plural, ""))
+def method_not_supported(group: str, plural: str, verb: str, why: str = "") -> ApiError:
+    """Return a 405 for a verb that a resource does not support, appending `why` to upstream's message."""
+    message = f'{verb} is not supported on resources of kind "{qualified(group, plural)}"'
+    return ApiError(405, "MethodNotAllowed", f"{message}: {why}" if why else message, _details(group, plural, ""))
 
 
 def terminating_definition(group: str, plural: str, why: str) -> ApiError:

@@ -12,7 +12,14 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 from urllib.parse import unquote, unquote_plus
 
-from kube32_sim.api.errors import bad_request, go_value, method_not_allowed, path_not_found
+from kube32_sim.api.errors import (
+    bad_request,
+    go_value,
+    method_not_allowed,
+    method_not_supported,
+    not_found,
+    path_not_found,
+)
 from kube32_sim.api.resources import ResourceTable, ResourceType, Subresource
 
 Query = Mapping[str, Sequence[str]]
@@ -198,10 +205,12 @@ def _served(row: ResourceType, info: RequestInfo, everywhere: bool) -> bool:
 
 def _subresource(row: ResourceType, info: RequestInfo) -> Subresource:
     found = row.subresource(info.subresource)
+    if found is None and row.custom is not None:
+        raise not_found(row.group, row.plural, info.name)
     if found is None or info.old_watch or (info.rest and info.subresource != "proxy"):
         raise path_not_found()
     if info.verb not in found.verbs:
-        raise method_not_allowed()
+        raise method_not_allowed() if row.custom is None else method_not_supported(row.group, row.plural, info.verb)
     return found
 
 
@@ -219,11 +228,18 @@ def _allowed(row: ResourceType, info: RequestInfo, everywhere: bool) -> bool:
 def not_found_is_plain(table: ResourceTable, info: RequestInfo) -> bool:
     """Whether an unknown path is answered with the text `404 page not found` instead of a Status, as upstream does.
 
-    So for paths outside the API and for groups that nobody serves.
+    This applies outside the API, and outside the built-in groups if no CRD serves the version, plural and scope.
     """
-    if info.prefix == "apis":
-        return table.by_path(info.group, info.version, info.plural) is None and info.group not in table.groups()
-    return info.prefix != "api"
+    if info.prefix != "apis":
+        return info.prefix != "api"
+    row = table.by_path(info.group, info.version, info.plural)
+    if row is None:
+        if info.kind == "discovery" and table.rows(info.group or None, info.version or None):
+            return False
+        return all(other.custom is not None for other in table.rows(info.group))
+    if row.custom is None:
+        return False
+    return not row.namespaced if info.namespace else row.namespaced and info.verb not in _EVERYWHERE
 
 
 PLAIN_NOT_FOUND = "404 page not found\n"

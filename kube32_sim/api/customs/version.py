@@ -12,6 +12,7 @@ import orjson
 from kube32_sim.api.customs.naming import CustomType
 from kube32_sim.api.customs.paths import simple_path
 from kube32_sim.api.customs.scaling import ScalePaths, spec_faults, status_faults
+from kube32_sim.api.discovery import version_rank
 from kube32_sim.api.errors import FieldError, invalid_value, too_large
 from kube32_sim.api.structural import StructuralSchema
 from kube32_sim.api.structural.defaulting import TooMuch
@@ -49,7 +50,7 @@ class CustomVersion:
         self.fields = tuple(
             each["jsonPath"].removeprefix(".") for each in version.get("selectableFields") or () if each.get("jsonPath")
         )
-        self.deprecation = _deprecation(version, self._kind, self.api_version)
+        self.deprecation = _deprecation(version, spec)
 
     @property
     def declared(self) -> JsonObject:
@@ -125,11 +126,16 @@ def _scale(scale: JsonObject | None) -> ScalePaths | None:
     return ScalePaths(*map(simple_path, paths))
 
 
-def _deprecation(version: JsonObject, kind: str, api_version: str) -> str | None:
-    """The text of the `Warning` header that answers carry."""
+def _deprecation(version: JsonObject, spec: JsonObject) -> str | None:
+    """Return the warning for a deprecated version. The default text recommends the best newer version, if any."""
     if not version.get("deprecated"):
         return None
-    return version.get("deprecationWarning") or f"{api_version} {kind} is deprecated"
+    if (custom := version.get("deprecationWarning")) is not None:
+        return custom or None
+    group, name, kind = spec["group"], version["name"], spec["names"]["kind"]
+    supported = [each["name"] for each in spec["versions"] if each.get("served") and not each.get("deprecated")]
+    best = min([name, *supported], key=version_rank)
+    return f"{group}/{name} {kind} is deprecated" + (f"; use {group}/{best} {kind}" if best != name else "")
 
 
 def paths_of(versions: Sequence[CustomVersion]) -> tuple[str, ...]:
