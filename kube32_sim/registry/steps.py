@@ -117,6 +117,7 @@ class Steps:
         if anew:
             admission.check_quota(obj, None, context, self._config)
         asked.row.strategy.check_served(context)
+        asked.row.strategy.canonicalize(obj)
         self._fit_type(asked, obj)
         self.check_size(obj)
         warnings = [*admission.remarks(obj, None, context, self._config)]
@@ -163,6 +164,7 @@ class Steps:
 
     def complete_update(self, asked: Asked, obj: JsonObject, old: JsonObject) -> list[str]:
         context = self.context(asked)
+        asked.row.strategy.canonicalize(obj)
         self._fit_type(asked, obj)
         self.check_size(obj, old)
         warnings = [*admission.remarks(obj, old, context, self._config)]

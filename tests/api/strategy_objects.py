@@ -63,6 +63,7 @@ def created(body: JsonObject) -> tuple[JsonObject, list[FieldError], list[str]]:
     row.strategy.prepare_create(obj, context)
     failures = validate_metadata(metadata, row)
     failures += row.strategy.validate(obj, context)
+    row.strategy.canonicalize(obj)
     warnings = [] if failures else row.strategy.warnings(obj, None, context)
     return obj, failures, warnings
 

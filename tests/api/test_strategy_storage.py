@@ -88,7 +88,7 @@ def test_a_storage_class_keeps_what_it_is() -> None:
     assert (failures, old["reclaimPolicy"], old["volumeBindingMode"]) == ([], "Delete", "Immediate")
     assert changed(old, storage_class(allowVolumeExpansion=True))[1] == []
     assert texts(changed(old, storage_class(parameters={"a": "b"}))[1]) == [
-        "parameters: Forbidden: updates to parameters are forbidden."
+        'parameters: Invalid value: {"a":"b"}: field is immutable'
     ]
 
 

@@ -144,6 +144,9 @@ class Strategy:
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
         return []
 
+    def canonicalize(self, obj: JsonObject) -> None:
+        """Normalize a validated object before it is stored, as upstream does when it reads the object back."""
+
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
         """Texts for `Warning` headers; old is None on create."""
         return []

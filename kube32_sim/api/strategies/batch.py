@@ -47,8 +47,16 @@ class Job(Workload):
     def prepare_create(self, obj: JsonObject, context: Context) -> None:
         super().prepare_create(obj, context)
         if not obj["spec"].get("manualSelector"):
+            template = obj["spec"]["template"]["metadata"]
+            inherited = "labels" in template and obj["metadata"].get("labels") is template["labels"]
             _generate_selector(obj)
-            _default_labels(obj)
+            if inherited:
+                obj["metadata"]["labels"] = template["labels"]
+
+    def canonicalize(self, obj: JsonObject) -> None:
+        _default_labels(obj)
+        if labels := obj["metadata"].get("labels"):
+            obj["metadata"]["labels"] = dict(labels)  # Stop sharing the map with the template.
 
     def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
         return batch.validate_job(obj)
@@ -77,9 +85,10 @@ def _default_failure_policy(spec: JsonObject) -> None:
 
 
 def _default_labels(obj: JsonObject) -> None:
+    """Share the template's labels with an unlabeled Job, so that it also inherits the generated ones."""
     labels = apps.template_labels(obj["spec"]["template"])
     if labels and not obj["metadata"].get("labels"):
-        obj["metadata"]["labels"] = dict(labels)
+        obj["metadata"]["labels"] = labels
 
 
 def _generate_selector(job: JsonObject) -> None:

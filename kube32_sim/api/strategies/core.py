@@ -98,6 +98,7 @@ class NamespaceStrategy(Strategy):
 
     def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
         keep_all_but_status(obj, old)
+        obj["status"] = {"phase": "Active", **obj["status"]}
 
     def mark_deleting(self, obj: JsonObject) -> None:
         obj["metadata"].pop("deletionGracePeriodSeconds", None)

@@ -64,6 +64,8 @@ _STRUCTS = {"involvedObject": _REFERENCE, "related": _REFERENCE, "source": ("Com
 def _as_go(key: str, value: Any) -> Any:
     """A value as refusals show it: the fields of structures have their names in Go, and are all told."""
     fields = _STRUCTS.get(key)
+    if fields is None and value is None and "Time" not in key:
+        return 0 if key == "count" else ""
     if fields is None or (value is None and key == "related"):
         return value
     given = {name.lower(): item for name, item in (value or {}).items()}

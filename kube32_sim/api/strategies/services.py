@@ -96,6 +96,10 @@ class Service(SpecStrategy):
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
         return validate_service_status(obj)
 
+    def canonicalize(self, obj: JsonObject) -> None:
+        if not _has_address(obj["spec"]):  # Copy the spec: a status update shares it with the stored object.
+            obj["spec"] = {key: value for key, value in obj["spec"].items() if key != "internalTrafficPolicy"}
+
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
         if context.subresource == "status":
             return warnings.balancer_warnings(obj)

@@ -91,20 +91,12 @@ def _topology(expression: JsonObject, path: str) -> list[FieldError]:
     return found + [invalid_value(f"{path}.key", key, why) for why in names.qualified_name(key)]
 
 
-def _parameters_fixed(new: JsonObject, old: JsonObject) -> list[FieldError]:
-    if (new.get("parameters") or {}) == (old.get("parameters") or {}):
-        return []
-    return [forbidden_field("parameters", "updates to parameters are forbidden.")]
-
-
 def storage_class_fixed(new: JsonObject, old: JsonObject) -> list[FieldError]:
-    found = _parameters_fixed(new, old)
-    if new.get("provisioner") != old.get("provisioner"):
-        found.append(forbidden_field("provisioner", "updates to provisioner are forbidden."))
-    if new.get("reclaimPolicy") != old.get("reclaimPolicy"):
-        found.append(forbidden_field("reclaimPolicy", "updates to reclaimPolicy are forbidden."))
-    mode = new.get("volumeBindingMode")
-    return found + immutable(mode, old.get("volumeBindingMode"), "volumeBindingMode")
+    parameters = dict(sorted((new.get("parameters") or {}).items())) or None  # Go prints maps in key order.
+    found = immutable(parameters, old.get("parameters") or None, "parameters")
+    for field in ("provisioner", "reclaimPolicy", "volumeBindingMode"):
+        found += immutable(new.get(field), old.get(field), field)
+    return found
 
 
 def validate_volume_attributes_class(obj: JsonObject) -> list[FieldError]:
@@ -115,10 +107,8 @@ def validate_volume_attributes_class(obj: JsonObject) -> list[FieldError]:
 
 
 def volume_attributes_class_fixed(new: JsonObject, old: JsonObject) -> list[FieldError]:
-    found: list[FieldError] = []
-    if new.get("driverName") != old.get("driverName"):
-        found.append(forbidden_field("driverName", "updates to driverName are forbidden."))
-    return found + _parameters_fixed(new, old)
+    changed = [field for field in ("driverName", "parameters") if new.get(field) != old.get(field)]
+    return [forbidden_field(field, f"updates to {field} are forbidden.") for field in changed]
 
 
 _ONE_SOURCE = "must specify exactly one of inlineVolumeSpec and persistentVolumeName"
