@@ -96,8 +96,11 @@ IngressSpec SuccessPolicy: rules
 #: Numbers and strings that are written even where they are missing, though the definitions call them optional.
 ALWAYS_WRITTEN = _table("""
 core.Event: reportingComponent reportingInstance
+NodeRuntimeHandler: name
 PodDisruptionBudgetStatus: currentHealthy desiredHealthy disruptionsAllowed expectedPods
 PriorityClass: value
+StatefulSetOrdinals: start
+StatefulSetSpec: serviceName
 StatefulSetStatus: availableReplicas
 """)
 
@@ -142,7 +145,6 @@ DaemonSetSpec DeploymentSpec ReplicaSetSpec StatefulSetSpec ReplicationControlle
 DaemonSetStatus: numberAvailable numberUnavailable observedGeneration updatedNumberScheduled
 DeploymentStatus: availableReplicas observedGeneration readyReplicas replicas unavailableReplicas updatedReplicas
 ReplicaSetStatus ReplicationControllerStatus: availableReplicas fullyLabeledReplicas observedGeneration readyReplicas
-StatefulSetOrdinals: start
 StatefulSetStatus: currentReplicas observedGeneration readyReplicas updatedReplicas
 ScaleSpec: replicas
 HorizontalPodAutoscalerStatus: currentReplicas
@@ -186,9 +188,12 @@ CustomResourceConversion:
 CustomResourceDefinitionVersion: deprecationWarning
 CustomResourceSubresourceScale: labelSelectorPath
 DeviceAttribute: string version
+DeviceClassSpec: extendedResourceName
+DeviceConstraint: distinctAttribute matchAttribute
 Endpoint: hostname nodeName zone
 EndpointAddress: nodeName
-EndpointPort: name protocol appProtocol
+EndpointPort: appProtocol
+discovery.EndpointPort: name protocol
 EphemeralContainer:
 ForZone ForNode:
 GRPCAction: service
@@ -196,10 +201,11 @@ GlusterfsPersistentVolumeSource: endpointsNamespace
 HPAScalingRules: selectPolicy
 HostPathVolumeSource: type
 ISCSIPersistentVolumeSource ISCSIVolumeSource: initiatorName
-IngressClassParametersReference: apiGroup namespace
+IngressClassParametersReference: apiGroup namespace scope
 IngressSpec: ingressClassName
 JSONSchemaProps: x-kubernetes-list-type x-kubernetes-map-type
 JobSpec: completionMode managedBy podReplacementPolicy
+JobStatus: failedIndexes
 LeaseSpec: holderIdentity preferredHolder strategy
 Lifecycle: stopSignal
 LocalVolumeSource: fsType
@@ -222,9 +228,11 @@ PodResourceClaimStatus: resourceClaimName
 PodSchedulingGroup: podGroupName
 PodSecurityContext: fsGroupChangePolicy seLinuxChangePolicy supplementalGroupsPolicy
 PodSpec: hostnameOverride preemptionPolicy runtimeClassName
+PortStatus IngressPortStatus: error
 Preconditions: resourceVersion uid
 PriorityClass: preemptionPolicy
-ResourceSliceSpec: nodeName
+ResourceHealth: message
+ResourceSliceSpec Device: nodeName
 Rule: scope
 RuleWithOperations NamedRuleWithOperations: scope
 SecurityContext: procMount
