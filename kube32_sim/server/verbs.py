@@ -39,8 +39,6 @@ from kube32_sim.storage.interface import Compacted, JsonObject, Unavailable
 from kube32_sim.storage.watching import Hub
 
 READING = frozenset(("get", "list", "watch"))
-LARGE = 256 << 10
-"""Bytes of a body from which it is worth asking early whether the object is too large."""
 
 
 class Verbs:
@@ -216,8 +214,6 @@ class Verbs:
             validation = STRICT  # what is passed over would not do what was meant, and nobody finds it stored
         obj, warnings = bodies.decode_body(data, kind, row or call.row, validation)
         call.warnings.extend(warnings)
-        if len(data) > LARGE and call.info.verb == "create" and call.row.stored:
-            self._registry.steps.check_size(obj)  # before much is made of what cannot be stored
         return obj, warnings
 
     async def _create(self, call: Call) -> web.StreamResponse:
@@ -290,6 +286,7 @@ class Verbs:
 
     async def _delete(self, call: Call) -> web.StreamResponse:
         wanted = await self._delete_options(call)
+        call.warnings.extend(self._registry.deletion_warnings(call.row, wanted))  # Also sent if the delete fails.
         doing = self._registry if call.row.stored else self._registry.own
         result = await doing.delete(call.asked(), wanted)
         if not result.removed or call.row.strategy.returns_deleted:
