@@ -124,7 +124,7 @@ _APPS = (
     _Kind("ControllerRevision"),
     _Kind("DaemonSet", "ds", "all", subs=_STATUS, generation=True),
     _Kind("Deployment", "deploy", "all", subs=_SCALE, generation=True),
-    _Kind("ReplicaSet", "rs", "all", subs=_SCALE, fields="status.replicas", generation=True),
+    _Kind("ReplicaSet", "rs", "all", subs=_SCALE, generation=True),
     _Kind("StatefulSet", "sts", "all", subs=_SCALE, generation=True),
 )
 
@@ -138,12 +138,7 @@ _AUTHORIZATION = (
 _NETWORKING = (
     _Kind("Ingress", "ing", subs=_STATUS, generation=True),
     _Kind("IngressClass", namespaced=False, generation=True),
-    _Kind(
-        "IPAddress",
-        "ip",
-        namespaced=False,
-        fields="spec.parentRef.group spec.parentRef.resource spec.parentRef.namespace spec.parentRef.name",
-    ),
+    _Kind("IPAddress", "ip", namespaced=False),
     _Kind("NetworkPolicy", "netpol", generation=True),
     _Kind("ServiceCIDR", namespaced=False, subs=_STATUS),
 )

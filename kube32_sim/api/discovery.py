@@ -166,8 +166,8 @@ def _subresource(row: ResourceType, sub: Subresource) -> JsonObject:
     }
 
 
-def aggregated(table: ResourceTable, *, core: bool, version: str, read_only: Storages = ()) -> JsonObject:
-    """Everything under `/api` (core) or `/apis` in one document; version: `v2` or `v2beta1`."""
+def aggregated(table: ResourceTable, *, core: bool, read_only: Storages = ()) -> JsonObject:
+    """Everything under `/api` (core) or `/apis` in one document."""
     items = [
         {
             "metadata": {"name": group} if group else {},
@@ -183,8 +183,7 @@ def aggregated(table: ResourceTable, *, core: bool, version: str, read_only: Sto
         for group, versions in groups_in_order(table).items()
         if core == (not group)
     ]
-    api_version = f"apidiscovery.k8s.io/{version}"
-    return {"kind": "APIGroupDiscoveryList", "apiVersion": api_version, "metadata": {}, "items": items}
+    return {"kind": "APIGroupDiscoveryList", "apiVersion": "apidiscovery.k8s.io/v2", "metadata": {}, "items": items}
 
 
 def _response_kind(row: ResourceType, kind: str, group: str, version: str) -> JsonObject:
@@ -270,7 +269,7 @@ class Discovery:
     def _compute(self, prefix: str, group: str, version: str, aggregated_version: str) -> JsonObject:
         if aggregated_version and not group and not version:
             core = prefix == "api"
-            return aggregated(self._table, core=core, version=aggregated_version, read_only=self._read_only)
+            return aggregated(self._table, core=core, read_only=self._read_only)
         if version:
             return resource_list(self._table, group, version, self._read_only)
         if group:

@@ -143,6 +143,8 @@ def _is_namespace(path: str, row: ResourceType) -> bool:
 def _unknown_field(path: str, row: ResourceType) -> ApiError:
     if row.kind == "Job" and row.group == "batch":
         return bad_request(f"field label {go_value(path)} not supported for Job")
+    if row.kind == "ResourceSlice" and row.group == "resource.k8s.io":
+        return bad_request(f"field label not supported for {row.api_version}, Kind={row.kind}: {path}")
     if row.fields or row.names_in_list:
         return bad_request(f"field label not supported: {path}")
     known = '"metadata.name", "metadata.namespace"'

@@ -27,7 +27,6 @@ _ROUTE_STREAMS = (*_ROUTE, f"{JSON}{STREAM}", f"{PROTOBUF}{STREAM}")
 ENCODINGS: dict[str, Encoding] = {JSON: "json", YAML: "yaml", PROTOBUF: "protobuf"}
 _META = frozenset(("v1", "v1beta1"))
 _FORMS = {"Table": "table", "PartialObjectMetadata": "partial", "PartialObjectMetadataList": "partial-list"}
-_DISCOVERY_VERSIONS = frozenset(("v2", "v2beta1"))
 
 
 class Accepted(NamedTuple):
@@ -218,12 +217,18 @@ def error_form(accept: str) -> Accepted:
     return _pick(accept, _no_form) or PLAIN
 
 
+@lru_cache(maxsize=128)
+def accepts_status(accept: str) -> bool:
+    """Return whether an Accept header allows a plain Status. If not, upstream sends errors as indented JSON."""
+    return not accept or _pick(accept, _no_form) is not None
+
+
 def _discovery_form(wanted: dict[str, str], _: str) -> tuple[str, str] | None:
     if not wanted:
         return "object", ""
     version = wanted.get("v", "")
     fits = wanted.get("as") == "APIGroupDiscoveryList" and wanted.get("g") == "apidiscovery.k8s.io"
-    return ("discovery", version) if fits and version in _DISCOVERY_VERSIONS else None
+    return ("discovery", version) if fits and version == "v2" else None
 
 
 @lru_cache(maxsize=128)

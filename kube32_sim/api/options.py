@@ -164,7 +164,7 @@ def list_options(query: Query, row: ResourceType, *, watch: bool = False, name: 
     labels = parse_labels(_first(query, "labelSelector"))
     version, match, continue_ = (_first(query, key) for key in ("resourceVersion", "resourceVersionMatch", "continue"))
     initial = _bool(query, "sendInitialEvents")
-    errors = _watch_errors(match, continue_, initial) if watch else _list_errors(match, version, continue_, initial)
+    errors = (_watch_errors if watch else _list_errors)(match, version, continue_, initial)
     _refuse("ListOptions", errors)
     fields = select_fields(_first(query, "fieldSelector"), row)
     if name:
@@ -209,7 +209,9 @@ def _list_errors(match: str, version: str, continue_: str, initial: bool | None)
     return errors
 
 
-def _watch_errors(match: str, continue_: str, initial: bool | None) -> list[FieldError]:
+def _watch_errors(match: str, version: str, continue_: str, initial: bool | None) -> list[FieldError]:
+    if initial is None and not match and version in ("", "0"):
+        initial, match = True, _NOT_OLDER  # Upstream applies these defaults before validation.
     errors = []
     field = "resourceVersionMatch"
     if initial is not None and match != _NOT_OLDER:

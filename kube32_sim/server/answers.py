@@ -100,9 +100,10 @@ async def finish(request: web.BaseRequest, response: web.Response) -> None:
     if not isinstance(body, bytes) or not body:
         return
     encoding = encoding_of(response.headers["Content-Type"])
-    if encoding == "json" and (response.status >= 400 or request.rel_url.raw_path.startswith("/api")):
+    failed = response.status >= 400
+    if encoding == "json" and (failed or request.rel_url.raw_path.startswith("/api")):
         # Only API objects pass through upstream's serializer; /version, OpenAPI and OpenID documents do not.
-        if wants_pretty(request):
+        if wants_pretty(request) or (failed and not media.accepts_status(request.headers.get("Accept", ""))):
             encoding = "pretty"
         elif not body.endswith(b"\n"):  # Lists already have the newline, which saves copying them.
             body = response.body = body + b"\n"

@@ -471,7 +471,7 @@ def test_the_rest_of_networking() -> None:
 def test_configuration() -> None:
     assert cells("", "ConfigMap", data={"a": "", "b": ""}, binaryData={"c": ""}) == ["x", 3, "60m"]
     assert cells("", "Secret", type="Opaque", data={"a": ""}) == ["x", "Opaque", 1, "60m"]
-    assert cells("", "ServiceAccount") == ["x", 0, "60m"]
+    assert cells("", "ServiceAccount") == ["x", "60m"]
     assert cells("", "Namespace", status={"phase": "Active"}) == ["x", "Active", "60m"]
     quota = {"hard": {"pods": "4", "limits.cpu": "2", "cpu": "1"}, "used": {"pods": "1", "cpu": "500m"}}
     assert cells("", "ResourceQuota", status=quota)[1:3] == ["cpu: 500m/1, pods: 1/4", "limits.cpu: 0/2"]

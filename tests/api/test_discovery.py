@@ -132,8 +132,8 @@ def test_aggregated(table: ResourceTable) -> None:
         "responseKind": {"group": "policy", "version": "v1", "kind": "Eviction"},
         "verbs": ["create"],
     }
-    apis = get(discovery, "/apis", Accepted("discovery", "v2beta1"))
-    assert apis["apiVersion"] == "apidiscovery.k8s.io/v2beta1"
+    apis = get(discovery, "/apis", Accepted("discovery", "v2"))
+    assert apis["apiVersion"] == "apidiscovery.k8s.io/v2"
     assert [item["metadata"]["name"] for item in apis["items"]][:2] == ["apiregistration.k8s.io", "apps"]
     assert apis["items"][1]["versions"][0]["freshness"] == "Current"
 

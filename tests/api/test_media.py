@@ -132,7 +132,7 @@ def test_discovery_forms() -> None:
     accepted = media.negotiate_discovery(both, aggregated=True)
     assert (accepted.form, accepted.version, accepted.content_type) == ("discovery", "v2", AGGREGATED)
     old = media.negotiate_discovery(f"{OLD_AGGREGATED},application/json", aggregated=True)
-    assert (old.version, old.content_type) == ("v2beta1", OLD_AGGREGATED)
+    assert old == media.PLAIN
     assert media.negotiate_discovery(both, aggregated=False) == media.PLAIN
     assert media.negotiate_discovery("", aggregated=True) == media.PLAIN
     with pytest.raises(ApiError):

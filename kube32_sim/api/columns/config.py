@@ -20,7 +20,7 @@ def _secret(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _service_account(obj: JsonObject) -> Sequence[Cell]:
-    return name_of(obj), len(obj.get("secrets") or ()), age_of(obj)
+    return name_of(obj), age_of(obj)
 
 
 def _resource_quota(obj: JsonObject) -> Sequence[Cell]:
@@ -89,9 +89,7 @@ COLUMNS = {
     ("", "Secret"): Columns(
         (NAME, text("Type", "What kind of secret it is."), text("Data", "How many entries there are."), AGE), _secret
     ),
-    ("", "ServiceAccount"): Columns(
-        (NAME, text("Secrets", "How many secrets the account may use."), AGE), _service_account
-    ),
+    ("", "ServiceAccount"): Columns((NAME, AGE), _service_account),
     ("", "ResourceQuota"): Columns(
         (
             NAME,

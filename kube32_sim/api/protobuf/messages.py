@@ -88,7 +88,6 @@ _RENAMED = {
 _ALIASES = {
     ("policy/v1beta1", "Eviction"): "k8s.io.api.policy.v1.Eviction",
     ("meta.k8s.io/v1beta1", "PartialObjectMetadata"): f"{META}.PartialObjectMetadata",
-    ("apidiscovery.k8s.io/v2beta1", "APIGroupDiscoveryList"): "k8s.io.api.apidiscovery.v2.APIGroupDiscoveryList",
 }
 
 Shape = Literal["one", "list", "map", "embedded"]
