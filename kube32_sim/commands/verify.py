@@ -6,8 +6,10 @@ Nothing is written anywhere else.  Each pod takes the whole way of a create requ
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from copy import deepcopy
 from typing import TYPE_CHECKING, Any
 
+from kube32_sim.api.strategies.pod_preparation import unmerge_label_keys
 from kube32_sim.client import NAMESPACES, PODS
 from kube32_sim.preview.boards import at_rest, revision_of
 from kube32_sim.preview.kube32 import Kube32Placer
@@ -112,7 +114,8 @@ async def _difference(cluster: Cluster, placement: Placement) -> str:
 async def create(cluster: Cluster, pod: WantedPod) -> JsonObject:
     """As a client would send it; under a name that is surely free."""
     metadata = {key: value for key, value in pod.obj["metadata"].items() if key != "name"}
-    obj = {"metadata": {**metadata, "generateName": "preview-"}, "spec": pod.obj["spec"]}
+    obj = {"metadata": {**metadata, "generateName": "preview-"}, "spec": deepcopy(pod.obj["spec"])}
+    unmerge_label_keys(obj)
     return await cluster.client.create(PODS, pod.namespace, obj)
 
 

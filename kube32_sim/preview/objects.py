@@ -7,6 +7,7 @@ of all kinds (`api.builtin`) stays out of this: loading it takes as long as all 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from copy import deepcopy
 from types import MappingProxyType
 from typing import Any
 
@@ -17,6 +18,7 @@ from kube32_sim.api.errors import failures_of
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.api.strategies import batch, config, core, pods, workloads
 from kube32_sim.api.strategies.base import Context, Lookup, Strategy
+from kube32_sim.api.strategies.pod_preparation import unmerge_label_keys
 from kube32_sim.api.validation.meta import validate_metadata
 from kube32_sim.preview.manifests import Manifest
 from kube32_sim.preview.placements import JsonObject, PreviewError
@@ -97,10 +99,13 @@ def _meant(manifest: Manifest) -> str:
 def accepted(manifest: Manifest, row: ResourceType, cluster: Lookup) -> JsonObject:
     """The object as it would be stored, with a name, apiVersion and kind; shares nothing that may change.
 
+    A Pod is validated but returned unprepared, because `admission.admit` prepares every pod.
+
     Raises PreviewError with a line for everything that is wrong.
     """
     obj = _decoded(manifest, row)
     metadata = obj.setdefault("metadata", {})
+    stored_uid = metadata.get("uid")  # Set if the manifest was exported from a cluster.
     for name in (*_GIVEN_BY_SERVER, *_GIVEN_WHEN_DELETED):
         metadata.pop(name, None)
     if row is not NODE:  # which is registered with what it has
@@ -114,11 +119,14 @@ def accepted(manifest: Manifest, row: ResourceType, cluster: Lookup) -> JsonObje
     else:
         metadata["name"] = f"{metadata['generateName']}0"
     if row is not POD:  # nobody refers to a pod
-        metadata["uid"] = UID
+        metadata["uid"] = stored_uid or UID  # A stored Job's generated selector contains its UID.
     elif spec := obj.get("spec"):  # they were added to a running one
         spec.pop("ephemeralContainers", None)
+        if stored_uid:
+            unmerge_label_keys(obj)
     row.strategy.default(obj)
-    return checked(obj, row, cluster, manifest.title)
+    checked(deepcopy(obj) if row is POD else obj, row, cluster, manifest.title)
+    return obj
 
 
 def as_stored(manifest: Manifest, row: ResourceType) -> tuple[JsonObject, list[str]]:

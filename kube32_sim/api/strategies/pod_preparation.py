@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from kube32_sim.api.validation.pod_annotations import annotated_profiles
@@ -15,27 +15,38 @@ _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 def merge_label_keys(pod: JsonObject) -> None:
     """Write what `matchLabelKeys` and `mismatchLabelKeys` mean for this pod's labels into its selectors."""
+    for term, added in _label_key_requirements(pod):
+        selector = term["labelSelector"]
+        term["labelSelector"] = {**selector, "matchExpressions": [*(selector.get("matchExpressions") or ()), *added]}
+
+
+def unmerge_label_keys(pod: JsonObject) -> None:
+    """Undo `merge_label_keys` so that a stored pod can be created again; merging twice fails validation."""
+    for term, added in _label_key_requirements(pod):
+        expressions = list(term["labelSelector"].get("matchExpressions") or ())
+        for requirement in added:
+            # Ignore the values, because the pod may have been relabeled since it was created.
+            matches = [
+                i for i, one in enumerate(expressions) if {**one, "values": requirement["values"]} == requirement
+            ]
+            if matches:
+                del expressions[matches[-1]]
+        term["labelSelector"] = {**term["labelSelector"], "matchExpressions": expressions}
+
+
+def _label_key_requirements(pod: JsonObject) -> Iterator[tuple[JsonObject, list[JsonObject]]]:
+    """Yield each affinity term and spread constraint with the requirements that its label keys add."""
     spec, labels = pod["spec"], pod["metadata"].get("labels") or {}
-    affinity = spec.get("affinity") or {}
+    terms = list(spec.get("topologySpreadConstraints") or ())
     for kind in ("podAffinity", "podAntiAffinity"):
-        terms = affinity.get(kind) or {}
-        for weighted in terms.get(_PREFERRED) or ():
-            _merge(weighted.get("podAffinityTerm") or {}, labels)
-        for term in terms.get(_REQUIRED) or ():
-            _merge(term, labels)
-    for constraint in spec.get("topologySpreadConstraints") or ():
-        _merge(constraint, labels)
-
-
-def _merge(owner: JsonObject, labels: JsonObject) -> None:
-    selector = owner.get("labelSelector")
-    if selector is None:
-        return
-    added = _requirements(owner.get("matchLabelKeys") or (), "In", labels)
-    added += _requirements(owner.get("mismatchLabelKeys") or (), "NotIn", labels)
-    if added:
-        expressions = [*(selector.get("matchExpressions") or ()), *added]
-        owner["labelSelector"] = {**selector, "matchExpressions": expressions}
+        affinity = (spec.get("affinity") or {}).get(kind) or {}
+        terms += [weighted.get("podAffinityTerm") or {} for weighted in affinity.get(_PREFERRED) or ()]
+        terms += affinity.get(_REQUIRED) or ()
+    for term in terms:
+        added = _requirements(term.get("matchLabelKeys") or (), "In", labels)
+        added += _requirements(term.get("mismatchLabelKeys") or (), "NotIn", labels)
+        if added and term.get("labelSelector") is not None:
+            yield term, added
 
 
 def _requirements(keys: Sequence[str], operator: str, labels: JsonObject) -> list[JsonObject]:
