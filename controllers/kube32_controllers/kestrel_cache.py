@@ -83,7 +83,7 @@ class KestrelCache(SchedulerCache):
     def _put(self, site: Site) -> None:
         name = site.node.name
         old, self._sites[name] = self._sites.get(name), site
-        if old is not None and old.node == site.node and not site.reports:
+        if old is not None and old.node == site.node and not (site.reports or old.reports):
             return
         self._domains.replace(old, site)
         if old is not None and (old.node.zone, old.zoned) == (site.node.zone, site.zoned):

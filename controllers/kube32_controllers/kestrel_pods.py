@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from kube32_controllers.scheduler_cache import PodRecord, is_unsettled, key_of, scheduled_condition, waits_for_node
+from kube32_controllers.scheduler_cache import PodRecord, key_of, scheduled_condition, waits_for_node
 from kube32_sim.api import quantity
-from kube32_sim.api.pod_state import terminating
+from kube32_sim.api.pod_state import is_unsettled, terminating
 from kube32_sim.api.requests import declared, pod_totals
 from kube32_sim.kestrel.models import PodSpec
 from kube32_sim.translation.beyond import Problem

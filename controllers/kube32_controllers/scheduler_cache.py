@@ -12,13 +12,14 @@ from itertools import count
 from typing import Any, Protocol
 
 from kube32_controllers.scheduler_figures import node_figures, pod_request
-from kube32_sim.api.pod_state import SCHEDULER_NAMES, finished
+from kube32_sim.api.pod_state import SCHEDULER_NAMES, finished, is_unsettled
 from kube32_sim.causes import Placement
 from kube32_sim.kestrel.choosing import Chooser
 from kube32_sim.kestrel.filters import evaluate, no_fit
 from kube32_sim.kestrel.models import Node, Request
 from kube32_sim.kestrel.nodes import NodeTable
 from kube32_sim.kestrel.profiles import KUBE32
+from kube32_sim.translation.reports import reports_free
 
 JsonObject = dict[str, Any]
 
@@ -94,17 +95,6 @@ def scheduled_condition(pod: JsonObject) -> JsonObject:
     return {}
 
 
-def is_unsettled(status: JsonObject) -> bool:
-    """Whether a pod is Pending, or has a container that waits: no report of its node can include it."""
-    if status.get("phase", "Pending") == "Pending":
-        return True
-    statuses: list[JsonObject] = [
-        *(status.get("containerStatuses") or ()),
-        *(status.get("initContainerStatuses") or ()),
-    ]
-    return any("waiting" in (container.get("state") or ()) for container in statuses)
-
-
 @dataclass(frozen=True, slots=True)
 class Decision:
     """node: where the pod goes; None where it fits nowhere, and `message` then says why.
@@ -131,7 +121,9 @@ class SchedulerCache:
         self.table = NodeTable(KUBE32)
         self.waiting: dict[str, PodRecord] = {}
         self.chooser = Chooser(self.table)
+        # Revision of each board's last report. Ordinary nodes have no entry: all their pods are subtracted.
         self._revisions: dict[str, int] = {}
+        self._bound: dict[str, set[str]] = {}
         self._pods: dict[str, PodRecord] = {}
         self._unreported: dict[str, dict[str, PodRecord]] = {}
         self._arrivals = count()
@@ -193,6 +185,8 @@ class SchedulerCache:
         elif stored.storage == NODES:
             if event.type == "DELETED":
                 self.drop_node(stored.key)
+            elif event.heartbeat and stored.key in self.table.nodes and stored.key not in self._revisions:
+                return
             elif not event.heartbeat or stored.key in self._unreported or self._is_older(stored.key, stored.revision):
                 self.put_node(stored.object(), stored.revision)
             else:
@@ -202,26 +196,38 @@ class SchedulerCache:
 
     def put_node(self, obj: JsonObject, revision: int) -> None:
         node = node_figures(obj)
-        if self._is_older(node.name, revision):  # a report was taken back, and no pod is known to be in this one
-            pods = {key: pod for key, pod in self._pods.items() if pod.node == node.name}
-            self._unreported[node.name] = pods
-        self._settle(node, revision)
-        self._revisions[node.name] = revision
+        is_board = reports_free(obj)
+        if not is_board or self._is_older(node.name, revision):  # An older revision means a rolled-back write.
+            self._forget_report(node.name)
+        if is_board:
+            self._revisions[node.name] = revision
+        self._settle(node)
         self.table.put(node)
+
+    def _forget_report(self, name: str) -> None:
+        """Mark all pods of a node as not included in its allocatable."""
+        if self._revisions.pop(name, None) is not None:
+            for key in self._bound.get(name, ()):
+                pod = self._unreported.setdefault(name, {})[key] = self._pods[key]
+                pod.counted = True
+
+    def _is_unreported(self, pod: PodRecord) -> bool:
+        revision = self._revisions.get(pod.node)
+        return pod.unsettled or revision is None or pod.revision > revision
 
     def _is_older(self, name: str, revision: int) -> bool:
         return revision < self._revisions.get(name, 0)
 
     def drop_node(self, name: str) -> None:
-        self._revisions.pop(name, None)
+        self._forget_report(name)
         self.table.drop(name)
 
-    def _settle(self, node: Node, revision: int) -> None:
+    def _settle(self, node: Node) -> None:
         """Drop the pods that the node's new report includes, and subtract the others."""
         pods = self._unreported.pop(node.name, None)
         if not pods:
             return
-        left = {key: pod for key, pod in pods.items() if pod.unsettled or pod.revision > revision}
+        left = {key: pod for key, pod in pods.items() if self._is_unreported(pod)}
         for key, pod in pods.items():
             pod.counted = key in left
         if left:
@@ -269,9 +275,13 @@ class SchedulerCache:
 
     def _place(self, old: PodRecord | None, new: PodRecord | None) -> None:
         """Let a pod's new state take the place of the old one in every index: the only way in and out."""
+        if old is not None and old.node:
+            self._bound[old.node].remove(old.key)
+            if not self._bound[old.node]:
+                del self._bound[old.node]
         if new is not None and new.node:
-            revision = self._revisions.get(new.node)
-            new.counted = new.unsettled or revision is None or new.revision > revision
+            self._bound.setdefault(new.node, set()).add(new.key)
+            new.counted = self._is_unreported(new)
         if old is not None and old.counted and new is not None and new.counted and _same_weight(old, new):
             self._unreported[new.node][new.key] = new
             return

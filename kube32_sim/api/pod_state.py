@@ -18,6 +18,17 @@ def finished(pod: JsonObject) -> bool:
     return (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
 
 
+def is_unsettled(status: JsonObject) -> bool:
+    """Whether a pod is Pending, or has a container that waits: no report of its node can include it."""
+    if status.get("phase", "Pending") == "Pending":
+        return True
+    statuses: list[JsonObject] = [
+        *(status.get("containerStatuses") or ()),
+        *(status.get("initContainerStatuses") or ()),
+    ]
+    return any("waiting" in (container.get("state") or ()) for container in statuses)
+
+
 def active(pod: JsonObject) -> bool:
     return not terminating(pod) and not finished(pod)
 

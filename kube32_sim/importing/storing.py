@@ -23,7 +23,7 @@ from kube32_sim.importing.conflicts import Fate, OnConflict, fate
 from kube32_sim.importing.judging import JsonObject, Judged
 from kube32_sim.importing.ordering import NAMESPACES, rank, waves
 from kube32_sim.importing.telling import refusal, some
-from kube32_sim.importing.translating import NODES, Translator, adopt
+from kube32_sim.importing.translating import NODES, Translator, adopt, index_external_board_pods
 from kube32_sim.importing.writing import in_place_of, namespace, still
 from kube32_sim.registry.asked import Asked, Hooks
 from kube32_sim.registry.registry import Registry
@@ -70,6 +70,7 @@ class Storing:
         self._store = registry.store
         self._hooks = hooks
         self._objects = objects
+        self._board_pods = index_external_board_pods(objects)
         self._translator = translator if how.foreign else None
         self._how = how
         self._now = registry.clock.timestamp()
@@ -351,7 +352,7 @@ class Storing:
 
     def _take_node(self, node: JsonObject) -> None:
         name = node["metadata"]["name"]
-        if adopt(node, self._how.played):
+        if adopt(node, self._how.played, map(orjson.loads, self._board_pods.get(name, ()))):
             self._outcome.off.append(name)
         if name not in self._how.played:
             self._outcome.nodes.append(name)

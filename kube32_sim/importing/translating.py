@@ -9,10 +9,11 @@ Nodes of a real cluster have no board behind them: an annotation says as what th
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+import orjson
 from kube32_controllers.daemonset import HASH_LABEL as DAEMON_HASH
 from kube32_controllers.deployment_controller import HASH_LABEL as DEPLOYMENT_HASH
 from kube32_controllers.pod_control import controlling, template_hash
@@ -20,8 +21,10 @@ from kube32_controllers.pod_control import controlling, template_hash
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.api.rollouts import ROLLED_OUT
 from kube32_sim.api.steering import FAULT, RUNS_AS
+from kube32_sim.importing.judging import Judged
 from kube32_sim.kubelet.node_keeper import is_ready
 from kube32_sim.kubelet.played import description
+from kube32_sim.translation.reports import reports_free, simulated
 
 JsonObject = dict[str, Any]
 
@@ -130,10 +133,20 @@ def _without_hash(template: JsonObject) -> JsonObject:
     return {**template, "metadata": {**metadata, "labels": labels}}
 
 
-def adopt(node: JsonObject, played: Iterable[str]) -> bool:
+def index_external_board_pods(objects: Sequence[Judged]) -> dict[str, list[bytes]]:
+    """Group the encoded pods of non-simulated boards by node name. Pods are decoded only if there is such a board."""
+    nodes = (orjson.loads(one.raw) for one in objects if one.row.storage == NODES)
+    pods = {node["metadata"]["name"]: list[bytes]() for node in nodes if reports_free(node) and not simulated(node)}
+    for one in objects if pods else ():
+        if one.row.storage == PODS and (name := orjson.loads(one.raw)["spec"].get("nodeName")) in pods:
+            pods[name].append(one.raw)
+    return pods
+
+
+def adopt(node: JsonObject, played: Iterable[str], pods: Iterable[JsonObject]) -> bool:
     """Say in a node's annotations as what it is run; answers whether it is off, as it was when it was saved.
 
-    played: the names of the nodes that boards run already.
+    played: the names of the nodes that boards run already.  pods: the pods bound to the node.
     """
     metadata = node["metadata"]
     if metadata["name"] in played:
@@ -142,6 +155,6 @@ def adopt(node: JsonObject, played: Iterable[str]) -> bool:
     off = not is_ready(node) and FAULT not in annotations
     if off:
         annotations[FAULT] = "stopped"
-    annotations.setdefault(RUNS_AS, description(node))
+    annotations.setdefault(RUNS_AS, description(node, pods))
     metadata["annotations"] = annotations
     return off

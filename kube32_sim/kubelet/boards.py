@@ -84,6 +84,11 @@ class Profile:
         """Whether it says all that the node tells of itself; else the Node does (`played`)."""
         return bool(self.cores)
 
+    @property
+    def reports_free(self) -> bool:
+        """Whether the kubelet subtracts running pods from allocatable, as only kube32 boards do."""
+        return self.chip is not None
+
     def capacity(self) -> dict[str, int]:
         """What the node has: its status.capacity."""
         amounts = {

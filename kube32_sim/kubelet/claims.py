@@ -104,9 +104,11 @@ def _counts(wanted: Amounts) -> Amounts:
 
 
 def free(profile: Profile, requests: Iterable[Amounts]) -> Amounts:
-    """What is left for more pods: status.allocatable as a board measures it, never below 0."""
-    used = usage(requests)
+    """Return `status.allocatable`: constant on an ordinary node, net of `requests` (at least 0) on a board."""
     rest = profile.allocatable()
+    if not profile.reports_free:
+        return rest
+    used = usage(requests)
     for name in rest:
         if name not in IGNORED and name in used:
             rest[name] = max(0, rest[name] - used[name])

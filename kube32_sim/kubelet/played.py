@@ -2,23 +2,25 @@
 
 An annotation of the Node says as what: a profile of the simulator's own, where it was one of its boards, or what its
 kubelet had reported as allocatable, before anything was taken off for the pods that run there.  A node of the latter
-kind keeps its labels, addresses and nodeInfo; its board reports what is free, and that it is well.
+kind keeps its labels, addresses and nodeInfo; its allocatable stays constant unless it is a kube32 board.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
 import orjson
 
 from kube32_sim.api import quantity
+from kube32_sim.api.pod_state import finished, is_unsettled
 from kube32_sim.api.requests import Amounts
 from kube32_sim.api.steering import RUNS_AS
 from kube32_sim.kubelet.boards import Profile, profiles
-from kube32_sim.kubelet.claims import IGNORED
+from kube32_sim.kubelet.claims import IGNORED, pod_requests, usage
 from kube32_sim.kubelet.node_object import kind_of
+from kube32_sim.translation.reports import reports_free
 
 JsonObject = dict[str, Any]
 
@@ -32,6 +34,11 @@ class PlayedProfile(Profile):
 
     total: Mapping[str, int] = field(default_factory=dict)
     for_pods: Mapping[str, int] = field(default_factory=dict)
+    is_board: bool = False
+
+    @property
+    def reports_free(self) -> bool:
+        return self.is_board
 
     def capacity(self) -> Amounts:
         return dict(self.total)
@@ -40,13 +47,26 @@ class PlayedProfile(Profile):
         return dict(self.for_pods)
 
 
-def description(node: JsonObject) -> str:
-    """What the annotation of a node is to say: the name of a profile, or what is allocatable, in JSON."""
+def description(node: JsonObject, pods: Iterable[JsonObject] = ()) -> str:
+    """Return the runs-as annotation: a node type, or the allocatable resources of the empty node as JSON.
+
+    Args:
+        node: The Node object.
+        pods: The pods bound to it. Only read for an external board, which has already subtracted those that run.
+    """
     kind = kind_of(node)
     if kind:
         return kind
     status = node.get("status") or {}
-    return orjson.dumps(status.get("allocatable") or status.get("capacity") or {}).decode()
+    capacity = status.get("capacity") or {}
+    allocatable = dict(status.get("allocatable") or capacity)
+    if reports_free(node):
+        running = (pod for pod in pods if not finished(pod) and not is_unsettled(pod.get("status") or {}))
+        for name, used in usage(map(pod_requests, running)).items():
+            if name in allocatable and name not in IGNORED:
+                total = quantity.value(allocatable[name]) + used
+                allocatable[name] = str(min(total, quantity.value(capacity[name])) if name in capacity else total)
+    return orjson.dumps(allocatable).decode()
 
 
 def profile_of(node: JsonObject) -> Profile | None:
@@ -77,6 +97,7 @@ def described_by(text: str, node: JsonObject) -> Profile | None:
         system=0,
         storage=0,
         host_ip=_host_ip(status),
+        is_board=reports_free(node),
         total=total or for_pods,
         for_pods={name: amount for name, amount in for_pods.items() if name not in IGNORED},
     )

@@ -15,7 +15,7 @@ from kube32_sim.storage.interface import Store
 
 JsonObject = dict[str, Any]
 
-NODES, LEASES = ("", "nodes"), ("coordination.k8s.io", "leases")
+NODES, PODS, LEASES = ("", "nodes"), ("", "pods"), ("coordination.k8s.io", "leases")
 
 
 def running_nodes(store: Store, now: float) -> Iterator[tuple[str, Profile]]:
@@ -28,14 +28,15 @@ def running_nodes(store: Store, now: float) -> Iterator[tuple[str, Profile]]:
         node = stored.object()
         played = RUNS_AS in (node["metadata"].get("annotations") or {})
         if played or fault_of(node).kind or _is_renewed(store, stored.name, now):
-            profile = _profile(node)
+            profile = _profile(store, node)
             if profile is not None:
                 yield stored.name, profile
 
 
-def _profile(node: JsonObject) -> Profile | None:
+def _profile(store: Store, node: JsonObject) -> Profile | None:
     annotations = node["metadata"].get("annotations") or {}
-    return profiles().get(kind_of(node)) or described_by(annotations.get(RUNS_AS) or description(node), node)
+    pods = (stored.object() for stored in store.by_field(PODS, "spec.nodeName", node["metadata"]["name"]))
+    return profiles().get(kind_of(node)) or described_by(annotations.get(RUNS_AS) or description(node, pods), node)
 
 
 def _is_renewed(store: Store, name: str, now: float) -> bool:

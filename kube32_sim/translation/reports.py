@@ -1,12 +1,17 @@
-"""Which nodes report as allocatable what is free on them, and which what pods may take in all."""
+"""Distinguish kube32 boards, whose allocatable is net of running pods, from ordinary nodes."""
 
 from __future__ import annotations
 
 from typing import Any
 
+from kube32_sim.api import quantity
 from kube32_sim.version import PROVIDER
 
 JsonObject = dict[str, Any]
+
+_BOARD_LABELS = ("kube32.io/board", "esp32.io/board")
+_BOARD_RESOURCES = ("esp32.io/", "esp.io/", "hardware.kube32.io/")
+_MICROCONTROLLER_MEMORY = range(16 << 10, 1 << 20)
 
 
 def simulated(node: JsonObject) -> str:
@@ -16,9 +21,18 @@ def simulated(node: JsonObject) -> str:
 
 
 def reports_free(node: JsonObject) -> bool:
-    """Whether a node's allocatable is what its kubelet measures as free, as kube32's do; others do not count pods."""
-    if simulated(node):
+    """Return whether the node is a kube32 board, which subtracts running pods from `status.allocatable`.
+
+    Keep `reportsFree` in `server/ui/objects.js` in sync with this function.
+    """
+    labels, status = node["metadata"].get("labels") or {}, node.get("status") or {}
+    if any(label in labels for label in _BOARD_LABELS) or labels.get("kubernetes.io/arch") == "xtensa":
         return True
-    status = node.get("status") or {}
-    named = (*(status.get("capacity") or ()), *(status.get("allocatable") or ()))
-    return any(name.startswith("esp32.io/") for name in named)
+    resources = {**(status.get("allocatable") or {}), **(status.get("capacity") or {})}
+    # A Linux node can advertise attached ESP32 hardware as extended resources.
+    if labels.get("kubernetes.io/os") != "linux" and any(name.startswith(_BOARD_RESOURCES) for name in resources):
+        return True
+    try:  # A script that acts as a board may report nothing but memory.
+        return quantity.value(str(resources.get("memory", 0))) in _MICROCONTROLLER_MEMORY
+    except quantity.QuantityError:
+        return False

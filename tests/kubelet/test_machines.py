@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api import quantity
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS
 from kube32_sim.cluster import Cluster
 from kube32_sim.kubelet import addresses
@@ -15,6 +14,7 @@ from kube32_sim.kubelet.boards import boards, machines
 from kube32_sim.kubelet.claims import admit, free
 from kube32_sim.kubelet.node_object import node_object
 from kube32_sim.options import LINUX
+from kube32_sim.preview.boards import cache_of
 from kube32_sim.preview.kestrel import KestrelPlacer
 from kube32_sim.preview.kube32 import Kube32Placer
 from kube32_sim.preview.placements import ClusterState, WantedPod
@@ -50,8 +50,9 @@ async def seen(cluster: Cluster) -> list[tuple[str, str]]:
 
 
 async def memory_left(cluster: Cluster, node: str = "linux-0") -> int:
-    found = (await cluster.client.get(NODES, "", node))["status"]["allocatable"]["memory"]
-    return quantity.value(found)
+    """Return the free memory of a node as the scheduler counts it."""
+    cache = cache_of((await cluster.client.list(NODES)).items, (await cluster.client.list(PODS)).items)
+    return cache.table.nodes[node].free[0]
 
 
 # what it is
@@ -93,9 +94,9 @@ def test_a_machine_refuses_what_only_boards_have(resource: str) -> None:
     assert refused.message.endswith("requested: 1, used: 0, capacity: 0")
 
 
-def test_what_is_free_is_memory_alone() -> None:
+def test_allocatable_does_not_depend_on_running_pods() -> None:
     rest = free(MACHINE, [{"memory": 100 * MI, "cpu": 2}])
-    assert rest == MACHINE.allocatable() | {"memory": MACHINE.allocatable()["memory"] - 100 * MI}
+    assert rest == MACHINE.allocatable()
 
 
 # in a cluster
@@ -157,7 +158,7 @@ async def test_a_refusal_on_an_ordinary_node_is_told_in_the_pods_status() -> Non
 
 
 def machine(memory: int) -> JsonObject:
-    """An ordinary node that reports so much memory as free."""
+    """Build an ordinary node with this much allocatable memory."""
     node = node_object("linux-0", MACHINE, MACHINE.allocatable() | {"memory": memory}, 0.0)
     return {**node, "metadata": {**node["metadata"], "resourceVersion": "5"}}
 
@@ -176,15 +177,15 @@ def test_the_preview_places_a_chart_beside_boards() -> None:
     assert placer.place(WantedPod(pod("led", pod_spec({"esp32.io/gpio": "1"}))), details=True).node == "esp32-0"
 
 
-def test_the_preview_knows_that_an_ordinary_node_reports_what_is_free() -> None:
-    """Kestrel counts the pod that runs itself; its 10 GiB are not to be missing twice."""
+def test_preview_counts_a_running_pod_once_on_a_simulated_linux_node() -> None:
     running = pod("a", pod_spec({"memory": "10Gi"}, nodeName="linux-0")) | {"status": {"phase": "Running"}}
     running["metadata"] |= {"uid": "a", "resourceVersion": "1"}
-    state = ClusterState([machine(5 << 30)], [running])
+    state = ClusterState([machine(15 << 30)], [running])
     wanted = [WantedPod(pod("b", pod_spec({"memory": "5Gi"}))), WantedPod(pod("c", pod_spec({"memory": "1Gi"})))]
     for placer in (Kube32Placer(state), KestrelPlacer(state, wanted)):
         assert [placer.place(one, details=False).node for one in wanted] == ["linux-0", ""], placer.profile
-    assert Kube32Placer(state).warnings == ()
+    (warning,) = Kube32Placer(state).warnings
+    assert warning.startswith("no node is a board")
 
 
 def test_the_preview_tells_what_an_ordinary_node_would_refuse() -> None:

@@ -89,10 +89,10 @@ def test_pods_that_stay_are_in_the_report_for_kube32_and_counted_by_kestrel() ->
 def test_a_node_that_is_no_board_reports_what_it_can_give_to_all_its_pods() -> None:
     node = {
         "metadata": {"name": "vm", "labels": {}, "resourceVersion": "5"},
-        "status": {"allocatable": {"memory": "100Ki", "cpu": "1"}, "capacity": {"memory": "100Ki", "cpu": "1"}},
+        "status": {"allocatable": {"memory": "100Mi", "cpu": "1"}, "capacity": {"memory": "100Mi", "cpu": "1"}},
     }
-    state = ClusterState([node], [pod("a", "vm", memory="40Ki")])
-    assert allocatable(at_rest(state, "kestrel"))["memory"] == "100Ki"
+    state = ClusterState([node], [pod("a", "vm", memory="40Mi")])
+    assert allocatable(at_rest(state, "kestrel"))["memory"] == "100Mi"
 
 
 @pytest.mark.parametrize(
@@ -139,19 +139,19 @@ def test_pods_that_wait_already_are_told_of() -> None:
 
 
 def test_a_cluster_without_boards_is_told_what_does_not_count() -> None:
-    node = {"metadata": {"name": "vm"}, "status": {"allocatable": {"memory": "100Ki", "cpu": "1"}}}
+    node = {"metadata": {"name": "vm"}, "status": {"allocatable": {"memory": "100Mi", "cpu": "1"}}}
     (warning,) = Kube32Placer(ClusterState([node], [])).warnings
     assert warning.startswith("no node is a board")
 
 
 def test_a_node_that_is_no_board_gets_nothing_back() -> None:
-    room = {"memory": "100Ki"}
+    room = {"memory": "100Mi"}
     node = {
         "metadata": {"name": "vm", "resourceVersion": "5"},
         "status": {"allocatable": room, "capacity": room, "conditions": [{"type": "Ready", "status": "True"}]},
     }
-    placer = Kube32Placer(ClusterState([node], [], replaced=[pod("a", "vm", memory="40Ki")]))
-    assert placer.place(WantedPod(pod("b", memory="120Ki")), details=False).node == ""
+    placer = Kube32Placer(ClusterState([node], [], replaced=[pod("a", "vm", memory="40Mi")]))
+    assert placer.place(WantedPod(pod("b", memory="120Mi")), details=False).node == ""
 
 
 @pytest.mark.parametrize("revisions", [(0, 0), (5, 5)])

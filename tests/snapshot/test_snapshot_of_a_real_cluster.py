@@ -121,8 +121,7 @@ async def test_nodes_say_of_themselves_what_they_said(cluster: Cluster) -> None:
     assert status["nodeInfo"]["containerRuntimeVersion"] == "containerd://2.1.3"
     assert status["addresses"][0] == {"type": "InternalIP", "address": "172.18.0.3"}
     assert (status["capacity"]["memory"], status["allocatable"]["cpu"]) == ("16384256Ki", "7910m")
-    free = 16281856 - 4 * 64 * 1024  # four pods run there
-    assert status["allocatable"]["memory"] == f"{free}Ki"
+    assert status["allocatable"]["memory"] == "16281856Ki"  # The four running pods are not subtracted.
     assert "esp32.io/board" not in node["metadata"]["labels"]
     assert (await pod(cluster, "web-6b7f8d9c5-aaaaa"))["hostIP"] == "172.18.0.3"
 

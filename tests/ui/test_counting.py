@@ -105,6 +105,8 @@ nodes = st.fixed_dictionaries(
         "name": st.sampled_from("ab"),
         "gone": st.sampled_from([False, False, False, True]),
         "memory": st.sampled_from(["300Ki", "200Ki", "120Ki"]),
+        "capacity": st.sampled_from(["300Ki", "32Gi"]),
+        "labels": st.sampled_from([{}, {"kubernetes.io/os": "linux"}, {"kube32.io/board": "generic"}]),
     }
 )
 
@@ -113,7 +115,8 @@ def made(step: dict[str, Any], revision: int) -> dict[str, Any]:
     metadata = {"name": step["name"], "resourceVersion": str(revision)}
     if step["what"] == "node":
         amounts = {"memory": step["memory"], "esp32.io/gpio": "30"}
-        return {"metadata": metadata, "status": {"capacity": {"memory": "300Ki"}, "allocatable": amounts}}
+        metadata["labels"] = step["labels"]
+        return {"metadata": metadata, "status": {"capacity": {"memory": step["capacity"]}, "allocatable": amounts}}
     container = {"name": "c", "resources": {"requests": {"memory": step["memory"], "esp32.io/gpio": "1"}}}
     state = {"waiting": {"reason": "ContainerCreating"}} if step["waits"] else {"running": {}}
     metadata |= {"namespace": "d", "uid": step["name"], "creationTimestamp": "2026-01-01T00:00:00Z"}

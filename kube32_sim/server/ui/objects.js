@@ -23,7 +23,17 @@ export function nodeRecord(node) {
     fault: metadata.annotations?.[FAULT] ?? "",
     capacity: amounts(status.capacity, status.allocatable),
     reported: amounts(status.allocatable, status.capacity),
+    reportsFree: reportsFree(labels, status),
   };
+}
+
+/** Whether the node is a kube32 board. Keep in sync with `reports_free` in translation/reports.py. */
+function reportsFree(labels, status) {
+  if ("kube32.io/board" in labels || "esp32.io/board" in labels || labels["kubernetes.io/arch"] === "xtensa") return true;
+  const resources = Object.keys({ ...status.allocatable, ...status.capacity });
+  const hardware = resources.some((name) => /^(esp32|esp|hardware\.kube32)\.io\//.test(name));
+  const [memory] = amounts(status.capacity, status.allocatable);
+  return (hardware && labels["kubernetes.io/os"] !== "linux") || (memory >= 16 << 10 && memory < 1 << 20);
 }
 
 export function podRecord(pod) {
@@ -98,7 +108,7 @@ export function eventRecord(event) {
 export function freeOf(node, pods) {
   const free = [...node.reported];
   for (const pod of pods) {
-    if (pod.finished || !(pod.unsettled || pod.revision > node.revision)) continue;
+    if (pod.finished || (node.reportsFree && !pod.unsettled && pod.revision <= node.revision)) continue;
     for (let place = 0; place < SHOWN.length; place++) {
       if (free[place] !== null) free[place] -= pod.request[place];
     }
