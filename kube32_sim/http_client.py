@@ -12,6 +12,8 @@ import os
 import ssl
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
+from dataclasses import replace
+from functools import partial
 from typing import Any, Self
 from urllib.parse import quote
 
@@ -22,6 +24,7 @@ from kube32_sim.api.errors import ApiError
 from kube32_sim.api.own import GROUP
 from kube32_sim.api.own import VERSION as VERSION_OF_OWN
 from kube32_sim.client import PATCHES, JsonObject, ListResult, Resource, Unreachable, WatchEvent
+from kube32_sim.exec_credentials import Credential, ExecPluginError, load_client_certificate
 from kube32_sim.kubeconfig import Access
 from kube32_sim.storage.interface import Heartbeat, Pulse
 from kube32_sim.version import VERSION
@@ -46,6 +49,8 @@ class HttpClient:
         self, access: Access, *, timeout: float | None = 60, tells: bool = False, program: str = "kube32-sim"
     ) -> None:
         self._base = access.server.rstrip("/")
+        self._access = access
+        self._plugin_tls: dict[bytes, ssl.SSLContext] = {}
         self._timeout = timeout
         self._watches: set[aiohttp.ClientResponse] = set()
         self._tells, self._answered = tells, True
@@ -217,22 +222,47 @@ class HttpClient:
         media: str = JSON,
         timeout: aiohttp.ClientTimeout | None = None,
     ) -> aiohttp.ClientResponse:
+        request = partial(
+            self._session.request,
+            method,
+            self._base + path,
+            params=query,
+            timeout=timeout or self._session.timeout,
+            allow_redirects=False,
+            server_hostname=self._server_name,
+        )
+        plugin, credential = self._access.exec_plugin, None
         try:
-            response = await self._session.request(
-                method,
-                self._base + path,
-                params=query,
-                data=None if body is None else _payload(body),
-                headers=None if body is None else {"Content-Type": media},
-                timeout=timeout or self._session.timeout,
-                allow_redirects=False,
-                server_hostname=self._server_name,
-            )
-        except (aiohttp.ClientError, TimeoutError, OSError, ValueError) as error:
+            for may_retry in (True, False):
+                headers = {} if body is None else {"Content-Type": media}
+                if plugin is not None:
+                    async with asyncio.timeout(self._timeout):
+                        credential = await plugin.get_credential()
+                    if credential.token:
+                        headers["Authorization"] = f"Bearer {credential.token}"
+                data = None if body is None else _payload(body)
+                response = await request(data=data, headers=headers, ssl=self._select_tls(credential))
+                if not (response.status == 401 and may_retry and plugin and credential):
+                    break
+                response.release()
+                plugin.invalidate(credential)
+        except (aiohttp.ClientError, TimeoutError, OSError, ValueError, ExecPluginError) as error:
             self._note(False, _why(error))
             raise Unreachable(f"{method} {self._base}{path}: {_why(error)}") from error
         self._note(True)
         return response
+
+    def _select_tls(self, credential: Credential | None) -> ssl.SSLContext | bool:
+        """Return the context for a plugin's client certificate, or True for the session's default.
+
+        Connections are pooled by context, so those that presented a previous certificate are not reused.
+        """
+        if credential is None or not credential.certificate:
+            return True
+        if credential.certificate not in self._plugin_tls:
+            access = replace(self._access, client_certificate=credential.certificate, client_key=credential.key)
+            self._plugin_tls = {credential.certificate: _tls(access)}
+        return self._plugin_tls[credential.certificate]
 
     def _note(self, answered: bool, why: str = "") -> None:
         before, self._answered = self._answered, answered
@@ -339,15 +369,5 @@ def _tls(access: Access) -> ssl.SSLContext:
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
     if access.client_certificate is not None and access.client_key is not None:
-        _load_client_certificate(context, access.client_certificate, access.client_key)
+        load_client_certificate(context, access.client_certificate, access.client_key)
     return context
-
-
-def _load_client_certificate(context: ssl.SSLContext, certificate: bytes, key: bytes) -> None:
-    """Python reads certificates of its own side from files only; this one is gone when it has been read."""
-    import tempfile
-
-    with tempfile.NamedTemporaryFile() as file:  # made readable by its owner only
-        file.write(certificate + b"\n" + key)
-        file.flush()
-        context.load_cert_chain(file.name)

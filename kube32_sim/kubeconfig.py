@@ -1,7 +1,7 @@
 """Kubeconfig files: the one that `serve` writes, and how commands find the server they talk to.
 
 Reading follows client-go: files of `$KUBECONFIG` are merged, the first that says something wins, and relative paths
-belong to the folder of the file they stand in.  Plugins for credentials (exec, auth-provider) are refused by name.
+belong to the folder of the file they stand in.  `exec_credentials` runs exec plugins; auth-provider is rejected.
 """
 
 from __future__ import annotations
@@ -12,16 +12,18 @@ import logging
 import os
 import tempfile
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 from urllib.parse import unquote
 
+from kube32_sim.exec_credentials import ExecPlugin
 from kube32_sim.options import KUBECONFIG, CommandError, OptionError
 from kube32_sim.special_files import kind_of
 
 JsonObject = dict[str, Any]
 NAME = "kube32-sim"
+KUBECTL_CONFIG = Path("~/.kube/config")
 
 log = logging.getLogger(__name__)
 
@@ -48,6 +50,7 @@ class Access:
     username: str = ""
     password: str = field(default="", repr=False)
     namespace: str = ""
+    exec_plugin: ExecPlugin | None = None
 
 
 def kubeconfig_document(access: Access) -> JsonObject:
@@ -66,6 +69,8 @@ def kubeconfig_document(access: Access) -> JsonObject:
         user["client-key-data"] = base64.b64encode(access.client_key).decode()
     if access.username:
         user |= {"username": access.username, "password": access.password}
+    if access.exec_plugin is not None:
+        user["exec"] = access.exec_plugin.config
     return {
         "apiVersion": "v1",
         "kind": "Config",
@@ -131,26 +136,29 @@ def server_of(path: Path) -> str:
     return str(clusters.get(NAME, {}).get("server") or "")
 
 
-def find_access(server: str = "", kubeconfig: str = "", environ: Mapping[str, str] = os.environ) -> Access:
-    """The server to talk to: `--server`, `--kubeconfig`, `$KUBECONFIG`, then the file that `serve` writes."""
-    if server:
+def find_access(
+    server: str = "", kubeconfig: str = "", environ: Mapping[str, str] = os.environ, *, context: str = ""
+) -> Access:
+    """Find the server in `--server`, `--kubeconfig`, `$KUBECONFIG`, then the file that `serve` writes.
+
+    With `context`, the last step also searches `~/.kube/config`, and `server` overrides only the context's address.
+    """
+    if server and not context:
         return _of_url(server if "://" in server else f"http://{server}")
-    if kubeconfig:
-        return read_access([Path(kubeconfig).expanduser()])
-    listed = [Path(entry).expanduser() for entry in environ.get("KUBECONFIG", "").split(os.pathsep) if entry]
-    if listed:
-        present = [path for path in listed if path.exists()]
-        return read_access(present or listed[:1])
-    path = KUBECONFIG.expanduser()
-    if not path.exists():
+    listed = [kubeconfig] if kubeconfig else list(filter(None, environ.get("KUBECONFIG", "").split(os.pathsep)))
+    defaults = [KUBECONFIG, KUBECTL_CONFIG] if context else [KUBECONFIG]
+    paths = [path.expanduser() for path in (map(Path, listed) if listed else defaults)]
+    present = [path for path in paths if path.exists()]
+    if not present and not listed:
         raise KubeconfigError(
-            f"there is no kubeconfig {path}: is a simulator running? --server or --kubeconfig name another cluster"
+            f"there is no kubeconfig {' or '.join(map(str, paths))}: is a simulator running? "
+            "--server or --kubeconfig name another cluster"
         )
-    return read_access([path])
+    return read_access(present or paths[:1], context, server)
 
 
 def find_servers(
-    servers: Sequence[str], kubeconfigs: Sequence[str], environ: Mapping[str, str] = os.environ
+    servers: Sequence[str], kubeconfigs: Sequence[str], environ: Mapping[str, str] = os.environ, *, context: str = ""
 ) -> list[Access]:
     """Several servers of one cluster: each of `--server`, with commas between them too, or of `--kubeconfig`.
 
@@ -159,7 +167,8 @@ def find_servers(
     urls = [url.strip() for given in servers if given for url in given.split(",")]
     if not all(urls):
         raise OptionError(f"--server: {','.join(servers)!r} has an empty address between its commas")
-    found = [find_access(url) for url in urls] or [find_access("", path, environ) for path in kubeconfigs or [""]]
+    found = [find_access(url, "", environ, context=context) for url in urls]
+    found = found or [find_access("", path, environ, context=context) for path in kubeconfigs or [""]]
     different: dict[str, Access] = {}
     for access in found:
         different.setdefault(access.server.rstrip("/"), access)
@@ -177,13 +186,25 @@ def _of_url(url: str) -> Access:
     return Access(f"{scheme}://{host}{slash}{path}", username=unquote(name), password=unquote(password))
 
 
-def read_access(paths: list[Path]) -> Access:
-    """What the current context of these files, merged, says."""
+def read_access(paths: list[Path], context_name: str = "", server: str = "") -> Access:
+    """Read a context from the merged files, and run its credential plugin if it has one.
+
+    Args:
+        paths: Kubeconfig files, in order of precedence.
+        context_name: Overrides `current-context`.
+        server: Overrides the address of the context's cluster.
+
+    Raises:
+        KubeconfigError: A file is invalid or the context does not exist.
+        ExecPluginError: The plugin did not return a credential.
+    """
     documents = [(path, _load(path)) for path in paths]
     where = os.pathsep.join(str(path) for path in paths)
-    current = next((name for _, document in documents if (name := document.get("current-context"))), None)
+    current = context_name or next(
+        (name for _, document in documents if (name := document.get("current-context"))), None
+    )
     if not isinstance(current, str):
-        raise KubeconfigError(f"the kubeconfig {where} has no current-context")
+        raise KubeconfigError(f"the kubeconfig {where} has no current-context; select one with --context")
     _, context = _entry(documents, "contexts", "context", current, where)
     home, cluster = _entry(documents, "clusters", "cluster", context.get("cluster"), where)
     user_home, user = (
@@ -197,7 +218,7 @@ def read_access(paths: list[Path]) -> Access:
     insecure = cluster.get("insecure-skip-tls-verify") or False
     if not isinstance(insecure, bool):
         raise KubeconfigError(f"the kubeconfig {where}: insecure-skip-tls-verify is neither true nor false")
-    return Access(
+    access = Access(
         server=cluster["server"],
         token=_text(user, "token", where) or _token(_bytes(user, "tokenFile", user_home) or b"", where),
         ca=_bytes(cluster, "certificate-authority", home),
@@ -209,10 +230,44 @@ def read_access(paths: list[Path]) -> Access:
         password=_text(user, "password", where),
         namespace=_text(context, "namespace", where),
     )
+    if server:
+        scheme = access.server.partition("://")[0]
+        override = _of_url(server if "://" in server else f"{scheme}://{server}")
+        if scheme == "https" and not override.server.startswith("https:"):
+            return replace(override, namespace=access.namespace)  # Do not send the credentials in clear text.
+        access = replace(access, server=override.server)
+    # As in kubectl, static credentials take precedence over the plugin.
+    if user.get("exec") is None or access.token or access.username or access.client_certificate:
+        return access
+    cluster_info = kubeconfig_document(access)["clusters"][0]["cluster"]
+    extensions = _entries(cluster, "extensions", "extension", Path(where))
+    if extension := extensions.get("client.authentication.k8s.io/exec"):
+        cluster_info["config"] = extension
+    plugin = ExecPlugin(_read_exec_config(user["exec"], user_home, where), cluster_info)
+    plugin.run()  # Fail early, and let an interactive login finish before request timeouts apply.
+    return replace(access, exec_plugin=plugin)
+
+
+def _read_exec_config(config: object, directory: Path, where: str) -> JsonObject:
+    """Validate a user's `exec` section and resolve a relative command against the kubeconfig's directory."""
+    prefix = f"the kubeconfig {where}: exec"
+    if not isinstance(config, dict):
+        raise KubeconfigError(f"{prefix} must be a mapping")
+    for name in ("command", "apiVersion"):
+        if not config.get(name) or not isinstance(config[name], str):
+            raise KubeconfigError(f"{prefix}.{name} must be a non-empty string")
+    args, env = config.get("args") or [], config.get("env") or []
+    if not isinstance(args, list) or not all(isinstance(arg, str) for arg in args):
+        raise KubeconfigError(f"{prefix}.args must be a list of strings")
+    if not isinstance(env, list) or not all(
+        isinstance(entry, dict) and isinstance(entry.get(key), str) for entry in env for key in ("name", "value")
+    ):
+        raise KubeconfigError(f"{prefix}.env must be a list of entries whose name and value are strings")
+    command = config["command"]
+    return {**config, "command": str(directory.absolute() / command) if os.path.dirname(command) else command}
 
 
 UNSUPPORTED = {
-    "exec": "for credentials",
     "auth-provider": "for credentials",
     "as": "to act as somebody else",
     "as-uid": "to act as somebody else",

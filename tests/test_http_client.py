@@ -240,11 +240,11 @@ async def test_tls_with_the_authority_of_the_kubeconfig() -> None:
 
 
 def test_a_client_certificate_is_loaded_and_its_file_is_gone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    from kube32_sim.http_client import _load_client_certificate
+    from kube32_sim.exec_credentials import load_client_certificate
 
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
     with pytest.raises(ssl.SSLError):
-        _load_client_certificate(ssl.create_default_context(), b"no certificate", b"no key")
+        load_client_certificate(ssl.create_default_context(), b"no certificate", b"no key")
     assert list(tmp_path.iterdir()) == []
 
 

@@ -149,7 +149,10 @@ def test_files_named_in_it_belong_to_its_folder(tmp_path: Path) -> None:
         ({"clusters": []}, "has no cluster 'c'"),
         ({"clusters": "many"}, "clusters is no list"),
         ({"clusters": [{"name": "c", "cluster": {}}]}, "has no server"),
-        ({"users": [{"name": "c", "user": {"exec": {"command": "login"}}}]}, "uses exec for credentials"),
+        (
+            {"users": [{"name": "c", "user": {"exec": {"command": "login"}}}]},
+            "exec.apiVersion must be a non-empty string",
+        ),
         ({"users": [{"name": "c", "user": {"tokenFile": "missing"}}]}, "cannot read tokenFile"),
         ({"users": [{"name": "c", "user": {"as": "somebody"}}]}, "uses as to act as somebody else"),
         ({"users": [{"name": "c", "user": {"token": [1]}}]}, "token is no text"),

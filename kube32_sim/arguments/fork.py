@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 
-from kube32_sim.arguments.parser import WHERE, Commands, add_command, add_output
+from kube32_sim.arguments.parser import WHERE, Commands, add_command, add_context, add_output
 
 
 def port(text: str) -> int:
@@ -42,4 +42,5 @@ def add(commands: Commands) -> None:
         help="where to write the kubeconfig of the fork (default: ~/.kube/kube32-sim-NAME); with --list and --delete, "
         "the one that names the simulator",
     )
+    add_context(parser)
     add_output(parser)

@@ -121,8 +121,16 @@ def add_output(parser: argparse.ArgumentParser) -> None:
     )
 
 
+def add_context(parser: argparse.ArgumentParser) -> None:
+    """Add `--context` to a command that reads a kubeconfig."""
+    parser.add_argument(
+        "--context", default="", metavar="NAME", help="Kubeconfig context to use instead of the current context"
+    )
+
+
 def add_server(parser: argparse.ArgumentParser) -> argparse._MutuallyExclusiveGroup:
     """One: both are texts, "" where not given."""
+    add_context(parser)
     where = parser.add_mutually_exclusive_group()
     where.add_argument("--server", default="", metavar="URL", help="address of the server")
     where.add_argument("--kubeconfig", default="", metavar="FILE", help="kubeconfig that names the server")
@@ -131,6 +139,7 @@ def add_server(parser: argparse.ArgumentParser) -> argparse._MutuallyExclusiveGr
 
 def add_servers(parser: argparse.ArgumentParser) -> None:
     """Several of one cluster, any of which will do: both are lists of what was given."""
+    add_context(parser)
     where = parser.add_mutually_exclusive_group()
     where.add_argument(
         "--server",

@@ -79,7 +79,8 @@ def _add_answer(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--verify",
         action="store_true",
-        help="then create the pods in a private simulator of the same state and compare; exit code 1 if they differ",
+        help="Check the result against kube32-sim's own scheduler by creating the pods in a private simulator. "
+        "Exit with 1 if they differ.",
     )
     add_questions(parser)
     parser.add_argument(

@@ -26,7 +26,7 @@ Work = Callable[[Client], Coroutine[Any, Any, JsonObject]]
 
 def run(parsed: argparse.Namespace) -> int:
     """The exit code; CommandError where there is no answer."""
-    access = find_access(parsed.server, parsed.kubeconfig)
+    access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
     work = _show if parsed.action == "show" else _advance(parsed.duration)
     obj = ask(access, work, lambda error: _refusal(access.server, error), timeout=None)
     say(_rendered(obj, parsed.output))

@@ -47,12 +47,12 @@ def _state(name: str, parsed: argparse.Namespace) -> State:
         return asyncio.run(_read(name, find_access(name)))
     if name not in ITSELF and (name == STANDARD or Path(name).expanduser().is_file()):
         if name != STANDARD and is_kubeconfig(name):
-            return asyncio.run(_read(name, read_access([Path(name).expanduser()])))
+            return asyncio.run(_read(name, read_access([Path(name).expanduser()], parsed.context)))
         return of_file(name)
     if name in ITSELF:
-        return asyncio.run(_read(name, find_access(parsed.server, parsed.kubeconfig)))
+        return asyncio.run(_read(name, find_access(parsed.server, parsed.kubeconfig, context=parsed.context)))
     try:
-        access = find_access(parsed.server, parsed.kubeconfig)
+        access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
     except CommandError as error:
         raise CommandError(f"{name}: there is no such file, and no simulator to ask for a fork: {error}") from error
     return asyncio.run(_fork(name, access))

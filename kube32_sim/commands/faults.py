@@ -29,7 +29,7 @@ Work = Callable[[Client], Coroutine[None, None, str]]
 def run(parsed: argparse.Namespace) -> int:
     """The exit code; CommandError where there is no answer, OptionError for what cannot be asked for."""
     work = _WORK[parsed.action](parsed)
-    access = find_access(parsed.server, parsed.kubeconfig)
+    access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
     say(ask(access, work, lambda error: _refusal(access.server, error)))
     return 0
 

@@ -27,7 +27,7 @@ def run(parsed: argparse.Namespace) -> int:
     making = not (parsed.list or parsed.delete)
     if parsed.name and not making:
         parsed.error(f"NAME {parsed.name!r}: not together with {'--list' if parsed.list else '--delete'}")
-    access = find_access(parsed.server, "" if making or parsed.server else parsed.kubeconfig)
+    access = find_access(parsed.server, "" if making or parsed.server else parsed.kubeconfig, context=parsed.context)
     if parsed.list:
         forks = _ask(access, _list)
         _say(forks, parsed.output, _table(forks))

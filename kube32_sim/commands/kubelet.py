@@ -32,7 +32,7 @@ def _prepare(parsed: argparse.Namespace) -> Callable[[], Coroutine[Any, Any, Non
     check_pace(lease, report)
     from kube32_sim.kubeconfig import find_servers
 
-    servers = find_servers(parsed.server, parsed.kubeconfig)
+    servers = find_servers(parsed.server, parsed.kubeconfig, context=parsed.context)
 
     async def work() -> None:
         from kube32_sim.kubelet.agent import Pace

@@ -56,6 +56,7 @@ def _check_replay(parsed: argparse.Namespace) -> None:
         ("-n", parsed.namespace, "Kestrel's pods are in no namespaces"),
         ("--server", parsed.server, empty),
         ("--kubeconfig", parsed.kubeconfig, empty),
+        ("--context", parsed.context, empty),
         ("--nodes", parsed.nodes, empty),
         ("--limit", parsed.limit, "results tell of no nodes"),
         ("--verify", parsed.verify, "only what the simulator's scheduler would do can be verified"),
@@ -150,6 +151,8 @@ def place(parsed: argparse.Namespace) -> int:
 
 def read_state(parsed: argparse.Namespace) -> tuple[ClusterState, str]:
     """(what there is, the namespace that manifests are in unless they say so)."""
+    if parsed.nodes and parsed.context:
+        raise OptionError("--context cannot be used with --nodes, which reads the cluster from a file")
     if parsed.nodes:
         from kube32_sim.preview.state import read_file
 
@@ -157,7 +160,7 @@ def read_state(parsed: argparse.Namespace) -> tuple[ClusterState, str]:
     from kube32_sim.kubeconfig import find_access
     from kube32_sim.preview.state import read_cluster
 
-    access = find_access(parsed.server, parsed.kubeconfig)
+    access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
     return _wait(read_cluster(access)), access.namespace or DEFAULT_NAMESPACE
 
 
@@ -170,11 +173,12 @@ def verify(placements: Sequence[Placement], state: ClusterState, profile: str) -
     for line in found:
         tell(f"differs: {line}")
     count = len(placements)
+    reference = f"kube32-sim's own scheduler (profile {profile}), not a real cluster"
     if found:
-        tell(f"kube32-sim: {len(found)} of {count} pods fare otherwise than previewed")
+        tell(f"kube32-sim: {len(found)} of {count} pods differ from the preview; checked against {reference}")
         return 1
-    pods = "the pod fares" if count == 1 else f"all {count} pods fare"
-    tell(f"verified: created one by one in a simulator of this state, without boards, {pods} as previewed")
+    pods = "the pod matches" if count == 1 else f"all {count} pods match"
+    tell(f"verified against {reference}: {pods} the preview; no kubelets were run")
     return 0
 
 

@@ -22,7 +22,7 @@ from kube32_sim.terminal import tell
 
 def run(parsed: argparse.Namespace) -> int:
     """The exit code; CommandError where nothing can be recorded."""
-    access = find_access(parsed.server, parsed.kubeconfig)
+    access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
     try:
         taken = asyncio.run(_record(access, parsed.file, parsed.lasts))
     except Unreachable as error:

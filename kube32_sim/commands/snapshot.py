@@ -25,7 +25,7 @@ from kube32_sim.terminal import printable, tell
 
 def run(parsed: argparse.Namespace) -> int:
     """The exit code; CommandError where it cannot be done."""
-    access = find_access(parsed.server, parsed.kubeconfig)
+    access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
     try:
         if parsed.action == "save":
             without = frozenset((SECRETS,)) if parsed.without_secrets else frozenset()

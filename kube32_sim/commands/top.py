@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 def run(parsed: argparse.Namespace) -> int:
     """The exit code; CommandError where there is no answer."""
     check_output()
-    access = find_access(parsed.server, parsed.kubeconfig)
+    access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
     asyncio.run(_work(access, parsed))
     return 0
 

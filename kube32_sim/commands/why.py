@@ -27,7 +27,7 @@ MOST_NODES = 10
 def run(parsed: argparse.Namespace) -> int:
     """The exit code; OptionError for what is no pod, CommandError where there is no answer."""
     name = _name(parsed.pod)
-    access = find_access(parsed.server, parsed.kubeconfig)
+    access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
     namespace = parsed.namespace or access.namespace or "default"
     pod = {"namespace": namespace, "name": name} | ({"uid": parsed.uid} if parsed.uid else {})
     body = {"apiVersion": API_VERSION, "kind": "Explanation", "spec": {"pod": pod}}
