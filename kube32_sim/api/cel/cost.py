@@ -19,6 +19,8 @@ _LIST = fixed(10)
 _MAP = fixed(30)
 _MESSAGE = fixed(40)
 _WITH_FIELDS = {"map", "message", "type_param"}
+_OPT_MAP_TARGET = "@target"
+"""The variable to which the CEL library binds the receiver of `optMap` and `optFlatMap`."""
 
 
 def estimate(tree: Tree, root: SizedType | None = None) -> Range:
@@ -33,6 +35,7 @@ def estimate(tree: Tree, root: SizedType | None = None) -> Range:
 class _Estimate:
     def __init__(self, known: Knowledge) -> None:
         self._known = known
+        self._target_costs: list[Range] = []
 
     def cost(self, expr: Expr) -> Range:
         match expr:
@@ -40,7 +43,7 @@ class _Estimate:
                 return NOTHING
             case Ident():
                 self._known.set_path(expr, self._known.ident_path(expr))
-                return ONE
+                return self._target_costs[-1] if expr.name == _OPT_MAP_TARGET else ONE
             case Select():
                 return self._select(expr)
             case Call():
@@ -49,6 +52,8 @@ class _Estimate:
                 return self._list(expr)
             case StructExpr():
                 return self._struct(expr)
+            case Comprehension() if expr.accu_var == _OPT_MAP_TARGET:
+                return self._opt_map(expr)
             case Comprehension():
                 return self._bind(expr) if _is_bind(expr) else self._comprehension(expr)
 
@@ -138,6 +143,20 @@ class _Estimate:
             values = values.union(self._known.extent(entry.value))
         if not expr.message:
             self._known.set_entries(expr, Entries("map", keys, values))
+        return cost
+
+    def _opt_map(self, expr: Comprehension) -> Range:
+        """Estimate `optMap` or `optFlatMap` as Kubernetes expands it.
+
+        The library evaluates the receiver once and binds it to a variable, whereas Kubernetes repeats the receiver.
+        The binding is therefore free, and each use of the variable costs as much as the receiver.
+        """
+        known = self._known
+        self._target_costs.append(self.cost(expr.accu_init))
+        with known.bound(expr.accu_var, known.local(expr.accu_init)):
+            cost = self.cost(expr.result)
+        self._target_costs.pop()
+        known.copy(expr, expr.result)
         return cost
 
     def _bind(self, expr: Comprehension) -> Range:

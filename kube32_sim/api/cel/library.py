@@ -66,7 +66,11 @@ def checking_environment(variables: Mapping[str, CelType]) -> LibraryEnvironment
     optional = tuple((name, str(kind)) for name, kind in variables.items() if kind.name == "optional_type")
     rest = {name: cel.Type(str(kind)) for name, kind in variables.items() if kind.name != "optional_type"}
     pool = new_pool(variables.values())
-    made: LibraryEnvironment = cel.NewEnv(descriptor_pool=pool, config=_checking_config(optional), variables=rest)
+    # Kubernetes parses with ANTLR. The library's default Pratt parser reports different syntax errors.
+    options = cel.Options(enable_pratt_parser=False)
+    made: LibraryEnvironment = cel.NewEnv(
+        descriptor_pool=pool, config=_checking_config(optional), variables=rest, options=options
+    )
     return made
 
 
@@ -224,8 +228,8 @@ def evaluate(expression: Expression, activation: object) -> Any:
             raise EvaluationError(evaluation_message(value))
     except RuntimeError as error:
         raise EvaluationError(evaluation_message(str(error))) from None
-    except (SystemError, TypeError):
-        # What becomes of values that have no Python form: optional ones in lists.
+    except (SystemError, TypeError, UnicodeDecodeError):
+        # The result cannot be converted to Python, for example a string that is not valid UTF-8.
         raise EvaluationError(NO_OVERLOAD) from None
     return _special(value)
 

@@ -44,6 +44,7 @@ _EVALUATE = (
     (re.compile(r"^No matching overloads found : (?:[@_<!\-].*|\[.*|cel\.@.*)$", re.DOTALL), "no such overload"),
     (re.compile(r"^No matching overloads found : (?:\([^()]*\)\.)?([\w.]+).*$", re.DOTALL), r"no such overload: \1"),
     (re.compile(r"^(?:Applying SELECT to non-message type|Invalid container type: .*)$"), "no such overload"),
+    (re.compile(r"^Unimplemented type: \d+$"), "no such overload"),
     (re.compile(r"^int64 out of uint64 range$|^uint64 out of int64 range$"), "integer overflow"),
     (re.compile(r"^Iteration budget exceeded(?: \[INTERNAL\])?$"), LIMIT_EXCEEDED),
     (re.compile(r'^No value with name "(.*)" found in Activation$'), r"no such attribute(s): \1"),
