@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterable, Iterator
 
 from kube32_sim.api.cel.messages import CompileError
 from kube32_sim.api.cel.tree import Call, Constant, Expr, ListExpr, StructExpr, Tree, Type
-from kube32_sim.api.cel.tree_wire import read
 from kube32_sim.api.cel.walking import walk
+from kube32_sim.api.protobuf.wire import read
 
 _CHECKED = re.compile(r"[\[{?]|\b(?:matches|duration|timestamp|optional|dyn)\b")
 _NULLABLE = ("message", "timestamp", "duration", "opaque", "any")

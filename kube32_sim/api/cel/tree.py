@@ -2,8 +2,7 @@
 
 The library (cel-expr-python) shows no tree of its own, but `Expression.serialize()` gives a `google.protobuf.Any` with
 a `cel.expr.CheckedExpr`, or with a `cel.expr.ParsedExpr` where it was told not to check types.  The numbers of fields
-below are those of `cel/expr/syntax.proto` and `checked.proto`; `tree_wire` knows the wire format, `tree_writing` is the
-other direction.
+below are those of `cel/expr/syntax.proto` and `checked.proto`. `tree_writing` serializes trees.
 `cost` estimates costs from these trees.
 """
 
@@ -13,7 +12,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import lru_cache
 
-from kube32_sim.api.cel.tree_wire import Message, read, real, signed, varints
+from kube32_sim.api.protobuf.wire import Message, read, real, signed, varints
 
 CHECKED = "type.googleapis.com/cel.expr.CheckedExpr"
 PARSED = "type.googleapis.com/cel.expr.ParsedExpr"

@@ -21,7 +21,7 @@ from kube32_sim.api.cel.tree import (
     Tree,
     Type,
 )
-from kube32_sim.api.cel.tree_wire import put, put_number, put_real, put_varint
+from kube32_sim.api.protobuf.wire import put, put_number, put_real, put_varint
 
 _PRIMITIVES = {"bool": 1, "int": 2, "uint": 3, "double": 4, "string": 5, "bytes": 6}
 _WELL_KNOWN = {"any": 1, "timestamp": 2, "duration": 3}

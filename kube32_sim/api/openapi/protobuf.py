@@ -8,10 +8,11 @@ wire format directly: a field is its number and type, and for everything here bu
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from struct import pack
 from typing import Any
 
 import orjson
+
+from kube32_sim.api.protobuf.wire import put, put_number, put_real
 
 JsonObject = dict[str, Any]
 
@@ -65,31 +66,16 @@ _PARAMETER_REQUIRED = 1
 _RESPONSE, _RESPONSE_DESCRIPTION, _RESPONSE_SCHEMA = 1, 1, 2
 
 
-def _varint(number: int) -> bytes:
-    encoded = bytearray()
-    number &= 0xFFFF_FFFF_FFFF_FFFF  # negative ones are written as their two's complement
-    while number > 0x7F:
-        encoded.append(number & 0x7F | 0x80)
-        number >>= 7
-    encoded.append(number)
-    return bytes(encoded)
-
-
-def _field(number: int, value: bytes | str) -> bytes:
-    data = value.encode() if isinstance(value, str) else value
-    return _varint(number << 3 | 2) + _varint(len(data)) + data
-
-
 def _any(value: Any) -> bytes:
-    return _field(_YAML, orjson.dumps(value) + b"\n")
+    return put(_YAML, orjson.dumps(value) + b"\n")
 
 
 def _flag(number: int, value: bool) -> bytes:
-    return _varint(number << 3) + _varint(int(value)) if value else b""
+    return put_number(number, int(value)) if value else b""
 
 
 def _texts(numbers: Mapping[str, int], source: JsonObject) -> bytes:
-    return b"".join(_field(number, source[name]) for name, number in numbers.items() if source.get(name))
+    return b"".join(put(number, source[name]) for name, number in numbers.items() if source.get(name))
 
 
 def _extensions(number: int, source: JsonObject) -> bytes:
@@ -97,40 +83,36 @@ def _extensions(number: int, source: JsonObject) -> bytes:
 
 
 def _named(entries: Iterable[tuple[str, bytes]], number: int = _ENTRY) -> bytes:
-    return b"".join(_field(number, _field(_NAME, name) + _field(_VALUE, value)) for name, value in entries)
+    return b"".join(put(number, put(_NAME, name) + put(_VALUE, value)) for name, value in entries)
 
 
 def _additional(value: JsonObject | bool) -> bytes:
     if isinstance(value, bool):
-        return _varint(_BOOLEAN << 3) + _varint(int(value))
-    return _field(_SCHEMA, _schema(value))
+        return put_number(_BOOLEAN, int(value))
+    return put(_SCHEMA, _schema(value))
 
 
 def _limits(schema: JsonObject) -> bytes:
     """What the values of a custom type's field are limited to."""
-    doubles = (
-        _varint(number << 3 | 1) + pack("<d", schema[name])
-        for name, number in _SCHEMA_NUMBERS.items()
-        if name in schema
-    )
-    counts = (_varint(number << 3) + _varint(schema[name]) for name, number in _SCHEMA_COUNTS.items() if name in schema)
+    doubles = (put_real(number, schema[name]) for name, number in _SCHEMA_NUMBERS.items() if name in schema)
+    counts = (put_number(number, schema[name]) for name, number in _SCHEMA_COUNTS.items() if name in schema)
     flags = (_flag(number, schema.get(name, False)) for name, number in _SCHEMA_FLAGS.items())
     return b"".join((*doubles, *counts, *flags))
 
 
 def _schema(schema: JsonObject) -> bytes:
     parts = [_texts(_SCHEMA_TEXTS, schema), _limits(schema)]
-    parts += (_field(_REQUIRED, name) for name in schema.get("required", ()))
-    parts += (_field(_ENUM, _any(value)) for value in schema.get("enum", ()))
+    parts += (put(_REQUIRED, name) for name in schema.get("required", ()))
+    parts += (put(_ENUM, _any(value)) for value in schema.get("enum", ()))
     if "additionalProperties" in schema:
-        parts.append(_field(_ADDITIONAL, _additional(schema["additionalProperties"])))
+        parts.append(put(_ADDITIONAL, _additional(schema["additionalProperties"])))
     if "type" in schema:
-        parts.append(_field(_TYPE, _field(1, schema["type"])))
+        parts.append(put(_TYPE, put(1, schema["type"])))
     if "items" in schema:
-        parts.append(_field(_ITEMS, _field(1, _schema(schema["items"]))))
+        parts.append(put(_ITEMS, put(1, _schema(schema["items"]))))
     if "properties" in schema:
         properties: Mapping[str, JsonObject] = schema["properties"]
-        parts.append(_field(_PROPERTIES, _named((name, _schema(value)) for name, value in properties.items())))
+        parts.append(put(_PROPERTIES, _named((name, _schema(value)) for name, value in properties.items())))
     parts.append(_extensions(_EXTENSION, schema))
     return b"".join(parts)
 
@@ -141,33 +123,31 @@ def _parameter(parameter: JsonObject) -> bytes:
     required = parameter.get("required", False)
     if place == "body":
         body = _texts(_BODY_FIELDS, parameter) + _flag(_BODY_REQUIRED, required)
-        return _field(_PARAMETER, _field(_BODY, body + _field(_BODY_SCHEMA, _schema(parameter["schema"]))))
+        return put(_PARAMETER, put(_BODY, body + put(_BODY_SCHEMA, _schema(parameter["schema"]))))
     kind, type_ = _KINDS[place]
-    told = (
-        _flag(_PARAMETER_REQUIRED, required) + _texts(_PARAMETER_FIELDS, parameter) + _field(type_, parameter["type"])
-    )
+    told = _flag(_PARAMETER_REQUIRED, required) + _texts(_PARAMETER_FIELDS, parameter) + put(type_, parameter["type"])
     told += _flag(_UNIQUE[place], parameter.get("uniqueItems", False))
-    return _field(_PARAMETER, _field(_NON_BODY, _field(kind, told)))
+    return put(_PARAMETER, put(_NON_BODY, put(kind, told)))
 
 
 def _response(response: JsonObject) -> bytes:
     """A ResponseValue."""
     told = _texts({"description": _RESPONSE_DESCRIPTION}, response)
     if "schema" in response:
-        told += _field(_RESPONSE_SCHEMA, _field(_SCHEMA, _schema(response["schema"])))
-    return _field(_RESPONSE, told)
+        told += put(_RESPONSE_SCHEMA, put(_SCHEMA, _schema(response["schema"])))
+    return put(_RESPONSE, told)
 
 
 def _operation(operation: JsonObject) -> bytes:
-    lists = (_field(number, value) for name, number in _OPERATION_LISTS.items() for value in operation.get(name, ()))
-    parameters = (_field(_PARAMETERS, _parameter(parameter)) for parameter in operation.get("parameters", ()))
+    lists = (put(number, value) for name, number in _OPERATION_LISTS.items() for value in operation.get(name, ()))
+    parameters = (put(_PARAMETERS, _parameter(parameter)) for parameter in operation.get("parameters", ()))
     responses = _named((code, _response(response)) for code, response in operation["responses"].items())
     return b"".join(
         (
             _texts(_OPERATION_TEXTS, operation),
             *lists,
             *parameters,
-            _field(_RESPONSES, responses),
+            put(_RESPONSES, responses),
             _extensions(_OPERATION_EXTENSION, operation),
         )
     )
@@ -175,21 +155,21 @@ def _operation(operation: JsonObject) -> bytes:
 
 def _path(item: JsonObject) -> bytes:
     """A PathItem."""
-    operations = (_field(number, _operation(item[name])) for name, number in _METHODS.items() if name in item)
-    parameters = (_field(_PATH_PARAMETERS, _parameter(parameter)) for parameter in item.get("parameters", ()))
+    operations = (put(number, _operation(item[name])) for name, number in _METHODS.items() if name in item)
+    parameters = (put(_PATH_PARAMETERS, _parameter(parameter)) for parameter in item.get("parameters", ()))
     return b"".join((*operations, *parameters, _extensions(_PATH_EXTENSION, item)))
 
 
 def _security(document: JsonObject) -> bytes:
     """What is required, and what it is: the one way in that documents tell of, tokens."""
     required = b"".join(
-        _field(_SECURITY, _named((name, b"") for name in requirement)) for requirement in document["security"]
+        put(_SECURITY, _named((name, b"") for name in requirement)) for requirement in document["security"]
     )
     schemes = (
-        (name, _field(_API_KEY, _texts(_API_KEY_FIELDS, scheme)))
+        (name, put(_API_KEY, _texts(_API_KEY_FIELDS, scheme)))
         for name, scheme in document["securityDefinitions"].items()
     )
-    return required + _field(_SCHEMES, _named(schemes))
+    return required + put(_SCHEMES, _named(schemes))
 
 
 def encode(document: JsonObject) -> bytes:
@@ -199,10 +179,10 @@ def encode(document: JsonObject) -> bytes:
     paths: Mapping[str, JsonObject] = document["paths"]
     return b"".join(
         (
-            _field(_SWAGGER, document["swagger"]),
-            _field(_INFO, _field(_TITLE, info["title"]) + _field(_VERSION, info["version"])),
-            _field(_PATHS, _named(((name, _path(item)) for name, item in paths.items()), _PATH)),
-            _field(_DEFINITIONS, _named((name, _schema(value)) for name, value in definitions.items())),
+            put(_SWAGGER, document["swagger"]),
+            put(_INFO, put(_TITLE, info["title"]) + put(_VERSION, info["version"])),
+            put(_PATHS, _named(((name, _path(item)) for name, item in paths.items()), _PATH)),
+            put(_DEFINITIONS, _named((name, _schema(value)) for name, value in definitions.items())),
             _security(document),
         )
     )

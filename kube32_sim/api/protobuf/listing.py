@@ -7,6 +7,7 @@ from typing import Any
 from kube32_sim.api.protobuf import serialized
 from kube32_sim.api.protobuf.envelope import wrapped
 from kube32_sim.api.protobuf.messages import fields_of, message_for
+from kube32_sim.api.protobuf.wire import put_varint
 
 JsonObject = dict[str, Any]
 _DELIMITED = 2
@@ -24,26 +25,17 @@ class ListWriter:
             raise ValueError(f'no kind "{self._kind}" is registered for version "{self._api_version}"')
         items = next(field for field in fields_of(message) if field.name == "items")
         self._item = items.type
-        self._tag = _varint(items.number << 3 | _DELIMITED)
+        self._tag = put_varint(items.number << 3 | _DELIMITED)
         self._head = serialized(message, head)
 
     def item(self, obj: JsonObject) -> bytes:
         """An item as it stands in the list."""
         data = serialized(self._item, obj)
-        return self._tag + _varint(len(data)) + data
+        return self._tag + put_varint(len(data)) + data
 
     def around(self, size: int) -> tuple[bytes, bytes]:
         """What comes before and after items of that many bytes in all."""
         mark = b"\0" * 8
         whole = wrapped(self._api_version, self._kind, mark)
-        before, _, after = whole.partition(_varint(len(mark)) + mark)
-        return before + _varint(len(self._head) + size) + self._head, after
-
-
-def _varint(number: int) -> bytes:
-    made = bytearray()
-    while number > 127:
-        made.append(number & 127 | 128)
-        number >>= 7
-    made.append(number)
-    return bytes(made)
+        before, _, after = whole.partition(put_varint(len(mark)) + mark)
+        return before + put_varint(len(self._head) + size) + self._head, after

@@ -25,8 +25,8 @@ from kube32_sim.api.cel.tree import (
     Type,
     decode,
 )
-from kube32_sim.api.cel.tree_wire import put, put_number, read, varints
 from kube32_sim.api.cel.tree_writing import encode
+from kube32_sim.api.protobuf.wire import put, put_number, read, varints
 
 _TYPE = cel.Type
 _ENVIRONMENT = cel.NewEnv(

@@ -1,6 +1,6 @@
-"""The wire format of protobuf, as far as syntax trees of CEL need it; `tree` and `tree_writing` use it.
+"""Read and write the protobuf wire format without message descriptors.
 
-The protobuf runtime would want descriptors of `cel/expr/*.proto`, which no dependency brings along.
+Used for streamed lists, and for CEL syntax trees and OpenAPI v2, whose descriptors no dependency provides.
 """
 
 from __future__ import annotations
@@ -142,6 +142,7 @@ def varints(message: Message, number: int) -> list[int]:
 
 
 def put_varint(number: int) -> bytes:
+    """Encode a varint. Negative numbers use 64-bit two's complement."""
     number %= _WORD
     out = bytearray()
     while number > 0x7F:
