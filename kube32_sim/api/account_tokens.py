@@ -29,6 +29,7 @@ AUDIENCE = "https://kubernetes.default.svc"
 API_AUDIENCES = (AUDIENCE, ISSUER)
 """For whom a token may be made that the API server takes."""
 CONFIGURATION_PATH, KEYS_PATH = "/.well-known/openid-configuration", "/openid/v1/jwks"
+_ALGORITHM = "RS256"
 _CREDENTIAL = "authentication.kubernetes.io/"
 _LEGACY = "kubernetes.io/serviceaccount/"
 
@@ -87,18 +88,12 @@ def _decoded(text: str) -> bytes:
     return data
 
 
-def _number(value: int) -> str:
-    return _encoded(value.to_bytes((value.bit_length() + 7) // 8, "big"))
-
-
 def signed(claims: JsonObject, key: SigningKey = OF_THIS_PROCESS) -> str:
-    """A token of these claims."""
-    from cryptography.hazmat.primitives.asymmetric.padding import PKCS1v15
-    from cryptography.hazmat.primitives.hashes import SHA256
+    """Return a signed token with the given claims."""
+    from jwt import api_jws
 
-    header = _encoded(orjson.dumps({"alg": "RS256", "kid": key.id}))
-    body = f"{header}.{_encoded(orjson.dumps(claims))}"
-    return f"{body}.{_encoded(key.private.sign(body.encode(), PKCS1v15(), SHA256()))}"
+    # Kubernetes tokens have no "typ" header.
+    return api_jws.encode(orjson.dumps(claims), key.private, _ALGORITHM, headers={"kid": key.id, "typ": None})
 
 
 def unverified_issuer(token: str) -> str:
@@ -115,34 +110,31 @@ def unverified_issuer(token: str) -> str:
 
 
 def claims_of(token: str, key: SigningKey = OF_THIS_PROCESS) -> JsonObject | None:
-    """The claims of a token that `signed` made with the key, expired or not; None for any other text."""
+    """Return the claims of a token signed with `key`, or None if the token is invalid.
+
+    The caller checks the audience and the expiry, which depends on the cluster's clock.
+    """
     if unverified_issuer(token) not in (ISSUER, LEGACY_ISSUER):
         return None
-    return _verified(token, key)
+    from jwt import PyJWTError, api_jws
 
-
-def _verified(token: str, key: SigningKey) -> JsonObject | None:
-    from cryptography.exceptions import InvalidSignature
-    from cryptography.hazmat.primitives.asymmetric.padding import PKCS1v15
-    from cryptography.hazmat.primitives.hashes import SHA256
-
-    body, _, signature = token.rpartition(".")
     try:
-        header = orjson.loads(_decoded(body.partition(".")[0]))
-        if not isinstance(header, dict) or header.get("alg") != "RS256" or header.get("kid") != key.id:
-            return None
-        key.private.public_key().verify(_decoded(signature), body.encode("utf-8", "replace"), PKCS1v15(), SHA256())
-    except (ValueError, binascii.Error, InvalidSignature):
+        verified = api_jws.decode_complete(token, key.private.public_key(), algorithms=[_ALGORITHM])
+    except (PyJWTError, ValueError, RecursionError):
         return None
-    claims: JsonObject = orjson.loads(_decoded(body.partition(".")[2]))
+    # PyJWT accepts several base64 spellings of one signature. Only the issued spelling is valid.
+    if verified["header"].get("kid") != key.id or token.rpartition(".")[2] != _encoded(verified["signature"]):
+        return None
+    claims: JsonObject = orjson.loads(verified["payload"])
     return claims
 
 
 def key_set(key: SigningKey = OF_THIS_PROCESS) -> JsonObject:
-    """The public key, as a JSON Web Key Set."""
-    numbers = key.private.public_key().public_numbers()
-    about = {"use": "sig", "kty": "RSA", "kid": key.id, "alg": "RS256"}
-    return {"keys": [{**about, "n": _number(numbers.n), "e": _number(numbers.e)}]}
+    """Return the public key as a JSON Web Key Set."""
+    from jwt.algorithms import RSAAlgorithm
+
+    jwk = RSAAlgorithm.to_jwk(key.private.public_key(), as_dict=True)
+    return {"keys": [{"use": "sig", "kty": "RSA", "kid": key.id, "alg": _ALGORITHM, "n": jwk["n"], "e": jwk["e"]}]}
 
 
 def configuration(address: str) -> JsonObject:
@@ -152,7 +144,7 @@ def configuration(address: str) -> JsonObject:
         "jwks_uri": f"https://{address}{KEYS_PATH}",
         "response_types_supported": ["id_token"],
         "subject_types_supported": ["public"],
-        "id_token_signing_alg_values_supported": ["RS256"],
+        "id_token_signing_alg_values_supported": [_ALGORITHM],
     }
 
 

@@ -71,6 +71,17 @@ def forged(head: JsonObject, body: JsonObject, signature: str = "") -> str:
     return ".".join([*parts, signature])
 
 
+@pytest.mark.parametrize("payload", [claims(), {**claims(), "exp": 1, "nbf": NOW * 2, "iat": NOW * 2, "aud": ["é"]}])
+def test_token_format_is_stable_and_verification_ignores_real_time(payload: JsonObject) -> None:
+    """Tokens outlive upgrades, so build one without PyJWT, as earlier releases did."""
+    key = account_tokens.OF_THIS_PROCESS
+    header = {"alg": "RS256", "kid": key.id}
+    signature = key.private.sign(forged(header, payload).removesuffix(".").encode(), padding.PKCS1v15(), SHA256())
+    token = forged(header, payload, base64.urlsafe_b64encode(signature).rstrip(b"=").decode())
+    assert account_tokens.claims_of(token) == payload
+    assert account_tokens.signed(payload) == token
+
+
 def test_what_nobody_here_has_signed_is_nobody_s() -> None:
     good = account_tokens.signed(claims())
     head, _, signature = good.split(".")
@@ -83,6 +94,12 @@ def test_what_nobody_here_has_signed_is_nobody_s() -> None:
         forged({"alg": "RS256", "kid": key}, claims(), "!!"),
         forged([], claims(), signature),  # type: ignore[arg-type]
         f"{good}x",
+        f"{good}==",
+        f"{good}\udc80",
+        good[:-1] + chr(ord(good[-1]) + 1),  # Differs only in unused base64 bits.
+        good.replace(head, base64.urlsafe_b64encode(b"[" * 30_000).decode()),
+        forged({"alg": ["RS256"], "kid": key}, claims(), signature),
+        forged({"alg": "RS256", "kid": key, "crit": [{}], "b64": False}, claims(), signature),
     ):
         known = tokens().known(token)
         assert known is not None
