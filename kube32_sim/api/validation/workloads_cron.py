@@ -8,8 +8,7 @@ from __future__ import annotations
 
 import json
 import re
-
-from kube32_sim.api.validation.time_zones import TIME_ZONES
+from functools import cache
 
 
 def _names(text: str) -> list[str]:
@@ -145,9 +144,17 @@ def _number(text: str, names: dict[str, int]) -> tuple[int, str]:
     return number, f"negative number ({number}) not allowed: {text}" if number < 0 else ""
 
 
+@cache
+def _time_zone_names() -> frozenset[str]:
+    """Return the IANA time zone names. Unlike `zoneinfo`, this ignores the host's time zone database."""
+    from importlib.resources import files
+
+    return frozenset(files("tzdata").joinpath("zones").read_text(encoding="utf-8").split())
+
+
 def _loads(zone: str) -> bool:
     """Whether Go's `time.LoadLocation` knows a time zone."""
-    return zone in ("", "Local") or zone in TIME_ZONES
+    return zone in ("", "Local") or zone in _time_zone_names()
 
 
 def time_zone_errors(zone: str) -> list[str]:
