@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+import unicodedata
 from collections.abc import Sequence
 
 
@@ -24,8 +25,22 @@ def counted(number: int, what: str) -> str:
     return f"{number} {what}" if number == 1 else f"{number} {what}s"
 
 
-def columns(rows: Sequence[Sequence[str]]) -> list[str]:
-    """Rows of cells as kubectl prints a table, a line each."""
-    widths = [max(map(len, cells)) for cells in zip(*rows, strict=True)]
-    padded = ("   ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)) for row in rows)
-    return [printable(line.rstrip()) for line in padded]
+def format_table(rows: Sequence[Sequence[str]]) -> list[str]:
+    """Return one line per row in kubectl's layout, with unprintable characters escaped."""
+    cells = [[printable(cell) for cell in row] for row in rows]
+    widths = [max(map(_width, column)) for column in zip(*cells, strict=True)]
+    return [
+        "".join(cell + " " * (width - _width(cell) + 3) for cell, width in zip(row, widths, strict=True)).rstrip()
+        for row in cells
+    ]
+
+
+def _width(text: str) -> int:
+    """Return the display width: wide characters take two columns and combining characters none."""
+    if text.isascii():
+        return len(text)
+    marks = ("Mn", "Me")
+    return sum(
+        0 if unicodedata.category(c) in marks else 2 if unicodedata.east_asian_width(c) in ("W", "F") else 1
+        for c in text
+    )

@@ -16,7 +16,7 @@ from kube32_sim.commands.asking import ask
 from kube32_sim.kubeconfig import find_access
 from kube32_sim.options import CommandError, OptionError
 from kube32_sim.special_files import read_patiently
-from kube32_sim.terminal import columns
+from kube32_sim.terminal import format_table
 
 SCENARIOS = Resource(GROUP, VERSION, "faultscenarios")
 NAME = "cluster"
@@ -129,7 +129,7 @@ def _rendered(obj: JsonObject, output: str) -> str:
     for rule, counts in zip(obj["spec"]["rules"], status["rules"], strict=True):
         rows.append((rule["name"], _effect(rule), str(counts["matched"]), str(counts["hit"])))
     head = f"seed {obj['spec'].get('seed') or 0}, {status['requests']} requests since {status['since']}"
-    return "\n".join([head, *columns(rows)]) + "\n"
+    return "\n".join([head, *format_table(rows)]) + "\n"
 
 
 def _effect(rule: JsonObject) -> str:

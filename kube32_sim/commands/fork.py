@@ -17,7 +17,7 @@ from kube32_sim.commands.answering import as_document, say
 from kube32_sim.commands.asking import ask
 from kube32_sim.kubeconfig import Access, KubeconfigError, find_access, full_path, server_of, write_kubeconfig
 from kube32_sim.options import KUBECONFIG, CommandError
-from kube32_sim.terminal import columns
+from kube32_sim.terminal import format_table
 
 Work = Callable[[Client], Coroutine[None, None, JsonObject]]
 
@@ -134,7 +134,7 @@ def _table(forks: JsonObject) -> str:
     for fork in forks["items"]:
         status = fork["status"]
         rows.append((fork["metadata"]["name"], status["server"], status["revision"], status["forkedAt"]))
-    return "\n".join(columns(rows)) if len(rows) > 1 else "there are no forks"
+    return "\n".join(format_table(rows)) if len(rows) > 1 else "there are no forks"
 
 
 def _say(obj: JsonObject, output: str, text: str) -> None:

@@ -15,7 +15,7 @@ from kube32_sim.commands.asking import ask
 from kube32_sim.durations import format_duration
 from kube32_sim.kubeconfig import find_access
 from kube32_sim.options import OptionError
-from kube32_sim.terminal import printable
+from kube32_sim.terminal import format_table, printable
 
 JsonObject = dict[str, Any]
 
@@ -92,8 +92,7 @@ def _waiting(status: JsonObject) -> list[str]:
         return []
     lines = ["", "What the nodes say now (`kube32-sim preview -o wide` tells amounts):"]
     if len(nodes) <= MOST_NODES and not status.get("nodesLeftOut"):
-        width = max(len(node["name"]) for node in nodes)
-        return lines + [f"     {node['name']:<{width}}  {node['reason']}" for node in nodes]
+        return lines + [f"     {line}" for line in format_table([(node["name"], node["reason"]) for node in nodes])]
     counted = Counter(node["reason"] for node in nodes).most_common()
     lines += [f"     {count} nodes: {reason}" for reason, count in counted]
     return lines + ([f"     and {status['nodesLeftOut']} more"] if status.get("nodesLeftOut") else [])

@@ -8,7 +8,7 @@ from kube32_sim.comparing.comparison import Comparison
 from kube32_sim.comparing.objects import Kind
 from kube32_sim.comparing.placements import REPLACED
 from kube32_sim.durations import format_duration
-from kube32_sim.terminal import columns, printable
+from kube32_sim.terminal import format_table, printable
 
 NONE = "<none>"
 Row = Sequence[str]
@@ -83,4 +83,4 @@ def _each(title: str, kind: Kind) -> Iterator[str]:
 
 def _table(head: Row, rows: Sequence[Row]) -> Iterator[str]:
     yield ""
-    yield from columns([head, *rows])
+    yield from format_table([head, *rows])

@@ -8,13 +8,12 @@ from __future__ import annotations
 
 import json
 import re
-import unicodedata
 from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any
 
 from kube32_sim.preview.placements import JsonObject, Placement, Verdict
-from kube32_sim.terminal import printable
+from kube32_sim.terminal import format_table, printable
 
 NONE = "<none>"
 PENDING = "<pending>"
@@ -43,7 +42,7 @@ def _table(placements: Sequence[Placement], profile: str) -> str:
         pod = placement.pod
         rows.append((pod.namespace, pod.name, placement.node or NONE, _or_none(placement.score), _note(placement)))
     several = len({placement.pod.namespace for placement in placements}) > 1
-    return "\n".join(aligned(rows if several else [row[1:] for row in rows]))
+    return "\n".join(format_table(rows if several else [row[1:] for row in rows]))
 
 
 def _wide(placements: Sequence[Placement], profile: str) -> str:
@@ -107,13 +106,13 @@ def _block(placement: Placement) -> str:
     lines = [printable(f"{pod.namespace}/{pod.name}{owner}: {placement.node or 'no node'}{fate}")]
     if placement.verdicts:
         marks = [" ", *("*" if verdict.node == placement.node else " " for verdict in placement.verdicts)]
-        lines += [f"{mark} {line}" for mark, line in zip(marks, aligned(_verdict_rows(placement)), strict=True)]
+        lines += [f"{mark} {line}" for mark, line in zip(marks, format_table(_verdict_rows(placement)), strict=True)]
     if placement.omitted:
         lines.append(f"  and {placement.omitted} more node{'' if placement.omitted == 1 else 's'}")
     if placement.victims:
         rows = [("EVICTED", "PRIORITY", "NODE")]
         rows += [(victim.pod, str(victim.priority), victim.node or PENDING) for victim in placement.victims]
-        lines += [f"  {line}" for line in aligned(rows)]
+        lines += [f"  {line}" for line in format_table(rows)]
     return "\n".join(lines)
 
 
@@ -144,27 +143,6 @@ def _reason(verdict: Verdict, placement: Placement) -> str:
 
 def _or_none(score: int | None) -> str:
     return NONE if score is None else str(score)
-
-
-def aligned(rows: Sequence[Row]) -> list[str]:
-    """A line a row, cells left-aligned and three spaces apart, as kubectl prints them."""
-    cells = [[printable(cell) for cell in row] for row in rows]
-    widths = [max(map(_width, column)) for column in zip(*cells, strict=True)]
-    return [
-        "".join(cell + " " * (width - _width(cell) + 3) for cell, width in zip(row, widths, strict=True)).rstrip()
-        for row in cells
-    ]
-
-
-def _width(text: str) -> int:
-    """Columns of a terminal that printable text takes: two of a wide character, none of a combining one."""
-    if text.isascii():
-        return len(text)
-    marks = ("Mn", "Me")
-    return sum(
-        0 if unicodedata.category(c) in marks else 2 if unicodedata.east_asian_width(c) in ("W", "F") else 1
-        for c in text
-    )
 
 
 def document(placements: Sequence[Placement], profile: str) -> JsonObject:

@@ -9,9 +9,9 @@ from kube32_sim.preview.capacity import MOST, Capacity, Usage
 from kube32_sim.preview.changes import shown
 from kube32_sim.preview.details import some
 from kube32_sim.preview.placements import JsonObject
-from kube32_sim.preview.printing import NONE, Row, aligned, yaml_text
+from kube32_sim.preview.printing import NONE, Row, yaml_text
 from kube32_sim.preview.surviving import Loss, Survival
-from kube32_sim.terminal import printable
+from kube32_sim.terminal import format_table, printable
 
 
 def render(profile: str, capacity: Capacity | None, survival: Survival | None, output: str) -> str:
@@ -31,13 +31,13 @@ def render(profile: str, capacity: Capacity | None, survival: Survival | None, o
 
 
 def _capacity(found: Capacity, survival: Survival | None, *, wide: bool) -> Iterator[list[str]]:
-    yield [*aligned([*_templates(found, survival)]), *map(printable, _bound(found))]
-    yield aligned([*_usage(found)])
+    yield [*format_table([*_templates(found, survival)]), *map(printable, _bound(found))]
+    yield format_table([*_usage(found)])
     if wide:
         if found.stop is not None and found.stop.reasons:
             reasons = found.stop.reasons.items()
-            yield aligned([("WHY NOT", "NODES"), *((reason, str(count)) for reason, count in reasons)])
-        yield aligned([*_by_node(found)])
+            yield format_table([("WHY NOT", "NODES"), *((reason, str(count)) for reason, count in reasons)])
+        yield format_table([*_by_node(found)])
 
 
 def _templates(found: Capacity, survival: Survival | None) -> Iterator[Row]:
@@ -116,7 +116,7 @@ def _survival(found: Survival, capacity: Capacity | None, *, wide: bool) -> Iter
         for loss in found.losses:
             stranded = some(loss.stranded) or NONE
             rows.append((loss.domain, str(loss.moved), str(len(loss.stranded)), stranded))
-        yield aligned(rows)
+        yield format_table(rows)
 
 
 def _verdict(found: Survival, capacity: Capacity | None) -> Iterator[str]:

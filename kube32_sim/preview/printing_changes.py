@@ -9,8 +9,8 @@ from typing import Any
 from kube32_sim.preview.changes import Change
 from kube32_sim.preview.explaining import Explanation
 from kube32_sim.preview.placements import JsonObject
-from kube32_sim.preview.printing import NONE, Row, aligned, yaml_text
-from kube32_sim.terminal import printable
+from kube32_sim.preview.printing import NONE, Row, yaml_text
+from kube32_sim.terminal import format_table, printable
 from kube32_sim.translation.terms import name_of
 
 NAMED = 3
@@ -48,7 +48,7 @@ def _limits(found: Explanation) -> list[str]:
         return []
     rows: list[Row] = [("RESOURCE", "ASKS", "FITS UP TO", "FIELD")]
     rows += [(limit.resource, limit.now, limit.most, limit.field) for limit in found.limits]
-    return ["", *aligned(rows)]
+    return ["", *format_table(rows)]
 
 
 def _table(changes: Sequence[Change], *, wide: bool) -> list[str]:
@@ -61,7 +61,7 @@ def _table(changes: Sequence[Change], *, wide: bool) -> list[str]:
             where += f", evicting {_some(change.victims)}"
         more = [change.of, change.field or NONE] if wide else []
         rows.append((change.text, _value(change.before), _value(change.after), where, *more))
-    return aligned(rows)
+    return format_table(rows)
 
 
 def _value(value: Any) -> str:

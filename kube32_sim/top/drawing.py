@@ -12,7 +12,7 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from kube32_sim.terminal import printable
+from kube32_sim.terminal import format_table, printable
 from kube32_sim.top.picture import MEMORY, PINS, PSRAM, SHOWN, Board, Pending, Picture
 
 TITLES = {MEMORY: "HEAP", PSRAM: "PSRAM", PINS: "PINS"}
@@ -60,27 +60,22 @@ def plain(picture: Picture, sort: str) -> str:
     """As kubectl prints tables: the boards, and below them the pods that wait."""
     boards = picture.boards(sort)
     head = ["BOARD", "STATUS", "HEAP-FREE", "HEAP%", "PSRAM-FREE", "PSRAM%", "PINS-FREE", "PINS%", "PODS"]
-    lines = _aligned([head, *map(_plain_row, boards)]) if boards else ["No boards."]
+    lines = format_table([head, *map(_plain_row, boards)]) if boards else ["No boards."]
     pending = picture.pending()
     if pending:
-        rows = [["PENDING", "MESSAGE"], *([printable(one.pod), printable(one.message)] for one in pending)]
-        lines += ["", *_aligned(rows)]
+        rows = [["PENDING", "MESSAGE"], *([one.pod, one.message] for one in pending)]
+        lines += ["", *format_table(rows)]
     return "".join(f"{line}\n" for line in lines)
 
 
 def _plain_row(board: Board) -> list[str]:
-    cells = [printable(board.name), printable(board.status)]
+    cells = [board.name, board.status]
     for resource in SHOWN:
         if resource in board.capacity:
             cells += [amount(resource, board.free[resource]), f"{board.used(resource):.0%}"]
         else:
             cells += ["-", "-"]
     return [*cells, f"{board.running}/{board.pods}"]
-
-
-def _aligned(rows: Sequence[Sequence[str]]) -> list[str]:
-    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return ["   ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
 
 
 # a screen

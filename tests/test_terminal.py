@@ -1,0 +1,8 @@
+"""Tests for terminal output helpers."""
+
+from kube32_sim.terminal import format_table
+
+
+def test_table_aligns_wide_combining_and_escaped_characters() -> None:
+    rows = [("NAME", "AGE"), ("日本", "1"), ("e\u0301", "2"), ("a\n", "3")]
+    assert format_table(rows) == ["NAME   AGE", "日本   1", "e\u0301      2", "a\\n    3"]
