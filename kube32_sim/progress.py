@@ -1,33 +1,53 @@
-"""A progress bar for people who wait, and nothing for anybody else."""
+"""Show a progress bar on interactive terminals."""
 
 from __future__ import annotations
 
 import sys
-import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from typing import TYPE_CHECKING, NoReturn
+from contextlib import ExitStack, contextmanager
+from typing import TYPE_CHECKING
+
+from kube32_sim.terminal import printable
 
 if TYPE_CHECKING:
-    from tqdm import tqdm
+    from rich.progress import Progress
+
+_REFRESH_SECONDS = 0.1
 
 
 @contextmanager
-def progress_bar(total: int, what: str, delay: float = 0.5) -> Iterator[Callable[[int], None]]:
-    """A bar on stderr while the block runs; what is yielded is called with how many more of the total are done.
+def progress_bar(total: int, description: str, delay: float = 0.5) -> Iterator[Callable[[int], None]]:
+    """Show a progress bar on stderr if it is a terminal, and erase the bar on exit.
 
-    Nothing is written unless stderr is a terminal and something is still to do after delay, in seconds.  The line is
-    cleared when the block ends, however it ends.
+    Args:
+        total: Number of steps.
+        description: Label in front of the bar.
+        delay: Seconds before the bar may appear, so that short operations print nothing.
+
+    Yields:
+        A function that advances the bar by a number of steps.
     """
     if total < 2 or not somebody_watches():
-        yield lambda done: None
+        yield lambda steps: None
         return
-    with _new_bar(total, what, delay) as bar:
+    progress = _create_progress()
+    task = progress.add_task(printable(description), total=total)
+    completed, refresh_at = 0, progress.get_time() + delay
 
-        def advance(done: int) -> None:
+    with ExitStack() as stack:
+
+        def advance(steps: int) -> None:
+            nonlocal completed, refresh_at
+            completed += steps
             # A bar that appears with the last step would only flicker.
-            if bar.n + done < total:
-                bar.update(done)
+            if completed >= total or progress.get_time() < refresh_at:
+                return
+            refresh_at = progress.get_time() + _REFRESH_SECONDS
+            progress.update(task, completed=completed, refresh=True)
+            if not progress.live.is_started and progress.console.is_interactive:
+                stack.enter_context(progress)
+                # Rich hides the cursor, which would stay hidden if the process were killed or suspended.
+                progress.console.show_cursor()
 
         yield advance
 
@@ -37,14 +57,18 @@ def somebody_watches() -> bool:
     return sys.stderr is not None and sys.stderr.isatty()
 
 
-def _new_bar(total: int, what: str, delay: float) -> tqdm[NoReturn]:
-    # Dear to import, and rarely needed.
-    from tqdm import tqdm
+def _create_progress() -> Progress:
+    from rich.console import Console
+    from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
-    class Bar(tqdm):  # type: ignore[type-arg]  # generic to type checkers only
-        """Neither tqdm's thread that looks after stalled bars nor its lock among processes, which may start one."""
-
-        monitor_interval = 0
-
-    Bar.set_lock(threading.RLock())
-    return Bar(total=total, desc=what, delay=delay, miniters=1, leave=False, file=sys.stderr)
+    return Progress(
+        TextColumn("{task.description}", markup=False),
+        BarColumn(),
+        MofNCompleteColumn(),
+        TimeRemainingColumn(),
+        console=Console(file=sys.stderr),
+        auto_refresh=False,
+        transient=True,
+        redirect_stdout=False,
+        redirect_stderr=False,
+    )

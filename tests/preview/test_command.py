@@ -325,7 +325,7 @@ def test_a_reader_that_goes_away_is_no_traceback(files: Path) -> None:
 def test_a_preview_imports_nothing_heavy() -> None:
     code = (
         "import sys, kube32_sim.kestrel, kube32_sim.commands.preview\n"
-        "heavy = {'numpy', 'aiohttp', 'asyncio', 'yaml', 'tqdm'} & set(sys.modules)\n"
+        "heavy = {'numpy', 'aiohttp', 'asyncio', 'yaml', 'rich'} & set(sys.modules)\n"
         "sys.exit(', '.join(heavy) or None)"
     )
     whole = [sys.executable, "-c", code]

@@ -15,7 +15,7 @@ import pytest
 from kube32_sim.progress import progress_bar
 
 NEVER = 1e9
-CLEARED = "\r" + " " * 79 + "\r"
+ERASE_LINE = "\x1b[2K"
 
 
 @contextlib.contextmanager
@@ -40,27 +40,43 @@ def terminal() -> Iterator[Callable[[], str]]:
 
 
 @pytest.fixture
-def _no_tqdm(monkeypatch: pytest.MonkeyPatch) -> None:
+def _no_rich(monkeypatch: pytest.MonkeyPatch) -> None:
     """Importing it fails."""
-    monkeypatch.setitem(sys.modules, "tqdm", None)
+    monkeypatch.setitem(sys.modules, "rich.progress", None)
 
 
 @pytest.fixture
 def _minutes(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Whenever tqdm looks at its clock a minute has passed."""
+    """Advance Rich's clock by a minute on every read."""
     minutes = itertools.count(0.0, 60.0)
-    monkeypatch.setattr("tqdm.std.time", lambda: next(minutes))
+    monkeypatch.setattr("rich.console.monotonic", lambda: next(minutes))
 
 
-def test_a_terminal_is_shown_a_bar_that_is_gone_in_the_end() -> None:
+@pytest.fixture(autouse=True)
+def _terminal_environment(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("TERM", "xterm")
+    monkeypatch.setenv("COLUMNS", "80")
+    for name in ("TTY_COMPATIBLE", "TTY_INTERACTIVE", "FORCE_COLOR"):
+        monkeypatch.delenv(name, raising=False)
+
+
+def test_bar_shows_literal_description_and_is_erased_on_exit() -> None:
     with terminal() as written:
-        with progress_bar(40, "placing pods", delay=0) as advance:
+        with progress_bar(40, "[/pods]\n", delay=0) as advance:
             advance(30)
             shown = written()
             advance(10)
-        assert written() == CLEARED
-    assert shown.startswith("\rplacing pods:   0%|")
-    assert "| 0/40 [" in shown
+        assert written().endswith(ERASE_LINE)
+    assert "[/pods]\\n" in shown
+    assert "30/40" in shown
+
+
+def test_dumb_terminal_gets_no_output(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("TERM", "dumb")
+    with terminal() as written:
+        with progress_bar(3, "placing pods", delay=0) as advance:
+            advance(1)
+        assert written() == ""
 
 
 @pytest.mark.usefixtures("_minutes")
@@ -68,9 +84,9 @@ def test_a_bar_appears_after_the_delay_and_moves_with_the_steps() -> None:
     with terminal() as written, progress_bar(4, "placing pods") as advance:
         assert written() == ""
         advance(1)
-        assert "\rplacing pods:  25%|" in written()
+        assert "1/4" in written()
         advance(2)
-        assert "\rplacing pods:  75%|" in written()
+        assert "3/4" in written()
 
 
 def test_short_work_shows_nothing() -> None:
@@ -91,23 +107,25 @@ def test_the_last_step_shows_no_bar() -> None:
 
 def test_an_error_clears_the_bar() -> None:
     def fail() -> None:
-        with progress_bar(3, "placing pods", delay=0):
-            assert "0/3" in written()
+        with progress_bar(3, "placing pods", delay=0) as advance:
+            advance(1)
+            assert "1/3" in written()
             raise ZeroDivisionError
 
     with terminal() as written:
         with pytest.raises(ZeroDivisionError):
             fail()
-        assert written() == CLEARED
+        assert written().endswith(ERASE_LINE)
 
 
 def test_no_thread_is_started() -> None:
     before = threading.active_count()
-    with terminal(), progress_bar(3, "placing pods", delay=0):
+    with terminal(), progress_bar(3, "placing pods", delay=0) as advance:
+        advance(1)
         assert threading.active_count() == before
 
 
-@pytest.mark.usefixtures("_no_tqdm")
+@pytest.mark.usefixtures("_no_rich")
 @pytest.mark.parametrize("total", [0, 1])
 def test_without_steps_to_come_there_is_no_bar(total: int) -> None:
     with terminal() as written:
@@ -116,14 +134,14 @@ def test_without_steps_to_come_there_is_no_bar(total: int) -> None:
         assert written() == ""
 
 
-@pytest.mark.usefixtures("_no_tqdm")
+@pytest.mark.usefixtures("_no_rich")
 def test_nothing_is_written_to_a_file() -> None:
     with contextlib.redirect_stderr(io.StringIO()) as stream, progress_bar(40, "placing pods", delay=0) as advance:
         advance(30)
     assert stream.getvalue() == ""
 
 
-@pytest.mark.usefixtures("_no_tqdm")
+@pytest.mark.usefixtures("_no_rich")
 def test_no_stderr_at_all_is_no_trouble() -> None:
     with contextlib.redirect_stderr(None), progress_bar(40, "placing pods", delay=0) as advance:
         advance(30)
