@@ -190,7 +190,7 @@ asyncio.run(start())
 """
 LATE = {
     *("cel", "customs.version", "policies.compiled", "policies.expressions", "structural", "validation.crd"),
-    *("cel_expr_python", "cryptography", "google.protobuf", "re2"),
+    *("cel_expr_python", "cryptography", "google.protobuf", "jwt", "prometheus_client", "re2", "rich", "tzdata"),
     *("kube32_controllers.kestrel_scheduler", "kube32_controllers.kestrel_cache", "kube32_sim.translation"),
 }
 """What custom resources, policies, patterns, tokens and the profile `kestrel` need; modules of `kube32_sim.api` without

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import Counter
 
 from kube32_sim.api.paths import RequestInfo
 from kube32_sim.metrics.meters import REQUEST_SECONDS, Histogram
-from kube32_sim.metrics.text import family, histograms, labelled
 
+_LabelPairs = tuple[tuple[str, str], ...]
 _VERBS = {"create": "POST", "update": "PUT"}
 """What upstream calls them in metrics; the others are called as they are, in capitals."""
 _PAGES = frozenset(("health", "version", "metrics", "openapi", "discovery"))
@@ -20,7 +20,7 @@ class _Series:
 
     __slots__ = ("duration", "labels", "number")
 
-    def __init__(self, labels: str, duration: Histogram | None) -> None:
+    def __init__(self, labels: _LabelPairs, duration: Histogram | None) -> None:
         self.labels = labels
         self.duration = duration
         self.number = 0
@@ -34,7 +34,7 @@ class Traffic:
 
     def __init__(self) -> None:
         self._series: dict[object, _Series] = {}
-        self._durations: dict[str, Histogram] = {}
+        self._durations: dict[_LabelPairs, Histogram] = {}
 
     def note(self, info: RequestInfo | None, method: str, code: int, seconds: float) -> None:
         """An answer.  info: None where nothing is served at the path.  seconds: from the request to its answer."""
@@ -51,24 +51,21 @@ class Traffic:
             series.duration.observe(seconds)
 
     def _new(self, info: RequestInfo | None, method: str, code: int) -> _Series:
-        what = _labels(info, method)
+        labels = _labels(info, method)
         lasts = info is not None and (info.verb in _LASTING or info.subresource == "log")
-        duration = None if lasts else self._durations.setdefault(labelled(what), Histogram(REQUEST_SECONDS))
-        return _Series(labelled({"code": str(code), **what}), duration)
+        duration = None if lasts else self._durations.setdefault(tuple(labels.items()), Histogram(REQUEST_SECONDS))
+        return _Series((("code", str(code)), *labels.items()), duration)
 
-    def lines(self) -> Iterator[str]:
-        numbers: dict[str, int] = {}
+    def counts(self) -> list[tuple[dict[str, str], int]]:
+        """Return the number of requests for each label set."""
+        totals: Counter[_LabelPairs] = Counter()
         for series in self._series.values():
-            numbers[series.labels] = numbers.get(series.labels, 0) + series.number
-        yield from family(
-            "apiserver_request_total", "counter", "Number of requests, by what they ask for and their answers.",
-            numbers.items(),
-        )  # fmt: skip
-        yield from histograms(
-            "apiserver_request_duration_seconds",
-            "How long answers take, in seconds; those that last (watches, followed logs) are not in it.",
-            self._durations.items(),
-        )
+            totals[series.labels] += series.number
+        return [(dict(labels), total) for labels, total in totals.items()]
+
+    def durations(self) -> list[tuple[dict[str, str], Histogram]]:
+        """Return the request duration histogram for each label set."""
+        return [(dict(labels), histogram) for labels, histogram in self._durations.items()]
 
 
 def _labels(info: RequestInfo | None, method: str) -> dict[str, str]:

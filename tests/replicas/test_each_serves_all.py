@@ -215,7 +215,7 @@ def test_who_may_what_holds_everywhere(clients: list[Http]) -> None:
 
 
 def test_one_of_them_leads(clients: list[Http]) -> None:
-    told = [re.search(r"^leader_election_master_status.* (\d)$", client.get("/metrics"), re.M) for client in clients]
+    told = [re.search(r"^leader_election_master_status.* (\d)\.0$", client.get("/metrics"), re.M) for client in clients]
     assert [found and found[1] for found in told] == ["0", "0", "1"]
 
 

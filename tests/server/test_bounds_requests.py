@@ -206,8 +206,8 @@ async def test_a_bound_that_is_met_is_counted_and_told_once_in_a_while(
     name = "apiserver_request_terminations_total"
     assert counted[1:] == [
         f"# TYPE {name} counter",
-        f'{name}{{code="413",component="apiserver"}} 4',
-        f'{name}{{code="414",component="apiserver"}} 1',
+        f'{name}{{code="413",component="apiserver"}} 4.0',
+        f'{name}{{code="414",component="apiserver"}} 1.0',
     ]
     told = [record.getMessage() for record in caplog.records if record.name.endswith("refusals")]
     assert [line.partition(":")[0] for line in told] == ["--max-object-bytes"] * 2 + ["--max-url-bytes"]

@@ -13,7 +13,7 @@ from kube32_sim.api.paths import parse
 from kube32_sim.client import NODES
 from kube32_sim.cluster import Cluster
 from kube32_sim.metrics.meters import Histogram
-from kube32_sim.metrics.text import family, histograms, labelled
+from kube32_sim.metrics.page import build_histograms
 from kube32_sim.metrics.traffic import Traffic
 from kube32_sim.registry import binding
 from kube32_sim.registry.asked import Asked
@@ -183,38 +183,46 @@ async def test_without_a_scheduler_nothing_is_pending(wire: Wire) -> None:
 # the format
 
 
-def test_labels_are_escaped() -> None:
+async def test_label_values_are_escaped(bare: Cluster, wire: Wire) -> None:
     hostile = 'a"b\\c\nd'
-    lines = family("one", "gauge", "One.", [(labelled({"name": hostile}), 1)])
-    (found,) = text_string_to_metric_families("\n".join(lines) + "\n")
-    assert found.samples[0].labels == {"name": hostile}
+    bare.hub.told["", hostile] = 1
+    assert (await read(wire)).sum("apiserver_watch_events_total", resource=hostile) == 1
 
 
-def test_a_family_without_samples_is_left_out() -> None:
-    assert list(family("none", "gauge", "None.", [])) == []
-    assert list(histograms("none", "None.", [])) == []
+async def test_families_without_samples_are_omitted(wire: Wire) -> None:
+    page = await read(wire)
+    assert "scheduler_schedule_attempts" not in page.kinds
+    assert "scheduler_scheduling_attempt_duration_seconds" not in page.kinds
+
+
+async def test_clusters_in_one_process_have_separate_metrics(wire: Wire, virtual_cluster: Cluster) -> None:
+    await wire("POST", PODS, pod("one"))
+    assert (await read(wire)).sum("apiserver_request_total", verb="POST") == 1
+    async with connected(virtual_cluster.port) as other:
+        assert (await read(other)).sum("apiserver_request_total", verb="POST") == 0
 
 
 def test_buckets_are_cumulated_and_bounds_belong_to_the_lower_one() -> None:
     histogram = Histogram((1.0, 2.0))
     for value in (0.5, 1.0, 1.5, 9.0):
         histogram.observe(value)
-    lines = list(histograms("h", "H.", [("", histogram)]))
-    assert lines[2:] == ['h_bucket{le="1"} 2', 'h_bucket{le="2"} 3', 'h_bucket{le="+Inf"} 4', "h_sum 12.0", "h_count 4"]
+    samples = build_histograms("h", "H.", [({}, histogram)]).samples
+    values = {sample.labels.get("le", sample.name): sample.value for sample in samples}
+    assert values == {"1": 2, "2": 3, "+Inf": 4, "h_sum": 12.0, "h_count": 4}
 
 
 @pytest.mark.parametrize("method", ["BREW", "X" * 5000, "G'T"])
 def test_strange_methods_share_a_few_labels(method: str) -> None:
     traffic = Traffic()
     traffic.note(None, method, 405, 0.1)
-    (line,) = [line for line in traffic.lines() if line.startswith("apiserver_request_total{")]
-    assert ('verb="BREW"' if method == "BREW" else 'verb="other"') in line
+    ((labels, _),) = traffic.counts()
+    assert labels["verb"] == ("BREW" if method == "BREW" else "other")
 
 
 def test_lasting_requests_have_no_duration() -> None:
     traffic = Traffic()
     traffic.note(parse("GET", f"{PODS}/one/log", {}), "GET", 200, 1000.0)
-    assert not [line for line in traffic.lines() if "duration" in line]
+    assert traffic.durations() == []
 
 
 # the dashboard
