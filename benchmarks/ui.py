@@ -1,6 +1,6 @@
 """The page at /ui/ with 500 boards: until it is there, until it shows a change, and what it costs at rest.
 
-Needs chromium and chromedriver (`python -m tests.support.webdriver` installs them).  The browser has no GPU, so
+Needs chromium and chromedriver on PATH (`apt-get install chromium chromium-driver`).  The browser has no GPU, so
 drawing is in its CPU time.
 """
 
@@ -20,7 +20,7 @@ from benchmarks.measuring import Bench, Figure
 from benchmarks.processes import Process
 
 if TYPE_CHECKING:
-    from tests.support.webdriver import Browser
+    from tests.support.browser import Browser
 
 BOARDS = 500
 CHANGES = 20
@@ -29,7 +29,7 @@ SETTLED = 15.0
 """Seconds until what starts together has come apart."""
 _TICKS = os.sysconf("SC_CLK_TCK")
 PAINTED = """
-    const [name] = all;
+    const [name] = arguments;
     const card = document.getElementById(`board-${name}`).closest(".board");
     window.seen = new Promise((resolve) => new MutationObserver((_, observer) => {
         observer.disconnect();
@@ -74,7 +74,7 @@ def cpu(pids: list[int]) -> float:
 def opened(browser: Browser, url: str) -> float:
     """Seconds until all is there."""
     started = time.perf_counter()
-    browser.open(url)
+    browser.get(url)
     browser.wait("document.body.dataset.connection === 'live' && document.querySelectorAll('.board').length >= 2")
     return time.perf_counter() - started
 
@@ -84,12 +84,12 @@ async def changes(bench: Bench, server: Process, browser: Browser) -> list[float
     took = []
     for number in range(3 if bench.quick else CHANGES):
         name = f"esp32-{number % 2}"
-        browser.run_async(PAINTED, name)
+        browser.run(PAINTED, name)
         body = b'{"spec":{"unschedulable":%s}}' % (b"null" if number % 4 > 1 else b"true")
         path = f"/api/v1/nodes/{name}"
         started = time.time()
         await ask(server.port, request("PATCH", path, body, "application/merge-patch+json"))
-        took.append(await asyncio.to_thread(browser.run_async, "return await window.seen") - 1000 * started)
+        took.append(await asyncio.to_thread(browser.run, "return await window.seen") - 1000 * started)
     return took
 
 
@@ -105,19 +105,17 @@ async def rest(bench: Bench, server: Process, kinds: dict[int, str]) -> tuple[fl
 
 async def page(bench: Bench) -> list[Figure]:
     """All of it."""
-    from tests.support.webdriver import installed, running_browser
+    from tests.support.browser import start_browser
 
-    if installed() is None:
-        raise RuntimeError("no chromium with chromedriver: `python -m tests.support.webdriver` installs them")
     count = 20 if bench.quick else BOARDS
     async with bench.server("--nodes", str(count)) as server:
         await bench.settle(SETTLED)
         alone, _ = await rest(bench, server, {})
-        with tempfile.TemporaryDirectory() as folder, running_browser(Path(folder) / "profile", 1440, 1000) as browser:
+        with tempfile.TemporaryDirectory() as folder, start_browser(Path(folder) / "profile", 1440, 1000) as browser:
             url = f"http://127.0.0.1:{server.port}/ui/"
             opening = [await asyncio.to_thread(opened, browser, url) for _ in range(bench.runs)]
             await bench.settle(SETTLED)
-            of_server, of_browser = await rest(bench, server, family(browser.driver))
+            of_server, of_browser = await rest(bench, server, family(browser.service.process.pid))
             took = await changes(bench, server, browser)
     told = ", ".join(f"{kind} {cores:.3f}" for kind, cores in of_browser.items())
     note = f"server {of_server:.3f} (alone {alone:.3f}), {told}"

@@ -6,31 +6,37 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.support.browser import Browser, start_browser
 from tests.support.fake_api import FakeApi, fake_api
 from tests.support.http import Http
 from tests.support.servers import Server, running_server
-from tests.support.webdriver import Browser, running_browser
 
 CLEAN = "sessionStorage.clear(); localStorage.clear();"
 
 
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Mark every test that needs the browser as `soak`."""
+    if "window" in getattr(item, "fixturenames", ()):
+        item.add_marker(pytest.mark.soak)
+
+
 @pytest.fixture(scope="session")
 def window(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Browser]:
-    with running_browser(tmp_path_factory.mktemp("browser") / "profile") as running:
+    with start_browser(tmp_path_factory.mktemp("browser") / "profile") as running:
         yield running
 
 
 @pytest.fixture
 def browser(window: Browser) -> Iterator[Browser]:
     """Without anything that an earlier test has left; nothing in it may go wrong unseen."""
-    window.complaints()
+    window.drain_console()
     yield window
-    complaints = window.complaints()
+    messages = window.drain_console()
     window.emulate()
-    if window.url.startswith("http"):
+    if window.current_url.startswith("http"):
         window.run(CLEAN)
-    window.open("about:blank")
-    assert not complaints
+    window.get("about:blank")
+    assert not messages
 
 
 @pytest.fixture(scope="session")
@@ -63,6 +69,6 @@ def fake() -> Iterator[FakeApi]:
 
 
 def opened(browser: Browser, url: str, state: str = "live") -> Browser:
-    browser.open(f"{url}/ui/")
+    browser.get(f"{url}/ui/")
     browser.wait(f"document.body.dataset.connection === '{state}'")
     return browser

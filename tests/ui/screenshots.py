@@ -12,9 +12,9 @@ from typing import Any
 
 import yaml
 
+from tests.support.browser import Browser, start_browser
 from tests.support.http import Http
 from tests.support.servers import CLONE, running_server
-from tests.support.webdriver import Browser, running_browser
 
 PICTURES = CLONE / "docs" / "pictures"
 SIZE = (1240, 860)
@@ -50,7 +50,7 @@ def _path(document: dict[str, Any]) -> str:
 
 def take(browser: Browser, url: str, theme: str) -> bytes:
     browser.emulate(prefers_color_scheme=theme, prefers_reduced_motion="reduce")
-    browser.open(f"{url}/ui/")
+    browser.get(f"{url}/ui/")
     browser.wait("document.body.dataset.connection === 'live' && document.querySelectorAll('#waiting li').length === 1")
     browser.run("document.querySelector('#manifest').value = arguments[0]", ASKED)
     browser.click("#preview-form button")
@@ -59,14 +59,14 @@ def take(browser: Browser, url: str, theme: str) -> bytes:
         "document.activeElement.blur(); document.querySelector('#placements details')?.setAttribute('open', '')"
     )
     browser.run("scrollTo(0, 0)")
-    return browser.screenshot()
+    return browser.get_screenshot_as_png()
 
 
 def main(folder: Path) -> None:
     folder.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory() as temporary:
         here = Path(temporary)
-        with running_server(here, *OPTIONS) as server, running_browser(here / "profile", *SIZE) as browser:
+        with running_server(here, *OPTIONS) as server, start_browser(here / "profile", *SIZE) as browser:
             api = server.http()
             furnish(api)
             for theme in ("light", "dark"):

@@ -7,12 +7,13 @@ import re
 from pathlib import Path
 
 import pytest
+from selenium.webdriver import Keys
 
 from kube32_sim.server import pages
 from tests.support import clients
+from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi
 from tests.support.http import Http
-from tests.support.webdriver import Browser
 from tests.ui.conftest import opened
 from tests.ui.test_following import node
 
@@ -32,7 +33,7 @@ def test_axe_finds_nothing(page: Browser, api: Http, theme: str) -> None:
     page.emulate(prefers_color_scheme=theme, prefers_reduced_motion="reduce")
     page.wait("document.querySelector('#waiting').innerText.includes('vast')")
     page.run((clients.NODE / "node_modules/axe-core/axe.min.js").read_text(encoding="utf-8"))
-    found = page.run_async("return (await axe.run(document, { resultTypes: ['violations'] })).violations")
+    found = page.run("return (await axe.run(document, { resultTypes: ['violations'] })).violations")
     told = {one["id"]: [where["html"][:200] for where in one["nodes"]] for one in found}
     assert told == {}
 
@@ -79,7 +80,7 @@ def walk(page: Browser, most: int = 60) -> list[str]:
     """Names of what Tab comes to, until it comes round."""
     seen: list[str] = []
     for _ in range(most):
-        page.press("Tab")
+        page.press(Keys.TAB)
         if page.run("return document.activeElement === document.body"):
             break
         seen.append(page.focused())
@@ -98,21 +99,21 @@ def test_everything_is_reached_by_keyboard_and_all_boards_are_one_stop(page: Bro
 def test_arrows_go_from_board_to_board(page: Browser) -> None:
     page.run("document.querySelector('#boards .board').focus()")
     seen = []
-    for key in ("ArrowRight", "ArrowRight", "ArrowLeft", "End", "Home", "ArrowLeft"):
+    for key in (Keys.RIGHT, Keys.RIGHT, Keys.LEFT, Keys.END, Keys.HOME, Keys.LEFT):
         page.press(key)
         seen.append(page.focused())
     assert seen == ["esp32-s3-1", "esp32-s3-psram8-0", "esp32-s3-1", "linux-0", "esp32-s3-0", "esp32-s3-0"]
-    page.press("ArrowRight")
-    page.press("Tab")
+    page.press(Keys.RIGHT)
+    page.press(Keys.TAB)
     assert page.focused() == "Switch off esp32-s3-1"
-    page.press("Shift", "Tab")
-    page.press("Shift", "Tab")
+    page.press(Keys.SHIFT, Keys.TAB)
+    page.press(Keys.SHIFT, Keys.TAB)
     assert page.focused() == "Which boards"
 
 
 def test_what_has_the_focus_is_seen_to_have_it(page: Browser) -> None:
     for _ in range(12):
-        page.press("Tab")
+        page.press(Keys.TAB)
         style = page.run("const s = getComputedStyle(document.activeElement); return [s.outlineStyle, s.outlineWidth]")
         assert style == ["solid", "2px"], page.focused()
 
@@ -172,18 +173,19 @@ def test_light_and_dark_follow_the_system_or_the_choice(page: Browser) -> None:
     assert (page.text("#theme"), page.run(ground)) == ("Theme: light", light)
     page.click("#theme")
     assert (page.text("#theme"), page.run(ground)) == ("Theme: dark", dark)
-    page.open(page.url)
+    page.get(page.current_url)
     page.wait("document.querySelector('#theme').innerText === 'Theme: dark'")
     page.click("#theme")
     assert page.text("#theme") == "Theme: system"
 
 
 def test_nothing_sticks_out_of_a_narrow_window(page: Browser) -> None:
-    page.devtools("Emulation.setDeviceMetricsOverride", width=360, height=800, deviceScaleFactor=1, mobile=False)
+    metrics = {"width": 360, "height": 800, "deviceScaleFactor": 1, "mobile": False}
+    page.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", metrics)
     try:
         assert page.run("return document.documentElement.scrollWidth") <= 360
     finally:
-        page.devtools("Emulation.clearDeviceMetricsOverride")
+        page.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {})
 
 
 def test_axe_is_pinned() -> None:

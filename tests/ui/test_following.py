@@ -7,11 +7,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from selenium.webdriver import Keys
 
+from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi, JsonObject
 from tests.support.servers import ADMIN_TOKEN, admin_token_file, doomed_server, running_server
 from tests.support.waiting import until
-from tests.support.webdriver import Browser
 from tests.ui.conftest import opened
 
 EVIL = '<img src=x onerror="window.hurt=1"><script>window.hurt=2</script>"\'`${1}</li>&amp;'
@@ -73,7 +74,7 @@ def test_the_browser_itself_lets_no_text_become_markup(browser: Browser, fake: F
     opened(browser, fake.url)
     refused = browser.run("try { document.body.innerHTML = '<b>x</b>'; return ''; } catch (e) { return e.name; }")
     assert refused == "TypeError"
-    browser.complaints()  # it says so, too
+    browser.drain_console()  # it says so, too
 
 
 def test_events_change_what_was_listed(browser: Browser, fake: FakeApi) -> None:
@@ -127,10 +128,10 @@ def test_who_may_not_is_told_and_asked_for_a_token(browser: Browser, tmp_path: P
         browser.wait("document.querySelector('#connection').innerText === 'Not allowed: nodes, pods, events'")
         assert 'User "system:anonymous" cannot list resource "nodes"' in browser.text("#access-told")
         browser.type("#token", "wrong")
-        browser.press("Enter")
+        browser.press(Keys.ENTER)
         browser.wait("document.querySelector('#access-told').innerText === 'Unauthorized'")
         browser.type("#token", ADMIN_TOKEN)
-        browser.press("Enter")
+        browser.press(Keys.ENTER)
         names(browser, "esp32-0")
         assert browser.run("return JSON.stringify(localStorage)").count(ADMIN_TOKEN) == 0
         assert browser.run("return document.querySelector('#token').value") == ""
@@ -203,18 +204,22 @@ def test_what_is_not_known_is_not_said(browser: Browser, fake: FakeApi) -> None:
 
 
 def test_one_window_follows_events_and_others_look_now_and_then(browser: Browser, fake: FakeApi) -> None:
-    close = browser.new_tab()
+    first_tab = browser.current_window_handle
+    browser.switch_to.new_window("tab")
+    second_tab = browser.current_window_handle
     try:
-        browser.open(f"{fake.url}/ui/icon.svg")
+        browser.get(f"{fake.url}/ui/icon.svg")
         browser.run("navigator.locks.request('kube32-sim-events', () => new Promise(() => {}));")
-        browser.to_first_tab()
+        browser.switch_to.window(first_tab)
         opened(browser, fake.url)
         event = {"metadata": {"uid": "e", "resourceVersion": "1"}, "involvedObject": {}, "reason": "Smoke"}
         fake.objects["events"] = [event]
         browser.wait("document.querySelector('#events').innerText.includes('Smoke')")
         assert fake.count("/api/v1/events?watch") == 0
     finally:
-        close()
+        browser.switch_to.window(second_tab)
+        browser.close()
+        browser.switch_to.window(first_tab)
     until(lambda: fake.count("/api/v1/events?watch") == 1, "its turn has come")
     fake.send("events", "ADDED", {**event, "metadata": {"uid": "f", "resourceVersion": "12"}, "reason": "Fire"})
     browser.wait("document.querySelector('#events').innerText.includes('Fire')")

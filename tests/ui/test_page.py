@@ -6,8 +6,10 @@ import json
 import re
 from typing import Any
 
+from selenium.webdriver import Keys
+
+from tests.support.browser import Browser
 from tests.support.http import Http
-from tests.support.webdriver import Browser
 
 PODS = "/api/v1/namespaces/default/pods"
 NODE = "/api/v1/nodes/esp32-s3-0"
@@ -98,7 +100,7 @@ def test_a_virtual_clock_is_moved_on_and_what_others_do_is_seen(page: Browser, a
     before = api.get(path)["status"]["now"]
     page.wait("document.querySelector('#now').dateTime !== ''")
     page.type("#advance-by", "1h30m")
-    page.press("Enter")
+    page.press(Keys.ENTER)
     page.wait("document.querySelector('#advanced').textContent === 'moved on 1h30m'")
     after = api.get(path)["status"]["now"]
     assert after > before
@@ -110,7 +112,7 @@ def test_a_virtual_clock_is_moved_on_and_what_others_do_is_seen(page: Browser, a
 
 def test_a_duration_that_is_none_is_refused_in_words(page: Browser) -> None:
     page.type("#advance-by", "soon")
-    page.press("Enter")
+    page.press(Keys.ENTER)
     page.wait("document.querySelector('#problems').innerText.includes('soon')")
 
 
