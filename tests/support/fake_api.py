@@ -35,11 +35,11 @@ class FakeApi:
 
     def send(self, plural: str, kind: str, obj: JsonObject) -> None:
         """An event to all who watch."""
-        for stream in self._open[plural]:
+        for stream in list(self._open[plural]):
             stream.put({"type": kind, "object": obj})
 
     def end(self, plural: str) -> None:
-        for stream in self._open[plural]:
+        for stream in list(self._open[plural]):
             stream.put(END)
 
     def count(self, start: str) -> int:
@@ -49,12 +49,13 @@ class FakeApi:
     def watching(self) -> bool:
         return all(self._open.values())
 
-    def follow(self, plural: str) -> Iterator[JsonObject]:
+    @contextmanager
+    def watch(self, plural: str) -> Iterator[Iterator[JsonObject]]:
+        """Register a watcher and yield its event stream."""
         stream: queue.Queue[Any] = queue.Queue()
         self._open[plural].append(stream)
         try:
-            while (event := stream.get()) is not END:
-                yield event
+            yield iter(stream.get, END)
         finally:
             self._open[plural].remove(stream)
 
@@ -100,13 +101,15 @@ def _handler(api: FakeApi) -> type[BaseHTTPRequestHandler]:
             self.wfile.write(body)
 
         def _stream(self, plural: str) -> None:
-            self.send_response(200)
-            self.send_header("Content-Type", "application/json")
-            self.end_headers()
-            self.wfile.flush()
-            for event in api.follow(plural):
-                self.wfile.write(json.dumps(event).encode() + b"\n")
+            # Register first: a test may send events as soon as the page has received the headers.
+            with api.watch(plural) as events:
+                self.send_response(200)
+                self.send_header("Content-Type", "application/json")
+                self.end_headers()
                 self.wfile.flush()
+                for event in events:
+                    self.wfile.write(json.dumps(event).encode() + b"\n")
+                    self.wfile.flush()
 
     return Handler
 

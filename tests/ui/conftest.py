@@ -12,6 +12,18 @@ from tests.support.http import Http
 from tests.support.servers import Server, running_server
 
 CLEAN = "sessionStorage.clear(); localStorage.clear();"
+MANUAL_TIMERS = """{
+    const timers = new Map();
+    let lastId = 0;  // Negative IDs cannot collide with those of setInterval.
+    window.setTimeout = (callback, delay = 0) => {
+        timers.set(--lastId, { callback, delay });
+        return lastId;
+    };
+    window.clearTimeout = (id) => timers.delete(id);
+    window.fireTimers = (maxDelay) => {
+        for (const [id, { callback, delay }] of [...timers]) if (delay <= maxDelay && timers.delete(id)) callback();
+    };
+}"""
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
@@ -59,7 +71,17 @@ def api(standing: Server) -> Iterator[Http]:
 @pytest.fixture
 def page(browser: Browser, standing: Server) -> Browser:
     """The page of the shared server, live."""
-    return opened(browser, standing.url)
+    opened(browser, standing.url)
+    browser.wait("document.querySelector('#now').dateTime !== ''", "the clock controls are shown")
+    return browser
+
+
+@pytest.fixture
+def manual_timers(browser: Browser) -> Iterator[None]:
+    """Make `setTimeout` callbacks run only when the test calls `fireTimers(maxDelay)` in the page."""
+    script = browser.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": MANUAL_TIMERS})
+    yield
+    browser.execute_cdp_cmd("Page.removeScriptToEvaluateOnNewDocument", script)
 
 
 @pytest.fixture
@@ -71,4 +93,5 @@ def fake() -> Iterator[FakeApi]:
 def opened(browser: Browser, url: str, state: str = "live") -> Browser:
     browser.get(f"{url}/ui/")
     browser.wait(f"document.body.dataset.connection === '{state}'")
+    browser.run("await new Promise(requestAnimationFrame)")  # The page draws listed objects in the next frame.
     return browser

@@ -141,6 +141,7 @@ def test_there_are_landmarks_and_one_order_of_headings(page: Browser) -> None:
     assert unnamed == 0
 
 
+@pytest.mark.usefixtures("manual_timers")
 def test_who_listens_is_told_in_a_few_words_and_not_of_every_change(browser: Browser, fake: FakeApi) -> None:
     fake.objects["nodes"] = [node("a")]
     opened(browser, fake.url)
@@ -149,6 +150,10 @@ def test_who_listens_is_told_in_a_few_words_and_not_of_every_change(browser: Bro
             .observe(document.querySelector('#spoken'), { childList: true });""")
     for number in range(50):
         fake.send("nodes", "ADDED", node(f"n{number}", 100 + number))
+    browser.wait("document.querySelector('#total-boards').textContent === '51 of 51'")
+    browser.run("fireTimers(2999)")
+    assert browser.run("return window.told") == []
+    browser.run("fireTimers(3000)")
     browser.wait("document.querySelector('#spoken').textContent.startsWith('51 of 51 boards ready')")
     assert len(browser.run("return window.told")) == 1
     assert browser.run("return document.querySelector('#boards').closest('[aria-live], [role=status]')") is None

@@ -22,7 +22,9 @@ from tests.support import clients
 
 SHOWN = ("memory", "esp32.io/psram", "esp32.io/gpio")
 PLACES = [KUBE32.fitted.index(name) for name in SHOWN]
-NO_FIXTURE = settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=150, deadline=None)
+NO_FIXTURE = settings(
+    suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow], max_examples=150, deadline=None
+)
 
 
 class Modules:

@@ -97,6 +97,7 @@ def test_a_watch_goes_on_where_it_ended(browser: Browser, fake: FakeApi) -> None
     assert fake.count("/api/v1/nodes?limit") == 1, "nothing was listed again"
 
 
+@pytest.mark.usefixtures("manual_timers")  # The page must list again without a backoff.
 def test_a_history_that_is_gone_is_listed_anew(browser: Browser, fake: FakeApi) -> None:
     fake.objects["nodes"] = [node("old")]
     opened(browser, fake.url)
@@ -104,9 +105,10 @@ def test_a_history_that_is_gone_is_listed_anew(browser: Browser, fake: FakeApi) 
     fake.objects["nodes"] = [node("new")]
     fake.send("nodes", "ERROR", {"kind": "Status", "code": 410, "reason": "Expired", "message": "too old"})
     names(browser, "new")
-    assert browser.run("return document.body.dataset.connection") == "live"
+    browser.wait("document.body.dataset.connection === 'live'")
 
 
+@pytest.mark.usefixtures("manual_timers")  # Otherwise the backoff grows while the second server starts.
 def test_a_server_that_is_away_is_told_of_and_the_next_one_is_another(browser: Browser, tmp_path: Path) -> None:
     (tmp_path / "second").mkdir()
     with doomed_server(tmp_path, "--nodes", "1") as first:
@@ -114,10 +116,10 @@ def test_a_server_that_is_away_is_told_of_and_the_next_one_is_another(browser: B
         names(browser, "esp32-0")
         port = first.url.rpartition(":")[2]
     browser.wait("document.body.dataset.connection === 'lost'")
-    assert browser.text("#connection").startswith("Disconnected, trying again")
+    browser.wait("document.querySelector('#connection').innerText.startsWith('Disconnected, trying again')")
     assert browser.texts("#boards h3") == ["esp32-0"], "what was seen last stays"
     with running_server(tmp_path / "second", "--port", port, "--nodes", "linux=1"):
-        browser.wait("document.body.dataset.connection === 'live'")
+        browser.wait("(fireTimers(10_000), document.body.dataset.connection === 'live')")
         names(browser, "linux-0")
 
 
@@ -138,7 +140,7 @@ def test_who_may_not_is_told_and_asked_for_a_token(browser: Browser, tmp_path: P
         opened(browser, server.url)  # the tab knows it still
         browser.click("#forget")
         browser.wait("document.body.dataset.connection === 'refused'")
-        assert browser.texts("#boards h3") == []
+        names(browser)
 
 
 def test_who_may_see_only_some_of_it_sees_that(browser: Browser, fake: FakeApi) -> None:
@@ -210,6 +212,7 @@ def test_one_window_follows_events_and_others_look_now_and_then(browser: Browser
     try:
         browser.get(f"{fake.url}/ui/icon.svg")
         browser.run("navigator.locks.request('kube32-sim-events', () => new Promise(() => {}));")
+        browser.wait("(await navigator.locks.query()).held.length === 1")
         browser.switch_to.window(first_tab)
         opened(browser, fake.url)
         event = {"metadata": {"uid": "e", "resourceVersion": "1"}, "involvedObject": {}, "reason": "Smoke"}
@@ -220,6 +223,7 @@ def test_one_window_follows_events_and_others_look_now_and_then(browser: Browser
         browser.switch_to.window(second_tab)
         browser.close()
         browser.switch_to.window(first_tab)
-    until(lambda: fake.count("/api/v1/events?watch") == 1, "its turn has come")
+    until(fake.watching, "the remaining tab watches events")
+    assert fake.count("/api/v1/events?watch") == 1
     fake.send("events", "ADDED", {**event, "metadata": {"uid": "f", "resourceVersion": "12"}, "reason": "Fire"})
     browser.wait("document.querySelector('#events').innerText.includes('Fire')")

@@ -6,6 +6,7 @@ import json
 import re
 from typing import Any
 
+import pytest
 from selenium.webdriver import Keys
 
 from tests.support.browser import Browser
@@ -75,12 +76,14 @@ def test_a_fault_and_the_way_back(page: Browser, api: Http) -> None:
     annotations = api.get("/api/v1/nodes/esp32-s3-1")["metadata"]["annotations"]
     assert annotations["sim.kube32.io/fault"] == "stopped"
     page.click("[data-advance='1m']")
+    page.wait("document.querySelector('#advanced').textContent === 'moved on 1m'")
     page.wait(f"{card('esp32-s3-1')}.innerText.includes('Lost')")
     assert page.text("#total-boards") == "3 of 4"
     assert "Ready=Unknown" in page.run(f"return {card('esp32-s3-1')}.innerText")
     page.click("[aria-label='Heal esp32-s3-1']")
     page.wait("document.querySelector('[aria-label=\"Heal esp32-s3-1\"]').disabled")
     page.click("[data-advance='10s']")
+    page.wait("document.querySelector('#advanced').textContent === 'moved on 10s'")
     page.wait(f"{card('esp32-s3-1')}.dataset.state === 'good'")
 
 
@@ -90,7 +93,7 @@ def test_events_are_told_newest_first(page: Browser, api: Http) -> None:
         event = {"metadata": {"name": f"e{number}"}, "involvedObject": {**about, "namespace": ""}, "type": "Warning"}
         event |= {"reason": f"Smoke{number}", "message": "it smells", "lastTimestamp": "2026-01-01T00:00:00Z"}
         api.post("/api/v1/namespaces/default/events", event)
-    page.wait("document.querySelector('#events strong').innerText === 'Warning: Smoke2'")
+    page.wait("document.querySelector('#events strong')?.innerText === 'Warning: Smoke2'")
     assert page.texts("#events strong")[1] == "Warning: Smoke1"
     assert page.texts("#events .about")[0] == "node/esp32-s3-0"
 
@@ -98,18 +101,18 @@ def test_events_are_told_newest_first(page: Browser, api: Http) -> None:
 def test_a_virtual_clock_is_moved_on_and_what_others_do_is_seen(page: Browser, api: Http) -> None:
     path = "/apis/sim.kube32.io/v1alpha1/clocks/cluster"
     before = api.get(path)["status"]["now"]
-    page.wait("document.querySelector('#now').dateTime !== ''")
     page.type("#advance-by", "1h30m")
     page.press(Keys.ENTER)
     page.wait("document.querySelector('#advanced').textContent === 'moved on 1h30m'")
     after = api.get(path)["status"]["now"]
     assert after > before
-    assert page.run("return document.querySelector('#now').dateTime").startswith(after[:19])
+    page.wait(f"document.querySelector('#now').dateTime.startsWith('{after[:19]}')")
     api.post(f"{path}/advance", {"spec": {"duration": "1h"}})
     moved = api.get(path)["status"]["now"][:19]
     page.wait(f"document.querySelector('#now').dateTime.startsWith('{moved}')")
 
 
+@pytest.mark.usefixtures("manual_timers")
 def test_a_duration_that_is_none_is_refused_in_words(page: Browser) -> None:
     page.type("#advance-by", "soon")
     page.press(Keys.ENTER)
