@@ -32,6 +32,8 @@ from kube32_sim.api.cel.types import CelType, parse_type
 
 __all__ = ["Activation", "CompileError", "Environment", "EvaluationError", "Optional", "Program", "Special"]
 
+_MAX_CODE_POINTS = 100_000
+
 
 class Activation:
     """Values of variables, converted once for all programs that are evaluated with them."""
@@ -95,6 +97,11 @@ class Environment:
 
     def _compiled(self, expression: str) -> tuple[library.Expression, Tree | None]:
         """The tree only where something in it was to be looked at."""
+        if len(expression) > _MAX_CODE_POINTS:
+            raise CompileError(
+                "ERROR: <input>:-1:0: expression code point size exceeds limit: "
+                f"size: {len(expression)}, limit {_MAX_CODE_POINTS}"
+            )
         if self._checking is None:
             self._checking = library.checking_environment(self.variables)
         try:

@@ -213,12 +213,39 @@ def test_a_variable_without_a_value_is_told() -> None:
         _DYN.compile("x").evaluate({})
 
 
-@pytest.mark.parametrize(
-    "expression", ["1" + " + 1" * 3000, "(" * 3000 + "1" + ")" * 3000, "[" * 100 + "]" * 100, f"'{'a' * 100_001}' == x"]
-)
-def test_what_is_too_large_is_refused(expression: str) -> None:
-    with pytest.raises(CompileError, match=r"recursion|exceeds codepoint limit"):
+@pytest.mark.parametrize("expression", ["1" + " + 1" * 3000, "(" * 3000 + "1" + ")" * 3000, "[" * 100 + "]" * 100])
+def test_deeply_nested_expression_is_rejected(expression: str) -> None:
+    with pytest.raises(CompileError, match="recursion"):
         _DYN.compile(expression)
+
+
+def test_expression_at_code_point_limit_compiles() -> None:
+    assert _DYN.check(f"'{'é' * 99_998}'") == STRING
+
+
+@pytest.mark.parametrize(
+    ("expression", "message"),
+    [
+        pytest.param(
+            f"'{'é' * 99_999}'",
+            "-1:0: expression code point size exceeds limit: size: 100001, limit 100000",
+            id="too-long",
+        ),
+        ("1 2", "1:3: Syntax error: extraneous input '2' expecting <EOF>\n | 1 2\n | ..^"),
+        ("(1", "1:3: Syntax error: missing ')' at '<EOF>'\n | (1\n | ..^"),
+        ("no.all(v, true)", "1:1: undeclared reference to 'no' (in container '')\n | no.all(v, true)\n | ^"),
+    ],
+)
+def test_compile_errors_match_kube_apiserver(expression: str, message: str) -> None:
+    with pytest.raises(CompileError) as caught:
+        _DYN.compile(expression)
+    assert str(caught.value) == f"ERROR: <input>:{message}"
+
+
+@pytest.mark.parametrize("expression", [r"'%s'.format([b'\xff'])", "x.?a[0]"])
+def test_result_without_python_equivalent_is_an_evaluation_error(expression: str) -> None:
+    with pytest.raises(EvaluationError, match=r"^no such overload$"):
+        _DYN.compile(expression).evaluate({"x": {"a": {}}})
 
 
 def test_types_are_read_from_the_notation_of_the_library() -> None:

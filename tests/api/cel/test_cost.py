@@ -212,6 +212,10 @@ _OBJECT: Schema = {
         ("self.a.map(x, x + 1).all(y, true)", Range(14, 13 + 10 * 14 + 1 + 30)),
         ("self.a.filter(x, x > 1).all(y, true)", Range(14, 13 + 10 * 15 + 1 + 30)),
         ("self.?s.optMap(x, x == 'a').orValue(true)", Range(5, 20)),
+        ("self.?s.optFlatMap(x, optional.of(x == 'a')).orValue(true)", Range(5, 20)),
+        ("self.?n.optMap(x, x + 1).optMap(y, y > 1).orValue(true)", Range(7, 54)),
+        ("self.?s.optFlatMap(x, optional.of(self.n + 1).optMap(y, y > 1)).orValue(true)", Range(5, 40)),
+        ("optional.of(self.s.contains('abc')).optMap(x, !x).orValue(true)", Range(6, 42)),
     ],
 )
 def test_sizes_follow_values(rule: str, cost: Range) -> None:
