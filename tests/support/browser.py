@@ -9,6 +9,7 @@ from typing import Any
 
 from selenium.webdriver import ActionChains, Chrome, ChromeOptions, ChromeService
 from selenium.webdriver.common.by import By
+from selenium.webdriver.common.options import BaseOptions
 
 from tests.support.waiting import until
 
@@ -87,6 +88,9 @@ def start_browser(profile: Path, width: int = 1280, height: int = 900) -> Browse
         )
     options = ChromeOptions()
     options.binary_location = binary
+    # Do not reach chromedriver through HTTP_PROXY. ChromeOptions deprecates this method in favor of a ClientConfig,
+    # which Chrome does not accept.
+    BaseOptions.ignore_local_proxy_environment_variables(options)
     options.timeouts = {"script": SCRIPT_TIMEOUT_MS}
     options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
     for flag in (*FLAGS, f"--user-data-dir={profile}", f"--window-size={width},{height}"):
