@@ -62,7 +62,7 @@ def _create_progress() -> Progress:
     from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
     return Progress(
-        TextColumn("{task.description}", markup=False),
+        TextColumn("{task.description}:", markup=False),
         BarColumn(),
         MofNCompleteColumn(),
         TimeRemainingColumn(),

@@ -175,7 +175,10 @@ def test_ctrl_c_ends_an_advance_and_time_stands_again(virtual: Server, now: Call
     until(lambda: stands(now), "time stands")
 
 
-def test_who_watches_a_terminal_sees_time_pass(virtual: Server, now: Callable[[], str]) -> None:
+def test_advance_shows_progress_on_a_terminal(
+    virtual: Server, now: Callable[[], str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("TERM", "xterm")
     master, slave = pty.openpty()
     termios.tcsetwinsize(slave, (24, 80))
     with advancing(virtual, slave) as process:
