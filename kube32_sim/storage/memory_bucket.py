@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from sortedcontainers import SortedDict
 
@@ -59,10 +59,13 @@ class Bucket:
         return int(end - self.objects.bisect_right(after))
 
     def keys(self, namespace: str, after: str | None = None) -> Iterator[str]:
+        keys: Iterable[str]
         if not namespace:
-            return iter(self.objects if after is None else self.objects.irange(after, None, (False, True)))
-        low = f"{namespace}/" if after is None else after
-        return iter(self.objects.irange(low, f"{namespace}0", (False, False)))  # "0" follows "/"
+            keys = self.objects if after is None else self.objects.irange(after, None, (False, True))
+        else:
+            low = f"{namespace}/" if after is None else after
+            keys = self.objects.irange(low, f"{namespace}0", (False, False))  # "0" follows "/"
+        return iter(keys)
 
 
 class Buckets(dict[Storage, Bucket]):
