@@ -6,31 +6,49 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.support.browser import Browser, start_browser
 from tests.support.fake_api import FakeApi, fake_api
 from tests.support.http import Http
 from tests.support.servers import Server, running_server
-from tests.support.webdriver import Browser, running_browser
 
 CLEAN = "sessionStorage.clear(); localStorage.clear();"
+MANUAL_TIMERS = """{
+    const timers = new Map();
+    let lastId = 0;  // Negative IDs cannot collide with those of setInterval.
+    window.setTimeout = (callback, delay = 0) => {
+        timers.set(--lastId, { callback, delay });
+        return lastId;
+    };
+    window.clearTimeout = (id) => timers.delete(id);
+    window.fireTimers = (maxDelay) => {
+        for (const [id, { callback, delay }] of [...timers]) if (delay <= maxDelay && timers.delete(id)) callback();
+    };
+}"""
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Mark every test that needs the browser as `soak`."""
+    if "window" in getattr(item, "fixturenames", ()):
+        item.add_marker(pytest.mark.soak)
 
 
 @pytest.fixture(scope="session")
 def window(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Browser]:
-    with running_browser(tmp_path_factory.mktemp("browser") / "profile") as running:
+    with start_browser(tmp_path_factory.mktemp("browser") / "profile") as running:
         yield running
 
 
 @pytest.fixture
 def browser(window: Browser) -> Iterator[Browser]:
     """Without anything that an earlier test has left; nothing in it may go wrong unseen."""
-    window.complaints()
+    window.drain_console()
     yield window
-    complaints = window.complaints()
+    messages = window.drain_console()
     window.emulate()
-    if window.url.startswith("http"):
+    if window.current_url.startswith("http"):
         window.run(CLEAN)
-    window.open("about:blank")
-    assert not complaints
+    window.get("about:blank")
+    assert not messages
 
 
 @pytest.fixture(scope="session")
@@ -53,7 +71,17 @@ def api(standing: Server) -> Iterator[Http]:
 @pytest.fixture
 def page(browser: Browser, standing: Server) -> Browser:
     """The page of the shared server, live."""
-    return opened(browser, standing.url)
+    opened(browser, standing.url)
+    browser.wait("document.querySelector('#now').dateTime !== ''", "the clock controls are shown")
+    return browser
+
+
+@pytest.fixture
+def manual_timers(browser: Browser) -> Iterator[None]:
+    """Make `setTimeout` callbacks run only when the test calls `fireTimers(maxDelay)` in the page."""
+    script = browser.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": MANUAL_TIMERS})
+    yield
+    browser.execute_cdp_cmd("Page.removeScriptToEvaluateOnNewDocument", script)
 
 
 @pytest.fixture
@@ -63,6 +91,7 @@ def fake() -> Iterator[FakeApi]:
 
 
 def opened(browser: Browser, url: str, state: str = "live") -> Browser:
-    browser.open(f"{url}/ui/")
+    browser.get(f"{url}/ui/")
     browser.wait(f"document.body.dataset.connection === '{state}'")
+    browser.run("await new Promise(requestAnimationFrame)")  # The page draws listed objects in the next frame.
     return browser
