@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 import pytest_asyncio
+from hypothesis import HealthCheck, settings
 
 from tests.support.etcd import Etcd, running_etcd
 from tests.support.http import Http
@@ -26,6 +27,12 @@ if TYPE_CHECKING:
 
 
 FAST = ("--reconcile-interval", "100ms", "--lease-check-interval", "100ms")
+
+# Property tests must not depend on the machine's speed, on randomness or on earlier runs.
+settings.register_profile(
+    "reproducible", deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=True, database=None
+)
+settings.load_profile("reproducible")
 
 
 def pytest_collection_finish() -> None:

@@ -305,7 +305,7 @@ JSON = st.recursive(
 )
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=300)
 @given(JSON, st.sampled_from([POD, DEPLOYMENT, SECRET, NODE, CRD, SERVICE]))
 def test_anything_decodes_or_is_refused(value: Any, key: str) -> None:
     try:
@@ -317,7 +317,7 @@ def test_anything_decodes_or_is_refused(value: Any, key: str) -> None:
     assert again == made
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=200)
 @given(JSON, st.sampled_from([POD, DEPLOYMENT, SERVICE]))
 def test_the_quick_decoder_agrees_with_the_thorough_one(value: Any, key: str) -> None:
     try:

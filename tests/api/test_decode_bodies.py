@@ -207,7 +207,7 @@ def _repeats(value: Any) -> bool:
     return isinstance(value, list) and any(map(_repeats, value))
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=300)
 @given(PAIRS)
 def test_the_quick_look_for_repeated_keys_is_exact(value: Any) -> None:
     data = _text(value).encode()
@@ -277,7 +277,7 @@ def test_options_of_a_delete_are_read_as_they_are() -> None:
     assert raised.value.message.startswith("couldn't get version/kind; json parse error: ")
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=300)
 @given(st.binary(max_size=40) | st.text(alphabet='{}[]":,aé1e.-\\u003\n &*!|', max_size=30).map(str.encode))
 def test_any_bytes_are_an_object_or_a_400(data: bytes) -> None:
     for media in ("json", "yaml", "protobuf"):

@@ -193,7 +193,7 @@ OPERATIONS = st.fixed_dictionaries(
 )
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=300)
 @given(st.lists(OPERATIONS, max_size=6))
 def test_the_object_never_changes(operations: list[dict[str, Any]]) -> None:
     before, asked = copy.deepcopy(OBJECT), copy.deepcopy(operations)

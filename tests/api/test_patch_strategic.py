@@ -220,7 +220,7 @@ VALUES: st.SearchStrategy[Any] = st.recursive(
 )
 
 
-@settings(max_examples=400, deadline=None)
+@settings(max_examples=400)
 @given(VALUES)
 def test_any_patch_applies_or_is_refused_and_changes_nothing(patch: Any) -> None:
     for value in (patch, {"spec": patch}, {"metadata": patch}, {"spec": {"containers": patch}}):

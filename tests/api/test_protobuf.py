@@ -362,7 +362,7 @@ def field_values(draw: st.DrawFn, one: Field, depth: int) -> JsonObject:
     return {one.name: draw(value)}
 
 
-@settings(max_examples=150, deadline=None, derandomize=True)
+@settings(max_examples=150)
 @given(st.data())
 def test_any_object_there_and_back(data: st.DataObject) -> None:
     api_version, kind = data.draw(st.sampled_from(kinds()))
@@ -382,7 +382,7 @@ def code_of(data: bytes) -> int:
     return 200
 
 
-@settings(max_examples=200, deadline=None, derandomize=True)
+@settings(max_examples=200)
 @given(st.sampled_from(BODIES), st.integers(0, 400), st.binary(max_size=3), st.integers(0, 3))
 def test_damaged_bodies_are_refused_or_read(sent: JsonObject, at: int, put: bytes, cut: int) -> None:
     """Nothing but ApiError comes out, and what is read can be written as JSON."""
@@ -390,7 +390,7 @@ def test_damaged_bodies_are_refused_or_read(sent: JsonObject, at: int, put: byte
     assert code_of(good[:at] + put + good[at + cut :]) in (200, 400)
 
 
-@settings(max_examples=200, deadline=None, derandomize=True)
+@settings(max_examples=200)
 @given(
     st.sampled_from([("v1", "Pod"), ("apps/v1", "ControllerRevision"), ("v1", "DeleteOptions")]), st.binary(max_size=40)
 )

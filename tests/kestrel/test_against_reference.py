@@ -132,7 +132,7 @@ CHANGES = st.one_of(
 EVERYTHING = [["pending"], ["events", 1000], *(["node_status", f"n{number}"] for number in range(12))]
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=300)
 @given(st.lists(NODES, min_size=1, max_size=3), st.lists(SUBMITS, max_size=12), st.lists(CHANGES, max_size=12))
 def test_any_sequence(nodes, submits, changes):
     assert not (found := difference([*nodes, *submits, *changes, *EVERYTHING])), found

@@ -13,7 +13,6 @@ import itertools
 import json
 import random
 import re
-import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
@@ -57,21 +56,16 @@ PATIENCE = 20.0
 
 @dataclass
 class Report:
-    """What came of all requests.  seconds, asked: by operation."""
+    """What came of all requests.  asked: by operation."""
 
     faults: dict[str, str] = field(default_factory=dict)
     asked: Counter[str] = field(default_factory=Counter)
-    seconds: Counter[str] = field(default_factory=Counter)
     statuses: Counter[int] = field(default_factory=Counter)
 
     def __str__(self) -> str:
         total = sum(self.asked.values())
         lines = [f"{total} requests of {len(self.asked)} operations; answers: {dict(sorted(self.statuses.items()))}"]
-        lines += [f"{name}: {seconds:.1f} s, {self.asked[name]} requests" for name, seconds in self.slowest()]
         return "\n".join([*lines, *(f"{name}: {fault}" for name, fault in self.faults.items())])
-
-    def slowest(self) -> list[tuple[str, float]]:
-        return self.seconds.most_common(5)
 
 
 class Seeds:
@@ -123,16 +117,12 @@ class Asker:
 
     def _ask_operation(self, operation: Any, bodies_of: Any, whole: Any) -> None:
         name = f"{operation.method.upper()} {operation.path}"
-        started = time.monotonic()
         for mode in GenerationMode:
             strategy = operation.as_strategy(generation_mode=mode)
             bodies = bodies_of.as_strategy(generation_mode=mode) if bodies_of is not None else st.none()
 
             @settings(
                 max_examples=WITH_BODIES if operation.body else EXAMPLES,
-                database=None,
-                deadline=None,
-                derandomize=True,
                 phases=[Phase.generate],
                 suppress_health_check=list(HealthCheck),
             )
@@ -142,7 +132,6 @@ class Asker:
 
             with suppress(Unsatisfiable):  # there may be nothing that the document forbids
                 ask()
-        self.report.seconds[name] += time.monotonic() - started
 
     def _ask(self, name: str, case: Any, other: Any, whole: Any) -> None:
         number = next(self._number)

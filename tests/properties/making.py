@@ -25,8 +25,6 @@ def trying(examples: int) -> settings:
     return settings(
         max_examples=examples * _MORE,
         derandomize=_MORE == 1,
-        database=None,
-        deadline=None,
         suppress_health_check=list(HealthCheck),
     )
 

@@ -66,7 +66,7 @@ users = st.builds(
 )
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=150)
 @given(st.lists(changes, max_size=14), st.lists(st.tuples(users, questions), min_size=1, max_size=8))
 def test_the_index_decides_as_a_plain_reading_does(
     made: list[tuple[str, tuple[str, str], Any]], asked: list[tuple[User, Attributes]]

@@ -120,7 +120,7 @@ RULES = [
 ]
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=60)
 @given(REQUESTS, st.integers(0, 2**31 - 1), st.permutations(RULES))
 def test_the_same_requests_meet_the_same_faults(requests: list[Request], seed: int, rules: list[JsonObject]) -> None:
     first, second = running(*rules, seed=seed), running(*rules, seed=seed)

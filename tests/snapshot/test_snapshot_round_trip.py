@@ -166,7 +166,7 @@ def _plain(obj: JsonObject) -> JsonObject:
     return {"metadata": metadata, "data": obj.get("data") or {}}
 
 
-@settings(max_examples=12, deadline=None, suppress_health_check=list(HealthCheck))
+@settings(max_examples=12, suppress_health_check=list(HealthCheck))
 @given(
     st.lists(config_maps(), max_size=6, unique_by=lambda obj: (obj["metadata"]["namespace"], obj["metadata"]["name"]))
 )

@@ -116,7 +116,7 @@ def _broken() -> None:
     raise OSError("no")
 
 
-@settings(max_examples=8, deadline=None)
+@settings(max_examples=8)
 @given(
     st.integers(0, 1 << 32),
     st.lists(st.sampled_from(ACTIONS), min_size=3, max_size=14),

@@ -49,7 +49,7 @@ _json = st.recursive(
 _spec = st.fixed_dictionaries({}, optional=dict.fromkeys(_PROPERTIES, _json))
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=60)
 @given(_spec | _json, st.none() | _spec | _json)
 def test_rules_answer_for_any_object(new: Any, old: Any) -> None:
     before = None if old is None else {"spec": old}

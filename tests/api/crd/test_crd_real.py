@@ -202,7 +202,7 @@ def _deeper(inner: st.SearchStrategy[JsonObject]) -> st.SearchStrategy[JsonObjec
     return st.builds(lambda leaf, more: leaf | more, LEAVES, st.fixed_dictionaries({}, optional=parts))
 
 
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=100)
 @given(schema=st.recursive(LEAVES, _deeper, max_leaves=12), apart=st.booleans())
 def test_every_schema_gets_an_answer(schema: JsonObject, apart: bool) -> None:
     body = crd(versions=[version(schema=schema, subresources=STATUS if apart else None)])

@@ -31,7 +31,6 @@ def scope() -> Scope:
 
 
 @given(SOURCES)
-@settings(deadline=None)  # the first loads the library
 def test_any_text_is_checked(source: str) -> None:
     for patch in (False, True):
         made = scope().compile(source, returns=(BOOL,), patch=patch)
@@ -49,7 +48,7 @@ OPERATIONS = st.sampled_from(["add", "remove", "replace", "move", "copy", "test"
 
 
 @given(st.lists(st.tuples(OPERATIONS, PATHS, PATHS, VALUES), max_size=3))
-@settings(max_examples=50, deadline=None)
+@settings(max_examples=50)
 def test_any_patch_is_applied_or_refused(operations: list[tuple[str, str, str, str]]) -> None:
     written = (
         f"JSONPatch{{op: '{op}', path: '{path}', from: '{source}', value: {value}}}"
