@@ -11,6 +11,7 @@ import pytest
 
 from benchmarks.measuring import Figure
 from benchmarks.table import table
+from tests.support.waiting import WORKLOAD_TIMEOUT
 
 ROOT = Path(__file__).resolve().parent.parent
 
@@ -31,7 +32,7 @@ def test_quick_benchmarks_print_a_table(tmp_path: Path) -> None:
         "watch-all",
         "kestrel-choose",
     ]
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=120, check=False)
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=WORKLOAD_TIMEOUT, check=False)
     assert done.returncode == 0, done.stderr
     figures = {figure["name"]: figure for figure in json.loads(found.read_bytes())}
     assert list(figures) == [

@@ -14,6 +14,7 @@ from kube32_sim.arguments import COMMANDS, PROGRAM
 from kube32_sim.options import LOOPS
 from kube32_sim.version import VERSION
 from tests.support.servers import command_environment
+from tests.support.waiting import PATIENCE
 
 KNOWN = ", ".join(COMMANDS)
 
@@ -21,7 +22,9 @@ KNOWN = ", ".join(COMMANDS)
 def run_python(*arguments: str) -> subprocess.CompletedProcess[str]:
     """A command that ends by itself."""
     command = [sys.executable, *arguments]
-    return subprocess.run(command, capture_output=True, text=True, env=command_environment(), check=False, timeout=60)
+    return subprocess.run(
+        command, capture_output=True, text=True, env=command_environment(), check=False, timeout=PATIENCE
+    )
 
 
 def run(*arguments: str) -> subprocess.CompletedProcess[str]:

@@ -12,7 +12,7 @@ import pytest
 
 from tests.support.http import Http
 from tests.support.servers import Server, running_server, start_command
-from tests.support.waiting import until
+from tests.support.waiting import PATIENCE, until
 
 PODS = "/api/v1/namespaces/default/pods"
 
@@ -27,7 +27,7 @@ def test_a_signal_is_a_clean_end(tmp_path: Path, number: signal.Signals) -> None
         assert kubeconfig.exists(), "the kubeconfig is there before the ready line"
         process.send_signal(number)
         rest = stdout.read()
-        assert process.wait(timeout=60) == 0
+        assert process.wait(timeout=PATIENCE) == 0
     assert first.startswith("kube32-sim is serving on http://127.0.0.1:")
     use, see = rest.splitlines()
     assert use == f"Use it:  export KUBECONFIG={kubeconfig}  and then  kubectl get nodes"
@@ -43,7 +43,7 @@ def test_a_clock_that_stands_still_is_told_of(tmp_path: Path) -> None:
     with process.stdout as stdout:
         lines = [stdout.readline() for _ in range(4)]
         process.send_signal(signal.SIGTERM)
-        assert (stdout.read(), process.wait(timeout=60)) == ("", 0)
+        assert (stdout.read(), process.wait(timeout=PATIENCE)) == ("", 0)
     assert lines[3] == "Its clock stands still until it is moved:  kube32-sim clock advance 10s\n"
 
 
@@ -67,7 +67,7 @@ def boards(directory: Path, *options: str) -> Iterator[None]:
             yield
         finally:
             process.send_signal(signal.SIGTERM)
-            code = process.wait(timeout=60)
+            code = process.wait(timeout=PATIENCE)
     assert code == 0
     assert "Traceback" not in log.read_text()
 

@@ -27,6 +27,7 @@ from kube32_sim.cluster import Cluster
 from kube32_sim.http_client import HttpClient
 from kube32_sim.options import ServeOptions
 from tests.support.objects import ENDPOINTS, MAPS, REPLICASETS, config_map, node, pod, replica_set, service
+from tests.support.waiting import PATIENCE
 
 JsonObject = dict[str, Any]
 NEW_EVENTS = Resource("events.k8s.io", "v1", "events")
@@ -70,7 +71,7 @@ async def outcome(work: Awaitable[Any]) -> Any:
 async def take(events: AsyncIterator[WatchEvent], count: int) -> list[WatchEvent]:
     """The next events besides bookmarks, which only HTTP sends."""
     found: list[WatchEvent] = []
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(PATIENCE):
         async for event in events:
             if event.type != "BOOKMARK":
                 found.append(event)
@@ -334,7 +335,7 @@ async def test_a_watch_leaves_nothing_behind(client: Client, cluster: Cluster) -
         await client.create(MAPS, "default", config_map("a"))
         await take(events, 1)
         assert cluster.hub.count() == 1
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(PATIENCE):
         while cluster.hub.count():  # noqa: ASYNC110
             await asyncio.sleep(0.001)
 

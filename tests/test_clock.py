@@ -8,6 +8,7 @@ import math
 import pytest
 
 from kube32_sim.clock import END, EPOCH, RealClock, VirtualClock, parse_time, rfc3339, rfc3339_micro, turn
+from tests.support.waiting import PATIENCE
 
 
 async def test_sleepers_wake_in_order_of_due_time_and_then_of_registration() -> None:
@@ -102,14 +103,14 @@ async def test_the_real_clock_goes_on_by_itself() -> None:
     clock.call_at(before + 0.01, called.set)
     cancel = clock.call_at(before + 0.005, lambda: pytest.fail("was cancelled"))
     cancel()
-    await asyncio.wait_for(called.wait(), 5.0)
+    await asyncio.wait_for(called.wait(), PATIENCE)
     assert clock.now() > before
 
     async def sleeper() -> None:
         await clock.sleep(0.001)
 
-    await asyncio.wait_for(clock.spawn(sleeper(), "sleeper"), 5.0)
-    await asyncio.wait_for(clock.gauge.at_rest(), 5.0)
+    await asyncio.wait_for(clock.spawn(sleeper(), "sleeper"), PATIENCE)
+    await asyncio.wait_for(clock.gauge.at_rest(), PATIENCE)
 
 
 def test_times_are_written_as_kubernetes_writes_them() -> None:

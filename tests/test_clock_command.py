@@ -170,7 +170,7 @@ def test_ctrl_c_ends_an_advance_and_time_stands_again(virtual: Server, now: Call
     with advancing(virtual, subprocess.PIPE) as process:
         until(lambda: now() > before, "time passes")
         process.send_signal(signal.SIGINT)
-        said = process.communicate(timeout=60)
+        said = process.communicate(timeout=PATIENCE)
         assert (process.returncode, said) == (130, ("", ""))
     until(lambda: stands(now), "time stands")
 
@@ -184,7 +184,7 @@ def test_who_watches_a_terminal_sees_time_pass(virtual: Server, now: Callable[[]
         while b"seconds:" not in seen:
             seen += os.read(master, 4096)  # which fails when the process ends
         process.send_signal(signal.SIGINT)
-        assert process.wait(timeout=60) == 130
+        assert process.wait(timeout=PATIENCE) == 130
     os.close(master)
     until(lambda: stands(now), "time stands")
 

@@ -9,6 +9,7 @@ import pytest
 from kube32_sim import cli
 from kube32_sim.arguments import COMMANDS
 from kube32_sim.arguments.completion import SHELLS
+from tests.support.waiting import PATIENCE
 
 ASK = """
 source "$1"; shift
@@ -41,7 +42,7 @@ def test_bash_completes_commands_actions_options_and_words(
     path = tmp_path / "completion.bash"
     path.write_text(script("bash", capsys), encoding="utf-8")
     arguments = ["bash", "--norc", "-c", ASK, "-", str(path), "kube32-sim", *words]
-    done = subprocess.run(arguments, capture_output=True, text=True, check=True, timeout=30)
+    done = subprocess.run(arguments, capture_output=True, text=True, check=True, timeout=PATIENCE)
     assert some <= set(done.stdout.split()), done
     assert not done.stderr
 

@@ -17,12 +17,11 @@ import pytest
 from tests.support.crowd import GROUPS, NAMESPACES, NODES, SHARED, Watcher, Writer, pods
 from tests.support.servers import Server
 from tests.support.truth import Selection, Truth
+from tests.support.waiting import PATIENCE
 
 SECONDS = 12.0
 WRITERS = 50
 WATCHERS = 50
-PATIENCE = 30.0
-"""Seconds for the watchers to catch up when the writing has ended."""
 
 AFTERMATH = 0.3
 """Seconds in which nothing more may come."""

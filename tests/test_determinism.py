@@ -10,8 +10,7 @@ import pytest
 
 from tests.support import scenario
 from tests.support.servers import CLONE, command_environment
-
-PATIENCE = 120
+from tests.support.waiting import WORKLOAD_TIMEOUT
 
 
 def in_another_process(manner: str, seed: int, hashes: str) -> list[str]:
@@ -22,7 +21,7 @@ def in_another_process(manner: str, seed: int, hashes: str) -> list[str]:
         text=True,
         env=command_environment(PYTHONHASHSEED=hashes),
         cwd=CLONE,
-        timeout=PATIENCE,
+        timeout=WORKLOAD_TIMEOUT,
         check=False,
     )
     assert done.returncode == 0, done.stderr

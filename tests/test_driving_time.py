@@ -13,6 +13,7 @@ from kube32_sim.client import NODES, PODS
 from kube32_sim.clock import END, EPOCH, NotVirtual, rfc3339
 from kube32_sim.cluster import Cluster
 from tests.support.objects import pod
+from tests.support.waiting import PATIENCE
 
 READY_LATER = {"sim.kube32.io/ready-after-seconds": "20"}
 
@@ -148,9 +149,9 @@ async def test_nobody_waits_beyond_the_end_of_time() -> None:
 
 async def test_run_until_works_on_a_real_clock(real_cluster: Cluster) -> None:
     annotations = {"sim.kube32.io/ready-after-seconds": "0.1"}
-    await real_cluster.client.create(PODS, "default", pod("p", annotations=annotations))
     began = real_cluster.clock.now()
-    await real_cluster.run_until(lambda: is_ready(real_cluster, "p"), "20s")
+    await real_cluster.client.create(PODS, "default", pod("p", annotations=annotations))
+    await real_cluster.run_until(lambda: is_ready(real_cluster, "p"), PATIENCE)
     assert real_cluster.clock.now() - began >= 0.09
     with pytest.raises(TimeoutError, match="it is False"):
         await real_cluster.run_until(lambda: False, "50ms")

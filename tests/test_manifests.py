@@ -54,8 +54,8 @@ def test_applied_as_a_whole_everything_else_runs_or_is_done(kubectl: Kubectl) ->
         "oversized": ["Pending"],
     }
     until(lambda: pods(kubectl) == expected, "everything runs, but for the oversized pod")
-    kubectl("wait", "--for=condition=Available", "deployment/blinky", "--timeout=20s")
-    kubectl("wait", "--for=condition=Complete", "job/calibration", "--timeout=20s")
+    kubectl("wait", "--for=condition=Available", "deployment/blinky")
+    kubectl("wait", "--for=condition=Complete", "job/calibration")
     assert kubectl("logs", "-l", "app=sensor", "--tail=1") == "t=21.5 C\n" * 2
     slices = kubectl.json("get", "endpointslices", "-l", "kubernetes.io/service-name=board-status")["items"]
     assert sorted(one["ports"][0]["port"] for one in slices) == [8080, 9090]

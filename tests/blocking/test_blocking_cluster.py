@@ -26,7 +26,7 @@ from kube32_sim.kubeconfig import read_access
 from kube32_sim.options import OptionError, ServeOptions
 from tests.support.definitions import definition
 from tests.support.servers import command_environment
-from tests.support.waiting import until
+from tests.support.waiting import PATIENCE, until
 
 POD: dict[str, Any] = {
     "apiVersion": "v1",
@@ -214,7 +214,7 @@ async def test_a_program_outside_gives_time_its_pace(loop: None) -> None:
                         return
 
         operator = asyncio.create_task(operate())
-        await cluster.aio.wait_for_watch("pods")
+        await cluster.aio.wait_for_watch("pods", PATIENCE)
         await cluster.aio.apply(POD)
         await cluster.aio.wait_for("pod/led", "jsonpath={.metadata.annotations.seen}=true")
         await operator
@@ -276,7 +276,7 @@ def test_one_that_is_forgotten_ends_with_the_interpreter(tmp_path: Path) -> None
     program = "from kube32_sim import Cluster\nprint(Cluster(clock='virtual').__enter__().kubeconfig)"
     command = [sys.executable, "-W", "error", "-c", program]
     environment = command_environment(TMPDIR=str(tmp_path))
-    done = subprocess.run(command, check=True, capture_output=True, text=True, env=environment, timeout=60)
+    done = subprocess.run(command, check=True, capture_output=True, text=True, env=environment, timeout=PATIENCE)
     assert done.stdout.startswith(str(tmp_path))
     assert (done.stderr, list(tmp_path.iterdir())) == ("", [])
 

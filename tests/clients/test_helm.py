@@ -11,9 +11,10 @@ from tests.support import clients
 from tests.support.helm import Helm, remarks
 from tests.support.kubectl import Kubectl
 from tests.support.servers import Server
+from tests.support.waiting import PATIENCE
 
 CHART = str(Path(__file__).parent / "chart")
-PATIENT = ("--wait", "--timeout=20s")
+PATIENT = ("--wait", f"--timeout={PATIENCE}s")
 TOO_LARGE = "--set=memory=64Mi"
 """What no board has room for: the pods of such an upgrade stay Pending."""
 
@@ -50,7 +51,7 @@ def test_a_release_from_installation_to_removal(helm, kubectl):
     assert helm.quietly("version", "--template={{.Version}}").startswith(f"v{helm.major}.")
     patient = PATIENT if helm.major >= 4 else ()
     told = helm.quietly("install", "lamp", CHART, *patient)
-    kubectl("rollout", "status", "deploy/lamp", "--timeout=20s")
+    kubectl("rollout", "status", "deploy/lamp")
     assert "STATUS: deployed" in told
     assert "lamp blinks on 2 boards." in told
     assert kubectl("get", "deploy/lamp", "-o", "jsonpath={.status.readyReplicas}") == "2"
@@ -70,7 +71,7 @@ def test_a_release_from_installation_to_removal(helm, kubectl):
     assert "it blinks" in helm.quietly("test", "lamp", "--logs")
 
     helm.quietly("upgrade", "lamp", CHART, *patient, "--set=greeting=bye,replicas=3")
-    kubectl("rollout", "status", "deploy/lamp", "--timeout=20s")
+    kubectl("rollout", "status", "deploy/lamp")
     assert kubectl.json("get", "configmap/lamp")["data"]["greeting"] == "bye"
     assert kubectl("get", "deploy/lamp", "-o", "jsonpath={.status.readyReplicas}") == "3"
     helm.quietly("rollback", "lamp", "1", *patient)

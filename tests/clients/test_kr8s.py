@@ -13,7 +13,7 @@ import pytest_asyncio
 from kr8s.asyncio.objects import ConfigMap, Deployment, Pod
 
 from tests.support.servers import Server
-from tests.support.waiting import eventually
+from tests.support.waiting import PATIENCE, eventually
 
 pytestmark = pytest.mark.filterwarnings("ignore:Kubernetes version .* is not supported. Supported versions for kr8s")
 CONTAINER = {"name": "led", "image": "blinky:1"}
@@ -68,7 +68,7 @@ async def test_a_watch_tells_what_happens(api):
     await eventually(lambda: seen, "the first event")
     await first.patch({"data": {"led": "2"}})
     await first.delete()
-    await asyncio.wait_for(following, 20)
+    await asyncio.wait_for(following, PATIENCE)
     assert seen == [("ADDED", "a"), ("MODIFIED", "a"), ("DELETED", "a")]
 
 
@@ -87,12 +87,12 @@ async def test_workloads(api):
     )  # fmt: skip
     await web.create()
     await web.scale(2)
-    await web.wait("condition=Available", timeout=20)
+    await web.wait("condition=Available", timeout=PATIENCE)
     assert await web.ready()
     pods = await web.pods()
     assert len(pods) == 2
     await web.delete(propagation_policy="Foreground")
-    await web.wait("delete", timeout=20)
+    await web.wait("delete", timeout=PATIENCE)
 
 
 async def test_a_pod_and_its_log(api):
@@ -104,6 +104,6 @@ async def test_a_pod_and_its_log(api):
         api=api,
     )  # fmt: skip
     await pod.create()
-    await pod.wait("condition=Ready", timeout=20)
+    await pod.wait("condition=Ready", timeout=PATIENCE)
     assert [line async for line in pod.logs()] == ["LED on"]
     await pod.delete()

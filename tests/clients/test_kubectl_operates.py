@@ -8,12 +8,12 @@ from contextlib import contextmanager
 
 from tests.support.kubectl import Kubectl
 from tests.support.text import rows
-from tests.support.waiting import until
+from tests.support.waiting import PATIENCE, until
 
 
 def start_web(kubectl: Kubectl, replicas: int = 2) -> None:
     kubectl.quietly("create", "deployment", "web", "--image=web:1", f"--replicas={replicas}", "--port=80")
-    kubectl.quietly("rollout", "status", "deployment/web", "--timeout=20s")
+    kubectl.quietly("rollout", "status", "deployment/web")
 
 
 def shown(kubectl: Kubectl, what: str, path: str) -> str:
@@ -22,7 +22,7 @@ def shown(kubectl: Kubectl, what: str, path: str) -> str:
 
 def test_run_and_expose(kubectl):
     kubectl.quietly("run", "one", "--image=one:1", "--port=80", "--labels=app=one", "--env=A=b")
-    kubectl.quietly("wait", "--for=condition=Ready", "pod/one", "--timeout=20s")
+    kubectl.quietly("wait", "--for=condition=Ready", "pod/one")
     assert kubectl.quietly("expose", "pod/one", "--port=8080", "--target-port=80").startswith("service/one exposed")
     assert shown(kubectl, "service/one", ".spec.selector.app") == "one"
     kubectl.quietly("set", "selector", "service/one", "app=other")
@@ -33,17 +33,17 @@ def test_run_and_expose(kubectl):
     finished = {"sim.kube32.io/run-seconds": "0", "sim.kube32.io/exit-code": "0"}
     options = ["--restart=Never", *(f"--annotations={name}={value}" for name, value in finished.items())]
     kubectl.quietly("run", "task", "--image=task:1", *options)
-    kubectl.quietly("wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/task", "--timeout=20s")
+    kubectl.quietly("wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/task")
 
 
 def test_scale(kubectl):
     start_web(kubectl, 1)
     assert kubectl.quietly("scale", "deploy/web", "--replicas=3") == "deployment.apps/web scaled\n"
-    kubectl.quietly("rollout", "status", "deploy/web", "--timeout=20s")
+    kubectl.quietly("rollout", "status", "deploy/web")
     assert rows(kubectl.quietly("get", "deploy/web"))[0]["READY"] == "3/3"
     error = kubectl.fails("scale", "deploy/web", "--current-replicas=1", "--replicas=2")
     assert "xpected replicas to be 1, was 3" in error
-    kubectl.quietly("scale", "deploy", "--all", "--replicas=1", "--timeout=20s")
+    kubectl.quietly("scale", "deploy", "--all", "--replicas=1", f"--timeout={PATIENCE}s")
     warned = kubectl.remarks("autoscale", "deploy/web", "--max=3", "--min=2")
     assert warned.splitlines()[-1].startswith("Warning: kube32-sim stores HorizontalPodAutoscalers")
     assert shown(kubectl, "hpa/web", ".spec.maxReplicas") == "3"
@@ -59,28 +59,28 @@ def test_rollouts(kubectl):
     ):
         assert kubectl.quietly("set", *command).startswith("deployment.apps/web "), command
     assert shown(kubectl, "deploy/web", ".spec.template.spec.containers[0].env[0].value") == "b"
-    kubectl.quietly("rollout", "status", "deploy/web", "--timeout=20s")
+    kubectl.quietly("rollout", "status", "deploy/web")
     assert kubectl.quietly("rollout", "pause", "deploy/web") == "deployment.apps/web paused\n"
     assert "already paused" in kubectl.fails("rollout", "pause", "deploy/web")
     assert kubectl.quietly("rollout", "resume", "deploy/web") == "deployment.apps/web resumed\n"
     assert kubectl.quietly("rollout", "restart", "deploy/web") == "deployment.apps/web restarted\n"
-    assert "successfully rolled out" in kubectl.quietly("rollout", "status", "deploy/web", "--timeout=20s")
+    assert "successfully rolled out" in kubectl.quietly("rollout", "status", "deploy/web")
     assert "restartedAt" in shown(kubectl, "deploy/web", ".spec.template.metadata.annotations")
     kubectl.quietly("rollout", "history", "deploy/web")
 
 
 def test_wait(kubectl):
     start_web(kubectl)
-    kubectl.quietly("wait", "--for=condition=Available", "deploy", "--all", "--timeout=20s")
-    kubectl.quietly("wait", "--for=jsonpath={.status.readyReplicas}=2", "deploy/web", "--timeout=20s")
+    kubectl.quietly("wait", "--for=condition=Available", "deploy", "--all")
+    kubectl.quietly("wait", "--for=jsonpath={.status.readyReplicas}=2", "deploy/web")
     error = kubectl.fails("wait", "--for=condition=Never", "deploy/web", "--timeout=100ms")
     assert "timed out waiting for the condition" in error or "context deadline exceeded" in error
-    with kubectl.streaming("wait", "--for=delete", "deploy/web", "--timeout=20s") as lines:
+    with kubectl.streaming("wait", "--for=delete", "deploy/web") as lines:
         kubectl.quietly("delete", "deploy/web")
         lines.join()
     assert lines.rest() in ([], ["deployment.apps/web condition met"])
     if kubectl.minor >= 31:
-        with kubectl.streaming("wait", "--for=create", "configmap/late", "--timeout=20s") as lines:
+        with kubectl.streaming("wait", "--for=create", "configmap/late") as lines:
             kubectl.quietly("create", "configmap", "late")
             lines.wait_for(lambda line: line == "configmap/late condition met", "word of its creation")
 
@@ -102,7 +102,7 @@ def test_nodes_are_cordoned_and_drained(kubectl):
     with put_right(kubectl, node):
         assert kubectl.quietly("cordon", node) == f"node/{node} cordoned\n"
         assert "SchedulingDisabled" in kubectl.quietly("get", "node", node)
-        done = kubectl.run("drain", node, "--pod-selector=app=web", "--ignore-daemonsets", "--timeout=20s")
+        done = kubectl.run("drain", node, "--pod-selector=app=web", "--ignore-daemonsets")
         assert (done.returncode, done.stderr) == (0, ""), done
         assert done.stdout.endswith(f"node/{node} drained\n")
 

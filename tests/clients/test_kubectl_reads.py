@@ -197,7 +197,7 @@ def test_describe_many_kinds(kubectl, namespace):
     remarks = kubectl.remarks("create", "-f", "-", stdin=STORED_ONLY).splitlines()
     assert remarks
     assert all(line.startswith("Warning: kube32-sim stores ") for line in remarks), remarks
-    kubectl.quietly("rollout", "status", "deployment/web", "--timeout=20s")
+    kubectl.quietly("rollout", "status", "deployment/web")
     told = {
         "sa/keeper": "keeper", "secret/key": "1 bytes", "configmap/settings": "Data\n====\na:",
         "deployment/web": "2 desired | 2 updated | 2 total | 2 available", "daemonset/agent": "Desired Number",
@@ -213,7 +213,7 @@ def test_describe_many_kinds(kubectl, namespace):
         done = kubectl.run("describe", what)
         assert words in done.stdout
         assert set(done.stderr.splitlines(True)) <= ({ENDPOINTS} if kubectl.minor < 31 else set())
-    kubectl.quietly("delete", "pvc/disk", "--timeout=20s")  # nothing uses it, so nothing protects it
+    kubectl.quietly("delete", "pvc/disk")  # nothing uses it, so nothing protects it
     node = kubectl.quietly("describe", "node", "esp32-0")
     assert f"{namespace} " in section(node, "Non-terminated Pods")
 

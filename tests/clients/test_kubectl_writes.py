@@ -88,7 +88,7 @@ def test_apply(kubectl):
 
 def test_diff(kubectl):
     kubectl.quietly("apply", "-f", "-", stdin=WEB)
-    kubectl.quietly("rollout", "status", "deploy/web", "--timeout=20s")  # diff tries for seconds while it changes
+    kubectl.quietly("rollout", "status", "deploy/web")  # diff tries for seconds while it changes
     assert kubectl.quietly("diff", "-f", "-", stdin=WEB) == ""
     done = kubectl.run("diff", "-f", "-", stdin=WEB.replace("web:1", "web:2"))
     assert (done.returncode, done.stderr) == (1, ""), done
@@ -156,7 +156,7 @@ def test_label_and_annotate(kubectl):
 def test_delete(kubectl, namespace):
     kubectl.quietly("create", "-f", "-", stdin=SETTINGS)
     kubectl.quietly("create", "-f", "-", stdin=WEB)
-    kubectl.quietly("rollout", "status", "deploy/web", "--timeout=20s")
+    kubectl.quietly("rollout", "status", "deploy/web")
     for how, said in (("client", "(dry run)"), ("server", "(server dry run)")):
         assert kubectl.quietly("delete", "cm/settings", f"--dry-run={how}").strip().endswith(said)
     assert kubectl.quietly("delete", "-f", "-", stdin=SETTINGS).startswith('configmap "settings" deleted')
@@ -168,8 +168,8 @@ def test_delete(kubectl, namespace):
     forced = kubectl.remarks("delete", pods[0], "--grace-period=0", "--force")
     assert "mmediate deletion does not wait" in forced
     kubectl.quietly("create", "-f", "-", stdin=WEB)
-    kubectl.quietly("delete", "deployments", "--all", "--cascade=foreground", "--timeout=20s")
-    kubectl.quietly("delete", "all,cm,secret", "-l", "app=web", "--timeout=20s")
+    kubectl.quietly("delete", "deployments", "--all", "--cascade=foreground")
+    kubectl.quietly("delete", "all,cm,secret", "-l", "app=web")
     assert kubectl.remarks("get", "pods") == f"No resources found in {namespace} namespace.\n"
 
 

@@ -10,6 +10,7 @@ import pytest_asyncio
 from kubernetes_asyncio import client, config, dynamic, watch
 
 from tests.support.servers import Server
+from tests.support.waiting import PATIENCE
 
 LABELS = {"app": "test"}
 
@@ -79,7 +80,7 @@ async def test_a_watch_tells_what_happens(core, namespace):
     await core.create_namespaced_config_map(namespace, config_map("a"))
     await core.patch_namespaced_config_map("a", namespace, {"data": {"x": "y"}})
     await core.delete_namespaced_config_map("a", namespace)
-    await asyncio.wait_for(following, 20)
+    await asyncio.wait_for(following, PATIENCE)
     assert seen == [("ADDED", "a"), ("MODIFIED", "a"), ("DELETED", "a")]
 
 

@@ -7,6 +7,7 @@ import subprocess
 from pathlib import Path
 
 from tests.support import clients
+from tests.support.waiting import PATIENCE
 
 STEPS = ["version", "list", "patch", "apply", "objects of any kind", "watch", "informer", "delete"]
 
@@ -18,7 +19,7 @@ def work_a_session(kubeconfig: Path, namespace: str) -> None:
         stdin=subprocess.DEVNULL,
         capture_output=True,
         text=True,
-        timeout=60,
+        timeout=PATIENCE,
     )
     assert (done.returncode, done.stderr) == (0, ""), done.stdout + done.stderr
     steps = [json.loads(line) for line in done.stdout.splitlines()]

@@ -25,6 +25,7 @@ from typing import Any
 from tests.conformance.player import Result, Session
 from tests.conformance.shapes import UUID
 from tests.conformance.shaping import substitute
+from tests.support.waiting import PATIENCE
 
 COMMANDS = Path(__file__).parent / "commands"
 RELEASE = 32
@@ -33,7 +34,6 @@ RELEASE = 32
 HEAD_START = 2.0
 """Seconds that a command runs before the writes of its `during` are made."""
 
-PATIENCE = 60.0
 
 _RECENT = r"20(?!24)\d\d"
 """A year, but that of the times that cases write themselves."""

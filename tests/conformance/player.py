@@ -24,9 +24,7 @@ import yaml
 
 from tests.conformance.shapes import Bindings, Comparison
 from tests.conformance.shaping import resolve, shape, substitute
-
-PATIENCE = 5.0
-"""Seconds until a step with `until` is compared as it is."""
+from tests.support.waiting import PATIENCE
 
 CASES = Path(__file__).parent / "cases"
 WARNING = re.compile(r'299 \S+ "((?:[^"\\]|\\.)*)"')
@@ -86,7 +84,7 @@ class Session:
 
     def connect(self) -> http.client.HTTPConnection:
         assert self._address.hostname is not None
-        return http.client.HTTPConnection(self._address.hostname, self._address.port, timeout=30)
+        return http.client.HTTPConnection(self._address.hostname, self._address.port, timeout=PATIENCE)
 
     def headers(self, more: Mapping[str, str | None]) -> dict[str, str]:
         """The usual ones and more; None takes one away."""

@@ -13,12 +13,10 @@ from typing import Any
 
 from tests.conformance.player import Session, parse_json, quote, read_answer
 from tests.conformance.shaping import resolve, shape, substitute
+from tests.support.waiting import PATIENCE
 
 AFTERMATH = 0.3
 """Seconds to wait for events that should not come."""
-
-PATIENCE = 8.0
-"""Seconds to wait for events that should."""
 
 
 class Stream:
@@ -50,7 +48,7 @@ class Stream:
             time.sleep(0.01)
 
     def wait_for_end(self) -> None:
-        self._thread.join(15)
+        self._thread.join(PATIENCE)
 
     def close(self) -> None:
         if self.lasted is None:

@@ -21,6 +21,7 @@ from kube32_sim.clock import RealClock
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.crashing import Truth, Writer, everything, read, watch
 from tests.support.servers import doomed_server, put_away, running_server, start_command
+from tests.support.waiting import PATIENCE
 
 BARE = ("--controllers", "none", "--nodes", "0")
 WRITERS = 8
@@ -34,7 +35,7 @@ async def look(url: str, truth: Truth, since: int) -> int:
     newest = max((state.revision for state in found.values()), default=0)
     if newest > since:
         replayed = Truth()
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(PATIENCE):
             await watch(url, since, replayed, until=newest)
         for number, happened in replayed.history.items():
             truth.learn(number, happened)
@@ -53,7 +54,7 @@ async def write_until_killed(url: str, pid: int, truth: Truth, seed: str, since:
     while truth.acknowledged < wanted and not any(task.done() for task in tasks):
         wrote.clear()
         with suppress(TimeoutError):
-            await asyncio.wait_for(wrote.wait(), 20)
+            await asyncio.wait_for(wrote.wait(), PATIENCE)
     for _ in range(moment.randrange(50)):
         await asyncio.sleep(0)
     os.kill(pid, signal.SIGKILL)

@@ -15,25 +15,25 @@ def daemonset(**pod):
 def test_rollout_status_and_restart(kubectl):
     assert kubectl("apply", "-f", "-", stdin=daemonset()) == "daemonset.apps/agent created\n"
     done = 'daemon set "agent" successfully rolled out\n'
-    assert kubectl("rollout", "status", "daemonset/agent", "--timeout=20s").endswith(done)
+    assert kubectl("rollout", "status", "daemonset/agent").endswith(done)
     (row,) = rows(kubectl("get", "daemonset", "agent"))
     assert [row[column] for column in ("DESIRED", "CURRENT", "READY", "UP-TO-DATE", "AVAILABLE")] == ["2"] * 5
     before = kubectl("get", "pods", "-o", "name").split()
     assert kubectl("rollout", "restart", "daemonset/agent") == "daemonset.apps/agent restarted\n"
-    assert kubectl("rollout", "status", "daemonset/agent", "--timeout=20s").endswith(done)
+    assert kubectl("rollout", "status", "daemonset/agent").endswith(done)
     after = kubectl("get", "pods", "-o", "name").split()
     assert (len(after), set(before) & set(after)) == (2, set())
 
 
 def test_a_new_image_goes_out_and_the_pods_go_with_the_daemonset(kubectl):
     kubectl("apply", "-f", "-", stdin=daemonset())
-    kubectl("rollout", "status", "daemonset/agent", "--timeout=20s")
+    kubectl("rollout", "status", "daemonset/agent")
     kubectl("set", "image", "daemonset/agent", "c=agent:2")
-    kubectl("rollout", "status", "daemonset/agent", "--timeout=20s")
+    kubectl("rollout", "status", "daemonset/agent")
     images = kubectl("get", "pods", "-o", "jsonpath={.items[*].spec.containers[0].image}")
     assert images == "agent:2 agent:2"
     kubectl("delete", "daemonset", "agent")
-    kubectl("wait", "--for=delete", "pods", "-l", "app=agent", "--timeout=20s")
+    kubectl("wait", "--for=delete", "pods", "-l", "app=agent")
 
 
 def test_another_restart_policy_is_refused(kubectl):

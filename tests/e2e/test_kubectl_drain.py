@@ -42,8 +42,8 @@ def kubectl(server: Server, tmp_path_factory: pytest.TempPathFactory) -> Iterato
     yield kubectl
     kubectl("annotate", "nodes", "--all", "sim.kube32.io/fault-")
     kubectl("uncordon", "esp32-0", "esp32-1")
-    kubectl("wait", "--for=condition=Ready", "nodes", "--all", "--timeout=30s")
-    kubectl("delete", "namespace", kubectl.namespace, "--timeout=30s")
+    kubectl("wait", "--for=condition=Ready", "nodes", "--all")
+    kubectl("delete", "namespace", kubectl.namespace)
 
 
 def pod_spec(**more: Any) -> dict[str, Any]:
@@ -84,9 +84,9 @@ def test_whom_drain_evicts_only_when_told_to(kubectl: Kubectl) -> None:
         bare_pod("elsewhere", nodeName="esp32-1"),
     )
     kubectl("annotate", "pod", "done", "sim.kube32.io/run-seconds=0")
-    kubectl("rollout", "status", "daemonset/daemonset", "--timeout=20s")
-    kubectl("wait", "--for=condition=Ready", "pod/bare", "pod/scratch", "--timeout=20s")
-    kubectl("wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/done", "--timeout=20s")
+    kubectl("rollout", "status", "daemonset/daemonset")
+    kubectl("wait", "--for=condition=Ready", "pod/bare", "pod/scratch")
+    kubectl("wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/done")
     space = kubectl.namespace
     (on_it,) = [name for name, node in places(kubectl, "daemonset").items() if node == "esp32-0"]
 
@@ -100,7 +100,7 @@ def test_whom_drain_evicts_only_when_told_to(kubectl: Kubectl) -> None:
     assert f"evicting pod {space}/bare (server dry run)\n" in tried
     assert len(kubectl.json("get", "pods")["items"]) == 6
 
-    drained = kubectl("drain", "esp32-0", *flags, "--timeout=30s").splitlines()
+    drained = kubectl("drain", "esp32-0", *flags).splitlines()
     assert {"pod/bare evicted", "pod/scratch evicted", "pod/done evicted"} <= set(drained)
     assert drained[-1] == "node/esp32-0 drained"
     left = {pod["metadata"]["name"] for pod in kubectl.json("get", "pods")["items"]}
@@ -112,11 +112,11 @@ def test_drain_is_refused_by_a_budget_until_it_allows_it(kubectl: Kubectl) -> No
     kubectl("cordon", "esp32-1")
     create(kubectl, workload("Deployment", replicas=1))
     kubectl("create", "pdb", "one", "--selector=app=deployment", "--min-available=1")
-    kubectl("rollout", "status", "deployment/deployment", "--timeout=20s")
-    kubectl("wait", "--for=jsonpath={.status.currentHealthy}=1", "pdb/one", "--timeout=20s")
+    kubectl("rollout", "status", "deployment/deployment")
+    kubectl("wait", "--for=jsonpath={.status.currentHealthy}=1", "pdb/one")
     kubectl("uncordon", "esp32-1")
     (name,) = places(kubectl, "deployment")
-    with kubectl.streaming("drain", "esp32-0", "--timeout=40s") as told:
+    with kubectl.streaming("drain", "esp32-0") as told:
         refused = told.wait_for(lambda line: "will retry" in line, "refusal")
         assert refused == RETRIES.format(name, kubectl.namespace) + VIOLATES
         assert list(places(kubectl, "deployment")) == [name]
@@ -130,12 +130,12 @@ def test_drain_ends_with_an_error_at_a_pod_of_two_budgets(kubectl: Kubectl) -> N
     create(kubectl, workload("Deployment", replicas=1))
     for name in ("one", "two"):
         kubectl("create", "pdb", name, "--selector=app=deployment", "--min-available=0")
-    kubectl("rollout", "status", "deployment/deployment", "--timeout=20s")
+    kubectl("rollout", "status", "deployment/deployment")
     ((name, node),) = places(kubectl, "deployment").items()
-    told = kubectl.fails("drain", node, "--timeout=30s")
+    told = kubectl.fails("drain", node)
     assert f'error when evicting pods/"{name}" -n "{kubectl.namespace}": {TWO_BUDGETS}' in told
     assert list(places(kubectl, "deployment")) == [name]
-    kubectl("drain", node, "--disable-eviction", "--timeout=30s")
+    kubectl("drain", node, "--disable-eviction")
     assert name not in places(kubectl, "deployment")
 
 
@@ -143,18 +143,18 @@ def test_a_board_that_does_not_answer_is_drained_when_its_tolerations_are_over(k
     """Nobody ends its pods: they go when the node lifecycle controller removes what is being deleted there."""
     kubectl("cordon", "esp32-1")
     create(kubectl, workload("DaemonSet"), workload("Deployment", replicas=2))
-    kubectl("rollout", "status", "deployment/deployment", "--timeout=20s")
+    kubectl("rollout", "status", "deployment/deployment")
     kubectl("uncordon", "esp32-1")
-    kubectl("rollout", "status", "daemonset/daemonset", "--timeout=20s")
+    kubectl("rollout", "status", "daemonset/daemonset")
     lost = places(kubectl, "deployment")
     assert set(lost.values()) == {"esp32-0"}
     kubectl("annotate", "node", "esp32-0", "sim.kube32.io/fault=partitioned")
-    told = kubectl("drain", "esp32-0", "--ignore-daemonsets", "--timeout=50s").splitlines()
+    told = kubectl("drain", "esp32-0", "--ignore-daemonsets").splitlines()
     assert {f"pod/{name} evicted" for name in lost} < set(told)
     assert told[-1] == "node/esp32-0 drained"
     node = kubectl.json("get", "node", "esp32-0")
     assert {taint["effect"] for taint in node["spec"]["taints"]} == {"NoSchedule", "NoExecute"}
-    kubectl("rollout", "status", "deployment/deployment", "--timeout=20s")
+    kubectl("rollout", "status", "deployment/deployment")
     moved = places(kubectl, "deployment")
     assert set(moved.values()) == {"esp32-1"}
     assert not set(moved) & set(lost)

@@ -13,7 +13,7 @@ from tests.conftest import FAST
 from tests.support.etcd import Etcd, running_etcd
 from tests.support.kubectl import Kubectl
 from tests.support.servers import running_server
-from tests.support.waiting import until
+from tests.support.waiting import PATIENCE, until
 
 
 @pytest.fixture
@@ -30,7 +30,7 @@ def test_a_cluster_on_etcd_outlives_its_server_and_waits_for_etcd(own_etcd: Etcd
     with running_server(tmp_path, *options) as server:
         kubectl, http = Kubectl(server.kubeconfig, home), server.http()
         kubectl("create", "deployment", "web", "--image=web", "--replicas=2")
-        kubectl("rollout", "status", "deployment/web", "--timeout=30s")
+        kubectl("rollout", "status", "deployment/web")
         kubectl("expose", "deployment", "web", "--port=80")
         uid = kubectl("get", "deployment", "web", "-o", "jsonpath={.metadata.uid}")
         assert http.get("/readyz") == "ok"
@@ -46,14 +46,14 @@ def test_a_cluster_on_etcd_outlives_its_server_and_waits_for_etcd(own_etcd: Etcd
         until(lambda: http.request("GET", "/readyz")[0] == 200, "the server is ready again")
         kubectl("create", "configmap", "x")
         kubectl("scale", "deployment", "web", "--replicas=3")
-        kubectl("rollout", "status", "deployment/web", "--timeout=30s")
+        kubectl("rollout", "status", "deployment/web")
         version = int(http.get("/api/v1/pods")["metadata"]["resourceVersion"])
         http.close()
     with running_server(tmp_path, *options) as server:
         kubectl, http = Kubectl(server.kubeconfig, home), server.http()
         assert kubectl("get", "deployment", "web", "-o", "jsonpath={.metadata.uid}") == uid
         assert int(http.get("/api/v1/pods")["metadata"]["resourceVersion"]) > version
-        kubectl("rollout", "status", "deployment/web", "--timeout=30s")
+        kubectl("rollout", "status", "deployment/web")
         assert len(kubectl("get", "pods", "-o", "name").split()) == 3
         os.kill(own_etcd.pid, signal.SIGTERM)
         http.close()
@@ -64,7 +64,7 @@ def test_without_etcd_it_does_not_start_and_says_why(tmp_path: Path) -> None:
 
     process = start_command(["serve", "--port", "0", "--store", "etcd://127.0.0.1:1"], tmp_path / "log")
     try:
-        assert process.wait(timeout=60) == 1
+        assert process.wait(timeout=PATIENCE) == 1
     finally:
         put_away(process)
     said = (tmp_path / "log").read_text()

@@ -28,7 +28,7 @@ def test_cordon_keeps_new_pods_away(kubectl, node):
     assert rows(kubectl("get", "node", node))[0]["STATUS"] == "Ready,SchedulingDisabled"
     assert section(kubectl("describe", "node", node), "Unschedulable").strip() == "true"
     kubectl("create", "-f", "-", stdin=deployment(3))
-    kubectl("rollout", "status", "deployment/web", "--timeout=20s")
+    kubectl("rollout", "status", "deployment/web")
     assert {pod["NODE"] for pod in rows(kubectl("get", "pods", "-o", "wide"))} == {"esp32-1"}
     assert kubectl("uncordon", node) == f"node/{node} uncordoned\n"
     assert rows(kubectl("get", "node", node))[0]["STATUS"] == "Ready"
@@ -36,13 +36,13 @@ def test_cordon_keeps_new_pods_away(kubectl, node):
 
 def test_drain_moves_the_pods_of_deployments_elsewhere(kubectl, node):
     kubectl("create", "-f", "-", stdin=deployment(4))
-    kubectl("rollout", "status", "deployment/web", "--timeout=20s")
+    kubectl("rollout", "status", "deployment/web")
     before = {pod["NODE"] for pod in rows(kubectl("get", "pods", "-o", "wide"))}
     assert before == {"esp32-0", "esp32-1"}
-    answer = kubectl("drain", node, "--pod-selector=app=web", "--timeout=30s")
+    answer = kubectl("drain", node, "--pod-selector=app=web")
     assert answer.endswith(f"node/{node} drained\n")
     assert "evicting pod" in answer or "evicted" in answer
-    kubectl("rollout", "status", "deployment/web", "--timeout=20s")
+    kubectl("rollout", "status", "deployment/web")
     assert {pod["NODE"] for pod in rows(kubectl("get", "pods", "-o", "wide"))} == {"esp32-1"}
 
 
@@ -50,13 +50,13 @@ def test_drain_moves_the_pods_of_deployments_elsewhere(kubectl, node):
 def test_drain_with_a_disruption_budget_ends_and_never_takes_more_than_it_allows(kubectl, node, least):
     kubectl("create", "-f", "-", stdin=deployment(4))
     kubectl("create", "pdb", "web", "--selector=app=web", f"--min-available={least}")
-    kubectl("rollout", "status", "deployment/web", "--timeout=20s")
+    kubectl("rollout", "status", "deployment/web")
     until(lambda: budget(kubectl) == (4, 4, 4 - least), "all pods counted")
     with kubectl.streaming("get", "pdb", "web", "-w", "-o", "jsonpath={.status.currentHealthy}{'\\n'}") as seen:
         seen.wait_for(lambda line: line == "4", "count of healthy pods")
-        answer = kubectl("drain", node, "--pod-selector=app=web", "--timeout=60s")
+        answer = kubectl("drain", node, "--pod-selector=app=web")
         assert answer.endswith(f"node/{node} drained\n")
-        kubectl("rollout", "status", "deployment/web", "--timeout=20s")
+        kubectl("rollout", "status", "deployment/web")
         seen.wait_for(lambda line: int(line) < 4, "count of healthy pods without an evicted one")
         until(lambda: budget(kubectl) == (4, 4, 4 - least), "the new pods counted")
         seen.wait_for(lambda line: line == "4", "count of healthy pods as before")

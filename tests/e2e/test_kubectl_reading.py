@@ -24,7 +24,7 @@ def test_get_nodes_wide_shows_the_boards(kubectl):
 
 def test_get_all_of_all_namespaces(kubectl, namespace):
     kubectl("create", "deployment", "web", "--image=web:1", "--replicas=2")
-    kubectl("rollout", "status", "deployment/web", "--timeout=20s")
+    kubectl("rollout", "status", "deployment/web")
     found = kubectl("get", "all", "-A", "--no-headers")
     here = [line.split()[1:] for line in found.splitlines() if line.startswith(namespace)]
     assert [row[0].split("/")[0] for row in here] == ["pod", "pod", "deployment.apps"]
@@ -96,7 +96,7 @@ def test_describe_node(kubectl, namespace):
 
 def test_describe_deployment(kubectl):
     kubectl("create", "deployment", "web", "--image=web:1", "--replicas=2", "--port=80")
-    kubectl("rollout", "status", "deployment/web", "--timeout=20s")
+    kubectl("rollout", "status", "deployment/web")
     text = kubectl("describe", "deployment", "web")
     assert section(text, "Replicas").strip() == "2 desired | 2 updated | 2 total | 2 available | 0 unavailable"
     assert section(text, "Selector").strip() == "app=web"
@@ -119,7 +119,7 @@ def test_logs_of_a_container_that_fails_again_and_again(kubectl):
     pod = {**POD, "metadata": {"name": "blinky", "annotations": steering}}
     kubectl("create", "-f", "-", stdin=json.dumps(pod))
     reason = "{.status.containerStatuses[0].state.waiting.reason}"
-    kubectl("wait", f"--for=jsonpath={reason}=CrashLoopBackOff", "pod/blinky", "--timeout=20s")
+    kubectl("wait", f"--for=jsonpath={reason}=CrashLoopBackOff", "pod/blinky")
     for flag in ("--previous", "--follow", "--since=1h"):
         assert kubectl("logs", "blinky", flag) == "brownout\n", flag
     assert re.fullmatch(r"\d{4}-\d\d-\d\dT[0-9:]{8}\.0{9}Z brownout\n", kubectl("logs", "blinky", "--timestamps"))
@@ -130,7 +130,7 @@ def test_logs_of_several_containers(kubectl):
     containers = [{"name": name, "image": f"{name}:1"} for name in ("led", "net")]
     pod = {**POD, "spec": {"containers": containers, "initContainers": [{"name": "setup", "image": "setup:1"}]}}
     kubectl("create", "-f", "-", stdin=json.dumps(pod))
-    kubectl("wait", "--for=condition=Ready", "pod/blinky", "--timeout=20s")
+    kubectl("wait", "--for=condition=Ready", "pod/blinky")
     lines = kubectl("logs", "-l", "app=blinky", "--all-containers", "--prefix", "--tail=1").splitlines()
     assert sorted(lines) == [f"[pod/blinky/{name}] LED off" for name in ("led", "net", "setup")]
 
@@ -166,7 +166,7 @@ def test_get_events_tells_the_life_of_a_pod(kubectl):
 def test_a_pod_that_fits_nowhere_says_why(kubectl):
     pod = {**POD, "spec": {"containers": [{"name": "c", "image": "i", "resources": {"requests": {"memory": "64Mi"}}}]}}
     kubectl("create", "-f", "-", stdin=json.dumps(pod))
-    kubectl("wait", "--for=jsonpath={.status.conditions[0].reason}=Unschedulable", "pod/blinky", "--timeout=20s")
+    kubectl("wait", "--for=jsonpath={.status.conditions[0].reason}=Unschedulable", "pod/blinky")
     assert "0/2 nodes are available: 2 Insufficient memory." in section(kubectl("describe", "pod/blinky"), "Events")
     assert rows(kubectl("get", "pods"))[0]["STATUS"] == "Pending"
 

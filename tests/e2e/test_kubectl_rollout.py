@@ -7,11 +7,9 @@ from tests.support.text import rows
 
 def test_rollout_status_and_wait_for_available(kubectl):
     kubectl("create", "deployment", "web", "--image=web:1", "--replicas=3")
-    status = kubectl("rollout", "status", "deployment/web", "--timeout=20s")
+    status = kubectl("rollout", "status", "deployment/web")
     assert status.endswith('deployment "web" successfully rolled out\n')
-    assert kubectl("wait", "--for=condition=Available", "deployment/web", "--timeout=20s") == (
-        "deployment.apps/web condition met\n"
-    )
+    assert kubectl("wait", "--for=condition=Available", "deployment/web") == ("deployment.apps/web condition met\n")
     (row,) = rows(kubectl("get", "deployment", "web"))
     assert (row["NAME"], row["READY"], row["UP-TO-DATE"], row["AVAILABLE"]) == ("web", "3/3", "3", "3")
 
@@ -21,24 +19,24 @@ def test_rollout_status_follows_while_pods_start(kubectl):
     with kubectl.streaming("rollout", "status", "deployment/web") as lines:
         lines.wait_for(lambda line: "successfully rolled out" in line, "end of the rollout")
         kubectl("set", "image", "deployment/web", "web=web:2")
-    assert kubectl("rollout", "status", "deployment/web", "--timeout=20s").endswith("successfully rolled out\n")
+    assert kubectl("rollout", "status", "deployment/web").endswith("successfully rolled out\n")
     assert kubectl("get", "pods", "-l", "app=web", "-o", "jsonpath={.items[*].spec.containers[0].image}") == "web:2"
 
 
 def test_rollout_restart_replaces_the_pods(kubectl):
     kubectl("create", "deployment", "web", "--image=web:1")
-    kubectl("rollout", "status", "deployment/web", "--timeout=20s")
+    kubectl("rollout", "status", "deployment/web")
     (old,) = kubectl("get", "pods", "-o", "name").split()
     assert kubectl("rollout", "restart", "deployment/web") == "deployment.apps/web restarted\n"
-    kubectl("wait", "--for=delete", old, "--timeout=20s")
-    kubectl("rollout", "status", "deployment/web", "--timeout=20s")
+    kubectl("wait", "--for=delete", old)
+    kubectl("rollout", "status", "deployment/web")
     (new,) = kubectl("get", "pods", "-o", "name").split()
     assert new != old
 
 
 def test_rollout_pause_and_resume(kubectl):
     kubectl("create", "deployment", "web", "--image=web:1", "--replicas=2")
-    kubectl("rollout", "status", "deployment/web", "--timeout=20s")
+    kubectl("rollout", "status", "deployment/web")
     assert kubectl("rollout", "pause", "deployment/web") == "deployment.apps/web paused\n"
     assert kubectl.fails("rollout", "pause", "deployment/web") == 'error: deployments.apps "web" is already paused\n'
     assert kubectl.fails("rollout", "restart", "deployment/web") == (
@@ -46,13 +44,13 @@ def test_rollout_pause_and_resume(kubectl):
     )
     kubectl("set", "image", "deployment/web", "web=web:2")
     kubectl("scale", "deployment/web", "--replicas=3")
-    kubectl("wait", "--for=jsonpath={.status.readyReplicas}=3", "deployment/web", "--timeout=20s")
+    kubectl("wait", "--for=jsonpath={.status.readyReplicas}=3", "deployment/web")
     assert images(kubectl) == {"web:1"}
     (row,) = rows(kubectl("get", "deployment", "web"))
     assert (row["READY"], row["UP-TO-DATE"], row["AVAILABLE"]) == ("3/3", "0", "3")
     assert kubectl("rollout", "resume", "deployment/web") == "deployment.apps/web resumed\n"
     assert kubectl.fails("rollout", "resume", "deployment/web") == 'error: deployments.apps "web" is not paused\n'
-    assert kubectl("rollout", "status", "deployment/web", "--timeout=20s").endswith("successfully rolled out\n")
+    assert kubectl("rollout", "status", "deployment/web").endswith("successfully rolled out\n")
     assert images(kubectl) == {"web:2"}
 
 
@@ -64,9 +62,9 @@ def images(kubectl):
 def test_rollout_history_is_empty_and_undo_says_so(kubectl):
     """As docs/differences.md has it: there are no ReplicaSets that kubectl could look into."""
     kubectl("create", "deployment", "web", "--image=web:1")
-    kubectl("rollout", "status", "deployment/web", "--timeout=20s")
+    kubectl("rollout", "status", "deployment/web")
     kubectl("set", "image", "deployment/web", "web=web:2")
-    kubectl("rollout", "status", "deployment/web", "--timeout=20s")
+    kubectl("rollout", "status", "deployment/web")
     assert "REVISION" not in kubectl("rollout", "history", "deployment/web")
     assert kubectl("rollout", "history", "deployment/web").endswith("No rollout history found.\n")
     assert kubectl.fails("rollout", "undo", "deployment/web") == (
@@ -87,14 +85,14 @@ def test_rollout_status_gives_up_with_the_deployment(kubectl):
     spec = {"progressDeadlineSeconds": 1, "selector": {"matchLabels": {"app": "web"}}, "template": template}
     obj = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": spec}
     kubectl("create", "-f", "-", stdin=json.dumps(obj))
-    assert kubectl.fails("rollout", "status", "deployment/web", "--timeout=20s") == (
+    assert kubectl.fails("rollout", "status", "deployment/web") == (
         'error: deployment "web" exceeded its progress deadline\n'
     )
 
 
 def test_scale_up_and_down_and_only_from_what_is_expected(kubectl):
     kubectl("create", "deployment", "web", "--image=web:1", "--replicas=2")
-    kubectl("rollout", "status", "deployment/web", "--timeout=20s")
+    kubectl("rollout", "status", "deployment/web")
     assert kubectl.fails("scale", "deployment/web", "--replicas=3", "--current-replicas=1") == (
         "error: Expected replicas to be 1, was 2\n"
     )
@@ -105,19 +103,19 @@ def test_scale_up_and_down_and_only_from_what_is_expected(kubectl):
     for number in ("3", "0", "1"):
         options = ("--current-replicas=2",) if number == "3" else ()
         assert kubectl("scale", "deployment/web", f"--replicas={number}", *options) == "deployment.apps/web scaled\n"
-        kubectl("rollout", "status", "deployment/web", "--timeout=20s")
+        kubectl("rollout", "status", "deployment/web")
         assert kubectl("get", "deployment", "web", "-o", "jsonpath={.spec.replicas}") == number
         if number == "0":
-            kubectl("wait", "--for=delete", "pods", "-l", "app=web", "--timeout=20s")
+            kubectl("wait", "--for=delete", "pods", "-l", "app=web")
 
 
 def test_a_deployment_is_deleted_as_it_is_told(kubectl):
     for name in ("web", "kept"):
         kubectl("create", "deployment", name, "--image=web:1")
-        kubectl("rollout", "status", f"deployment/{name}", "--timeout=20s")
-    kubectl("delete", "deployment", "web", "--cascade=foreground", "--timeout=20s")
+        kubectl("rollout", "status", f"deployment/{name}")
+    kubectl("delete", "deployment", "web", "--cascade=foreground")
     assert kubectl("get", "pods", "-l", "app=web", "-o", "name") == ""
-    kubectl("delete", "deployment", "kept", "--cascade=orphan", "--timeout=20s")
+    kubectl("delete", "deployment", "kept", "--cascade=orphan")
     pods = kubectl.json("get", "pods", "-l", "app=kept")["items"]
     assert [("ownerReferences" in pod["metadata"], pod["status"]["phase"]) for pod in pods] == [(False, "Running")]
 
@@ -129,9 +127,7 @@ def test_wait_for_a_job_to_complete(kubectl):
     }
     job = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "calibrate"}, "spec": {"template": template}}
     kubectl("create", "-f", "-", stdin=json.dumps(job))
-    assert kubectl("wait", "--for=condition=complete", "job/calibrate", "--timeout=20s") == (
-        "job.batch/calibrate condition met\n"
-    )
+    assert kubectl("wait", "--for=condition=complete", "job/calibrate") == ("job.batch/calibrate condition met\n")
     (row,) = rows(kubectl("get", "job", "calibrate"))
     assert (row["STATUS"], row["COMPLETIONS"]) == ("Complete", "1/1")
     assert rows(kubectl("get", "pods"))[0]["STATUS"] == "Completed"

@@ -54,7 +54,7 @@ def test_create_namespace_and_delete_it_with_what_is_in_it(kubectl, namespace):
     assert kubectl("create", "namespace", name) == f"namespace/{name} created\n"
     kubectl("create", "-n", name, "deployment", "web", "--image=web:1")
     assert kubectl("get", "namespace", name, "-o", "jsonpath={.status.phase}") == "Active"
-    assert kubectl("delete", "namespace", name, "--timeout=20s") == f'namespace "{name}" deleted\n'
+    assert kubectl("delete", "namespace", name) == f'namespace "{name}" deleted\n'
     assert kubectl("get", "all", "-n", name, "-o", "name") == ""
 
 
@@ -78,7 +78,7 @@ def test_create_twice_is_a_conflict_and_a_wrong_object_is_refused(kubectl):
 
 def test_run_and_expose(kubectl):
     assert kubectl("run", "blinky", "--image=blinky:1.0", "--port=80") == "pod/blinky created\n"
-    kubectl("wait", "--for=condition=Ready", "pod/blinky", "--timeout=20s")
+    kubectl("wait", "--for=condition=Ready", "pod/blinky")
     assert kubectl("expose", "pod", "blinky") == "service/blinky exposed\n"
     address = kubectl("get", "pod/blinky", "-o", "jsonpath={.status.podIP}")
     assert f"{address}:80" in section(kubectl("describe", "service/blinky"), "Endpoints")
@@ -114,10 +114,10 @@ def test_apply_merges_lists_of_containers_by_name(kubectl, web):
 
 def test_scale(kubectl, web):
     assert kubectl("scale", web, "--replicas=3") == "deployment.apps/web scaled\n"
-    kubectl("wait", web, "--for=jsonpath={.status.readyReplicas}=3", "--timeout=20s")
+    kubectl("wait", web, "--for=jsonpath={.status.readyReplicas}=3")
     assert len(rows(kubectl("get", "pods", "-l", "app=web"))) == 3
     kubectl("scale", web, "--replicas=1", "--current-replicas=3")
-    kubectl("wait", web, "--for=jsonpath={.status.replicas}=1", "--timeout=20s")
+    kubectl("wait", web, "--for=jsonpath={.status.replicas}=1")
     assert (
         "Expected replicas to be 3, was 1" in kubectl.fails("scale", web, "--replicas=2", "--current-replicas=3")
         or kubectl("get", web, "-o", "jsonpath={.spec.replicas}") == "1"
@@ -217,7 +217,7 @@ def test_delete_by_name_by_label_and_all(kubectl, namespace):
 
 
 def test_delete_deployment_takes_its_pods_along(kubectl, web):
-    kubectl("rollout", "status", web, "--timeout=20s")
+    kubectl("rollout", "status", web)
     kubectl("delete", web)
-    kubectl("wait", "--for=delete", "pod", "-l", "app=web", "--timeout=20s")
+    kubectl("wait", "--for=delete", "pod", "-l", "app=web")
     assert kubectl("get", "pods", "-o", "name") == ""

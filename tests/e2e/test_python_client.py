@@ -81,7 +81,7 @@ def test_watch_from_a_list_tells_what_happened_since(core, namespace):
 def test_watch_follows_a_pod_until_it_runs(core, namespace):
     core.create_namespaced_pod(namespace, pod("blinky"))
     watcher = watch.Watch()
-    for event in watcher.stream(core.list_namespaced_pod, namespace, timeout_seconds=20):
+    for event in watcher.stream(core.list_namespaced_pod, namespace, timeout_seconds=PATIENCE):
         if event["object"].status.phase == "Running":
             watcher.stop()
     running = core.read_namespaced_pod("blinky", namespace)

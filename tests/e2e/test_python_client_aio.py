@@ -10,6 +10,7 @@ import pytest_asyncio
 from kubernetes.aio import client, config, dynamic, watch
 
 from tests.support.servers import Server
+from tests.support.waiting import PATIENCE
 
 LABELS = {"app": "test"}
 
@@ -62,7 +63,7 @@ async def test_a_watch_sees_what_another_task_writes(core, namespace):
             namespace,
             label_selector="app=test",
             resource_version=start,
-            timeout_seconds=20,
+            timeout_seconds=PATIENCE,
         )
         async for event in events:
             seen.append((event["type"], event["object"].metadata.name))
@@ -77,7 +78,7 @@ async def test_a_pod_runs_and_is_removed(core, namespace):
     await core.create_namespaced_pod(namespace, client.V1Pod(metadata=client.V1ObjectMeta(name="p"), spec=spec))
     phases = []
     async with watch.Watch() as watcher:
-        async for event in watcher.stream(core.list_namespaced_pod, namespace, timeout_seconds=20):
+        async for event in watcher.stream(core.list_namespaced_pod, namespace, timeout_seconds=PATIENCE):
             phases.append(event["object"].status.phase)
             if phases[-1] == "Running" and phases.count("Running") == 1:
                 await core.delete_namespaced_pod("p", namespace)

@@ -11,6 +11,7 @@ from typing import Any
 
 from tests.support.documents import blocks, commands, run, timeless, user_environment
 from tests.support.servers import CLONE, Server, command_environment
+from tests.support.waiting import PATIENCE
 
 README = (CLONE / "README.md").read_text(encoding="utf-8")
 
@@ -31,7 +32,7 @@ def test_the_library() -> None:
     (printed,) = blocks(README, "text")
     done = subprocess.run(
         [sys.executable, "-W", "error", "-c", program],
-        check=False, capture_output=True, text=True, env=command_environment(), timeout=60,
+        check=False, capture_output=True, text=True, env=command_environment(), timeout=PATIENCE,
     )  # fmt: skip
     assert (done.stdout, done.returncode) == (printed, 0), done.stderr
 

@@ -16,7 +16,7 @@ from tests.support.documents import Command, blocks, commands, run, timeless, us
 from tests.support.etcd import running_etcd
 from tests.support.replicas import SHORT
 from tests.support.servers import CLONE, put_away, ready_line, start_command
-from tests.support.waiting import until
+from tests.support.waiting import PATIENCE, until
 
 DOCUMENT = (CLONE / "docs/scaling.md").read_text(encoding="utf-8")
 EXAMPLE = DOCUMENT.split("## Three replicas")[1].split("## Measured")[0]
@@ -84,7 +84,7 @@ def test_the_example(page: Page, tmp_path: Path) -> None:
         _follow(page.commands[killed:], environment)
         for number, process in enumerate(servers[1:], 1):
             process.send_signal(signal.SIGTERM)
-            assert process.wait(timeout=60) == 0
+            assert process.wait(timeout=PATIENCE) == 0
             assert "Traceback" not in (tmp_path / f"server-{number}.log").read_text()
 
 

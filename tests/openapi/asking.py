@@ -29,6 +29,7 @@ from schemathesis.generation import GenerationMode
 
 from tests.conformance.player import load_cases
 from tests.conformance.shaping import substitute
+from tests.support.waiting import PATIENCE
 
 JsonObject = dict[str, Any]
 
@@ -51,7 +52,6 @@ EXAMPLES, WITH_BODIES = 10, 2
 """Of an operation in one turn, of each mode of making data; bodies take long to be made."""
 
 NAMESPACE = "default"
-PATIENCE = 20.0
 
 
 @dataclass

@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 from tests.support.kubectl import Kubectl
-from tests.support.operators import OPERATORS, PATIENCE, SERVING, kopf, kubeconfig_of, running_operator
+from tests.support.operators import OPERATORS, SERVING, kopf, kubeconfig_of, running_operator
 from tests.support.servers import running_server
-from tests.support.waiting import until
+from tests.support.waiting import PATIENCE, until
 
 BLINKY = OPERATORS / "blinky"
 TIMEOUT = f"--timeout={PATIENCE:.0f}s"
@@ -71,11 +71,11 @@ def test_from_creation_to_deletion(admin: Kubectl, kubeconfig: Path) -> None:
         admin("patch", "blinky", "lamp", "--type=merge", "-p", '{"spec": {"boards": 1}}')
         wait_for(admin, "blinky/lamp", ".status.lit", 1)
         said = {"create: 2 boards blink", "update: 1 boards blink"}
-        until(lambda: messages(admin, "lamp") == said, "events are posted", PATIENCE)
+        until(lambda: messages(admin, "lamp") == said, "events are posted")
 
         admin("delete", "blinky", "lamp")
         assert admin("get", "pods", "-l", "example.com/blinky=lamp") == "", "they went before it did"
-        until(lambda: not found(admin, "deployment", "lamp"), "the Deployment is collected", PATIENCE)
+        until(lambda: not found(admin, "deployment", "lamp"), "the Deployment is collected")
 
 
 def test_what_happened_while_it_was_away(admin: Kubectl, kubeconfig: Path) -> None:
@@ -91,7 +91,7 @@ def test_what_happened_while_it_was_away(admin: Kubectl, kubeconfig: Path) -> No
     assert found(admin, "blinky", "leaving")["metadata"]["finalizers"] == [FINALIZER]
     with running_operator(kubeconfig, *kopf("blinky/blinky.py"), log="again"):
         wait_for(admin, "blinky/changed", ".status.lit", 2)
-        until(lambda: found(admin, "deployment", "robbed"), "the Deployment is made again", PATIENCE)
+        until(lambda: found(admin, "deployment", "robbed"), "the Deployment is made again")
         admin("wait", "blinky/leaving", "--for=delete", TIMEOUT)
         assert "resume: 1 boards blink" in messages(admin, "robbed")
 
@@ -139,7 +139,7 @@ def test_a_definition_that_changes_goes_and_comes_back(admin: Kubectl, kubeconfi
         admin("patch", "blinky", "lamp", "--type=merge", "-p", '{"spec": {"boards": 2}}')
         wait_for(admin, "blinky/lamp", ".status.lit", 2)
         admin("delete", DEFINITION)
-        until(lambda: not found(admin, "deployment", "lamp"), "the Deployment is collected", PATIENCE)
+        until(lambda: not found(admin, "deployment", "lamp"), "the Deployment is collected")
         assert "the server could not find the requested resource" in admin.fails("get", "blinkies")
         admin("apply", "-f", str(BLINKY / "crd.yaml"))
         admin("create", "-f", "-", stdin=blinky("lamp", 1))
@@ -153,7 +153,7 @@ def test_boards_that_are_lost_in_virtual_time(tmp_path: Path) -> None:
         admin = Kubectl(server.kubeconfig, tmp_path)
         with running_operator(install(admin), *kopf("blinky/blinky.py")) as operator:
             admin("create", "-f", "-", stdin=blinky("lamp", 3))
-            until(lambda: found(admin, "deployment", "lamp"), "the Deployment is made", PATIENCE)
+            until(lambda: found(admin, "deployment", "lamp"), "the Deployment is made")
             advance(admin, "10s")
             wait_for(admin, "blinky/lamp", ".status.lit", 3)
             admin("annotate", "node", "--all", "sim.kube32.io/fault=stopped")

@@ -11,6 +11,7 @@ import pytest
 
 from tests.support.operators import OPERATORS
 from tests.support.servers import command_environment
+from tests.support.waiting import WORKLOAD_TIMEOUT
 
 WITHOUT = [word for plugin in ("cacheprovider", "schemathesis", "kube32_sim") for word in ("-p", f"no:{plugin}")]
 """The last is our own plugin, which it does not use: a test has something else in the place of our package."""
@@ -27,7 +28,7 @@ def copied(directory: Path) -> tuple[int, str]:
         text=True,
         cwd=directory,
         env=command_environment(),
-        timeout=120,
+        timeout=WORKLOAD_TIMEOUT,
     )
     return done.returncode, done.stdout
 

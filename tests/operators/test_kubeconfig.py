@@ -10,6 +10,7 @@ import yaml
 from tests.support.documents import user_environment
 from tests.support.kubectl import Kubectl
 from tests.support.operators import OPERATORS
+from tests.support.waiting import PATIENCE
 
 SCRIPT = OPERATORS / "kubeconfig.sh"
 
@@ -23,7 +24,7 @@ def asked(admin: Path, home: Path, *arguments: str) -> tuple[int, str]:
         text=True,
         cwd=home,
         env=user_environment(home, admin),
-        timeout=60,
+        timeout=PATIENCE,
     )
     return done.returncode, done.stderr
 

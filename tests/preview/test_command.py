@@ -15,6 +15,7 @@ from kube32_sim import cli
 from kube32_sim.kestrel.operations import size
 from kube32_sim.preview import placing
 from tests.support.servers import CLONE, command_environment, running_server
+from tests.support.waiting import PATIENCE
 
 NODE = {
     "apiVersion": "v1",
@@ -299,7 +300,7 @@ def command(*arguments: str, directory: Path) -> subprocess.CompletedProcess[str
     whole = [sys.executable, "-m", "kube32_sim", "preview", *arguments]
     environment = command_environment()
     return subprocess.run(
-        whole, cwd=directory, env=environment, capture_output=True, text=True, check=False, timeout=60
+        whole, cwd=directory, env=environment, capture_output=True, text=True, check=False, timeout=PATIENCE
     )
 
 

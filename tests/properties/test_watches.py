@@ -17,6 +17,7 @@ from kube32_sim.http_client import HttpClient
 from kube32_sim.options import ServeOptions
 from tests.properties.making import trying
 from tests.support.objects import MAPS
+from tests.support.waiting import PATIENCE
 
 JsonObject = dict[str, Any]
 END = "end"
@@ -190,7 +191,7 @@ async def finish(client: Client, follower: Follower, task: asyncio.Task[None]) -
     obj = body(chosen.resource, f"last-{number}", {}, chosen.matching.get("unschedulable", False))
     obj["metadata"] |= {"labels": chosen.matching.get("labels", {}), "annotations": {END: number}}
     await client.create(chosen.resource, "default" if chosen.resource == MAPS else "", obj)
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(PATIENCE):
         await task
     assert follower.known == await follower.listed(str(follower.revision))
     assert follower.known == await follower.listed()

@@ -19,7 +19,7 @@ from kube32_sim.storage.interface import JsonObject
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.scenario import template, workload
-from tests.support.waiting import eventually
+from tests.support.waiting import PATIENCE, eventually
 
 ENDPOINTS = Resource("", "v1", "endpoints")
 SLICES = Resource("discovery.k8s.io", "v1", "endpointslices")
@@ -39,7 +39,7 @@ class Disk:
         file.commit, file.probe = self.commit, self.probe  # type: ignore[method-assign]
 
     def _check(self) -> None:
-        self.answers.wait(20)
+        self.answers.wait(PATIENCE)
         if self.full:
             raise sqlite3.OperationalError("disk is full")
 
@@ -117,7 +117,7 @@ async def test_a_board_does_not_keep_a_fault_that_could_not_be_kept(
         disk.answers.set()
         await disk.fails()
         await disk.has_room()
-        await eventually(lambda: not board._node.fault.kind, "it is as well as its Node says", patience=5.0)
+        await eventually(lambda: not board._node.fault.kind, "it is as well as its Node says")
 
 
 RECORDINGS = Resource("sim.kube32.io", "v1alpha1", "recordings")

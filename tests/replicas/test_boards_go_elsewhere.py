@@ -15,7 +15,7 @@ from tests.support.etcd import Etcd, fresh_prefix
 from tests.support.http import Http
 from tests.support.replicas import SHORT, Replica, running_replicas
 from tests.support.servers import put_away, start_command
-from tests.support.waiting import until
+from tests.support.waiting import PATIENCE, until
 
 NODES = "/api/v1/nodes"
 PODS = "/api/v1/namespaces/default/pods"
@@ -32,7 +32,7 @@ def boards(log: Path, *options: str) -> Iterator[None]:
     try:
         yield
         process.send_signal(signal.SIGTERM)
-        assert process.wait(timeout=60) == 0
+        assert process.wait(timeout=PATIENCE) == 0
         assert "Traceback" not in log.read_text()
     finally:
         put_away(process)

@@ -222,7 +222,7 @@ def test_one_of_them_leads(clients: list[Http]) -> None:
 def test_kubectl_speaks_to_any(replicas: Replicas, tmp_path: Path) -> None:
     tools = [Kubectl(each.kubeconfig, tmp_path) for each in replicas]
     tools[0]("create", "deployment", "web", "--image=i", "--replicas=3")
-    tools[1]("rollout", "status", "deployment/web", "--timeout=30s")
+    tools[1]("rollout", "status", "deployment/web")
     assert tools[2]("get", "deployment", "web", "-o", "jsonpath={.status.availableReplicas}") == "3"
     tools[2]("delete", "deployment", "web")
 

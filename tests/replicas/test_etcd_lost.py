@@ -13,7 +13,7 @@ import pytest
 from tests.support.etcd import Etcd, running_etcd
 from tests.support.http import Http
 from tests.support.replicas import SHORT, running_replicas
-from tests.support.waiting import until
+from tests.support.waiting import PATIENCE, until
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 PODS = "/api/v1/namespaces/default/pods"
@@ -33,7 +33,7 @@ def refused(client: Http, name: str) -> bool:
 
 def answers(etcd: Etcd) -> bool:
     try:
-        with socket.create_connection(etcd.endpoint, timeout=1):
+        with socket.create_connection(etcd.endpoint, timeout=PATIENCE):
             return True
     except OSError:
         return False

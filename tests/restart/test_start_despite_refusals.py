@@ -16,7 +16,7 @@ from kube32_sim.kubelet.agent import Pace
 from kube32_sim.leading import LocalBoards
 from tests.support.etcd import Etcd
 from tests.support.restarting import Outliving
-from tests.support.waiting import eventually
+from tests.support.waiting import PATIENCE, eventually
 from tests.support.webhook import VALIDATING, Hook, rule
 
 POLICIES = Resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicies")
@@ -24,8 +24,6 @@ BINDINGS = Resource("admissionregistration.k8s.io", "v1", "validatingadmissionpo
 NODE_WRITES = rule(["nodes", "nodes/status"], ["UPDATE"])
 LEASE_WRITES = rule(["leases"], ["CREATE", "UPDATE"], "coordination.k8s.io")
 EVERYTHING = rule(["*/*"], ["*"], "*", "*")
-SOON = 20.0
-"""Seconds after which a start counts as one that does not end."""
 
 
 async def refuse(cluster: Cluster, found: dict[str, Any]) -> None:
@@ -47,7 +45,7 @@ def told(caplog: pytest.LogCaptureFixture) -> list[str]:
 async def test_a_webhook_that_is_away(tmp_path: Path, caplog: pytest.LogCaptureFixture, found: dict[str, Any]) -> None:
     async with Outliving(tmp_path, nodes=2, clock="real") as kept:
         await refuse(kept.cluster, found)
-        async with asyncio.timeout(SOON):
+        async with asyncio.timeout(PATIENCE):
             cluster = await kept.restart()
         (line,) = told(caplog)
         assert line.startswith("2 of 2 boards cannot register yet, and try again: esp32-0: ")
@@ -69,7 +67,7 @@ async def test_a_policy(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> Non
         await client.create(POLICIES, "", {"metadata": {"name": "never"}, "spec": spec})
         binding = {"policyName": "never", "validationActions": ["Deny"]}
         await client.create(BINDINGS, "", {"metadata": {"name": "never"}, "spec": binding})
-        async with asyncio.timeout(SOON):
+        async with asyncio.timeout(PATIENCE):
             cluster = await kept.restart()
         (line,) = told(caplog)
         assert "not now" in line
@@ -91,7 +89,7 @@ async def test_a_webhook_that_never_answers(
 
     async with Hook().serving() as hook, Outliving(tmp_path, nodes=2, clock="real") as kept:
         await hook.configure(kept.cluster, VALIDATING, "silent", NODE_WRITES, answer=answer, timeoutSeconds=30)
-        async with asyncio.timeout(SOON):
+        async with asyncio.timeout(PATIENCE):
             await kept.restart()
         assert told(caplog) == [
             "2 of 2 boards cannot register yet, and try again: esp32-0: no answer yet",

@@ -13,6 +13,7 @@ from kube32_sim.clock import EPOCH, parse_time
 from kube32_sim.http_client import HttpClient
 from tests.support.objects import MAPS, config_map, pod
 from tests.support.restarting import Manner, Outliving, contents
+from tests.support.waiting import PATIENCE
 
 JsonObject = dict[str, Any]
 BARE: JsonObject = {"nodes": 0, "controllers": "none"}
@@ -106,7 +107,7 @@ async def test_a_watch_goes_on_where_it_was(tmp_path: Path) -> None:
 
 async def told(client: HttpClient, since: str, number: int) -> list[tuple[str, str]]:
     found: list[tuple[str, str]] = []
-    async with asyncio.timeout(20), client.watch(MAPS, "default", resource_version=since) as events:
+    async with asyncio.timeout(PATIENCE), client.watch(MAPS, "default", resource_version=since) as events:
         async for event in events:
             found.append((event.type, event.object["metadata"].get("name") or event.object["reason"]))
             if len(found) == number:

@@ -23,6 +23,7 @@ from kube32_sim.http_client import HttpClient
 from kube32_sim.kubeconfig import Access
 from tests.rules.world import JsonObject, T, Timings, is_ready
 from tests.support.servers import Server, put_away, running_server, start_command
+from tests.support.waiting import PATIENCE
 
 TIMINGS = Timings(lease=3, eviction=1, toleration=2, reconcile=0.1, lease_check=0.05)
 SERVER_OPTIONS = (
@@ -33,8 +34,6 @@ SERVER_OPTIONS = (
 )  # fmt: skip
 BOARD_OPTIONS = ("--node-lease-duration-seconds", f"{TIMINGS.lease}")
 
-PATIENCE = 40.0
-"""Seconds that `until` waits beyond what it is told: far more than anything takes, however slow the machine is."""
 
 POLL_EVERY = 0.05
 

@@ -222,5 +222,4 @@ async def test_no_request_hides_in_another(guarded: Cluster, lines: str) -> None
     async with connected(guarded.port) as wire:
         await wire.send((first + hidden).encode("latin-1"))
         assert (await wire.answer()).status == 400
-        wire.patience = 5
         assert b"treasure" not in await wire.rest()

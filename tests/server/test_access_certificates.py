@@ -25,6 +25,7 @@ from kube32_sim.cluster import Cluster
 from kube32_sim.options import OptionError, ServeOptions
 from kube32_sim.server.client_certificates import CREDENTIAL, UID, prepare
 from tests.support.kubectl import Kubectl
+from tests.support.waiting import PATIENCE
 
 NOW = datetime.datetime.now(datetime.UTC)
 DAY = datetime.timedelta(days=1)
@@ -96,7 +97,7 @@ def ask(cluster: Cluster, client: Path | None, path: str = WHOAMI, token: str = 
         setattr(context, name, value)
     if client is not None:
         context.load_cert_chain(client)
-    connection = http.client.HTTPSConnection("127.0.0.1", cluster.port, context=context, timeout=20)
+    connection = http.client.HTTPSConnection("127.0.0.1", cluster.port, context=context, timeout=PATIENCE)
     headers = {"Authorization": f"Bearer {token}"} if token else {}
     try:
         review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}

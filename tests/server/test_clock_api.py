@@ -18,7 +18,7 @@ from kube32_sim.clock import EPOCH, parse_time
 from kube32_sim.cluster import Cluster
 from tests.support.objects import pod
 from tests.support.servers import ADMIN_TOKEN, Server, admin_token_file
-from tests.support.waiting import eventually
+from tests.support.waiting import PATIENCE, eventually
 from tests.support.wire import Answer, Wire, connected
 
 GROUP = "/apis/sim.kube32.io/v1alpha1"
@@ -300,7 +300,7 @@ async def test_a_server_that_stops_says_where_its_clock_stands() -> None:
     cluster = Cluster(nodes=1, clock="virtual")
     await cluster.start()
     asker = await stays(cluster)
-    await asyncio.wait_for(cluster.stop(), 10)
+    await asyncio.wait_for(cluster.stop(), PATIENCE)
     answer: Answer = await asker.answer()
     await asker.close()
     assert answer.status == 503

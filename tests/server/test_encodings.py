@@ -129,7 +129,7 @@ async def frames(wire: Wire) -> AsyncIterator[tuple[str, JsonObject]]:
 
 async def test_watches_in_protobuf(bare: Cluster, wire: Wire) -> None:
     await bare.client.create(MAPS, "default", config_map("a", k="v"))
-    query = "watch=1&allowWatchBookmarks=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&timeoutSeconds=5"
+    query = "watch=1&allowWatchBookmarks=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan"
     await wire.ask("GET", f"{PATH}?{query}", Accept=f"{PROTOBUF};stream=watch")
     begun = await wire.begin()
     assert begun.header("Content-Type") == f"{PROTOBUF};stream=watch"
@@ -146,7 +146,7 @@ async def test_watches_in_protobuf(bare: Cluster, wire: Wire) -> None:
 
 @pytest.mark.parametrize("media", ["application/json", PROTOBUF])
 async def test_bookmarks_have_the_form_of_their_watch(bare: Cluster, media: str) -> None:
-    query = "watch=1&allowWatchBookmarks=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&timeoutSeconds=5"
+    query = "watch=1&allowWatchBookmarks=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan"
     for form, kind in ((PARTIAL, "PartialObjectMetadata"), (";as=Table;v=v1;g=meta.k8s.io", "Table"), ("", "Pod")):
         if media == PROTOBUF and kind == "Table":
             continue

@@ -13,7 +13,7 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
-from tests.support.waiting import eventually
+from tests.support.waiting import PATIENCE, eventually
 from tests.support.wire import connected
 
 MAPS = ("", "configmaps")
@@ -32,7 +32,7 @@ class Disk:
         self._go.set()
 
     def _wait_and_commit(self) -> None:
-        self._go.wait(20)
+        self._go.wait(PATIENCE)
         if self.fails:
             self.fails = False
             raise sqlite3.OperationalError("disk is full")

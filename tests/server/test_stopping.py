@@ -12,6 +12,7 @@ import pytest
 from kube32_sim.client import Resource
 from kube32_sim.cluster import Cluster
 from tests.support.servers import start_command
+from tests.support.waiting import PATIENCE
 from tests.support.wire import connected
 
 MAPS = Resource("", "v1", "configmaps")
@@ -35,7 +36,7 @@ async def test_a_process_with_open_watches_ends_within_two_seconds(tmp_path: Pat
             started = time.monotonic()
             process.send_signal(number)
             seen = [event["type"] async for event in events]
-            code = await asyncio.to_thread(process.wait, 20)
+            code = await asyncio.to_thread(process.wait, PATIENCE)
         took = time.monotonic() - started
     assert code == 0
     assert set(seen) <= {"ADDED", "MODIFIED"}

@@ -13,7 +13,7 @@ from kube32_sim.client import NAMESPACES, PODS, Resource
 from kube32_sim.cluster import Cluster
 from kube32_sim.limits import Limits
 from kube32_sim.server import streaming
-from tests.support.waiting import eventually
+from tests.support.waiting import PATIENCE, eventually
 from tests.support.wire import Wire, connected
 
 MAPS = Resource("", "v1", "configmaps")
@@ -176,7 +176,7 @@ async def test_a_bookmark_tells_the_newest_revision_of_all(
     events = await wire.watch(f"{PATH}?watch=true&allowWatchBookmarks=true")
     await bare.client.create(NAMESPACES, "", {"metadata": {"name": "elsewhere"}})
     newest = bare.store.revision
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(PATIENCE):
         while True:
             event = await anext(events)
             assert event["type"] == "BOOKMARK"

@@ -32,12 +32,13 @@ from kube32_sim.server.tls_site import WRONG_DOOR
 from tests.support.certificates import certificates_for
 from tests.support.kubectl import Kubectl
 from tests.support.servers import Server
+from tests.support.waiting import PATIENCE
 
 
 def fetch(url: str, authority: bytes | None, token: str = "") -> Any:
     context = ssl.create_default_context(cadata=authority.decode() if authority is not None else None)
     request = urllib.request.Request(url, headers={"Authorization": f"Bearer {token}"} if token else {})
-    with urllib.request.urlopen(request, context=context, timeout=10) as answer:
+    with urllib.request.urlopen(request, context=context, timeout=PATIENCE) as answer:
         return json.load(answer)
 
 
@@ -150,7 +151,7 @@ def test_plain_http_on_a_tls_port_is_told_so(loop: Any, caplog: Any) -> None:
             for _ in range(2):
                 reader, writer = await asyncio.open_connection("127.0.0.1", cluster.port)
                 writer.write(b"GET /api HTTP/1.1\r\nHost: localhost\r\n\r\n")
-                async with asyncio.timeout(10):
+                async with asyncio.timeout(PATIENCE):
                     assert await reader.read() == WRONG_DOOR
                 writer.close()
             async with HttpClient(cluster.access) as client:
@@ -175,14 +176,14 @@ def test_who_fails_at_tls_is_told_of(loop: Any, caplog: Any, tmp_path: Path) -> 
                 await asyncio.to_thread(fetch, cluster.url, other)
             reader, writer = await asyncio.open_connection("127.0.0.1", cluster.port)
             writer.write(b"\x00" * 20)
-            async with asyncio.timeout(10):
+            async with asyncio.timeout(PATIENCE):
                 with suppress(ConnectionError):
                     await reader.read()
             writer.close()
             reader, writer = await asyncio.open_connection("127.0.0.1", cluster.port)
             async with HttpClient(cluster.access) as client:
                 assert (await client.list(NODES)).items == []
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(PATIENCE):
             with suppress(ConnectionError):
                 assert await reader.read() == b""
         writer.close()
@@ -198,7 +199,7 @@ async def test_plain_http_on_a_tls_port_harms_nobody(caplog: Any) -> None:
     async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", tls_self_signed=True)) as cluster:
         reader, writer = await asyncio.open_connection("127.0.0.1", cluster.port)
         writer.write(b"GET /api HTTP/1.1\r\nHost: localhost\r\n\r\n")
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(PATIENCE):
             with suppress(ConnectionError):
                 await reader.read()
         writer.close()

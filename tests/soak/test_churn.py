@@ -20,12 +20,12 @@ from kube32_sim.running import _event_loop
 from tests.support.census import Census, census, grown, in_use, resident
 from tests.support.churn import Round
 from tests.support.servers import CLONE, command_environment
+from tests.support.waiting import WORKLOAD_TIMEOUT
 
 WEEK = 7 * 24 * 3600.0
 WARM_UP = 10
 """Rounds after which the process has all that it is going to have."""
 PAUSE = "6h"
-PATIENCE = 400.0
 STORES = ("memory", "sqlite")
 
 
@@ -85,7 +85,13 @@ def test_a_week_of_churn_ends_with_the_memory_it_began_with(store: str, tmp_path
     """In a process that does nothing else, on the event loop of `serve`."""
     command = [sys.executable, "-m", "tests.soak.test_churn", store, str(tmp_path)]
     done = subprocess.run(
-        command, cwd=CLONE, env=command_environment(), timeout=PATIENCE, capture_output=True, text=True, check=False
+        command,
+        cwd=CLONE,
+        env=command_environment(),
+        timeout=WORKLOAD_TIMEOUT,
+        capture_output=True,
+        text=True,
+        check=False,
     )
     assert done.returncode == 0, done.stderr
     more, before, after = json.loads(done.stdout)

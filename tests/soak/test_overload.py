@@ -22,7 +22,7 @@ import pytest
 from tests.support.http import Http
 from tests.support.objects import config_map
 from tests.support.servers import CLONE, Server, command_environment, put_away, running_server, start_command
-from tests.support.waiting import eventually
+from tests.support.waiting import PATIENCE, eventually
 from tests.support.wire import Wire, connected
 
 MAPS = "/api/v1/namespaces/default/configmaps"
@@ -176,7 +176,7 @@ async def test_it_ends_in_time_though_thousands_hold_on(tmp_path: Path) -> None:
             await asyncio.sleep(0)
             begun = time.monotonic()
             process.send_signal(signal.SIGTERM)
-            code = await asyncio.to_thread(process.wait, 30)
+            code = await asyncio.to_thread(process.wait, PATIENCE)
             lasted = time.monotonic() - begun
             for task in writers:
                 task.cancel()

@@ -8,6 +8,7 @@ import pytest
 
 from kube32_sim.storage.etcd.guards import Guards
 from kube32_sim.storage.etcd.keys import Keys
+from tests.support.waiting import PATIENCE
 
 
 @pytest.mark.parametrize("turns", range(8))
@@ -29,6 +30,6 @@ async def test_who_is_called_off_as_his_turn_comes_keeps_nobody_waiting(turns: i
         await asyncio.sleep(0)
     second.cancel()
     await asyncio.gather(first, second, return_exceptions=True)
-    async with asyncio.timeout(2):
+    async with asyncio.timeout(PATIENCE):
         await third
         await decide()

@@ -14,7 +14,7 @@ from kube32_sim.clock import RealClock, rfc3339
 from kube32_sim.cluster import Cluster
 from tests.support.objects import MAPS, config_map
 from tests.support.servers import command_environment
-from tests.support.waiting import eventually
+from tests.support.waiting import PATIENCE, eventually
 from tests.support.wire import connected
 
 BARE: dict[str, Any] = {"nodes": 0, "port": 0, "controllers": "none"}
@@ -29,7 +29,7 @@ def mounted(directory: Path, script: str) -> tuple[int, list[str]]:
         pytest.skip("this system does not let us mount anything")
     environment = {**command_environment(), "HOME": str(directory)}
     done = subprocess.run(
-        command, check=False, cwd=directory, env=environment, capture_output=True, text=True, timeout=30
+        command, check=False, cwd=directory, env=environment, capture_output=True, text=True, timeout=PATIENCE
     )
     return done.returncode, done.stdout.splitlines()
 

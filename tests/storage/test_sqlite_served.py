@@ -14,7 +14,7 @@ import pytest
 
 from tests.conftest import FAST
 from tests.support.servers import CLONE, Server, doomed_server, start_command
-from tests.support.waiting import until
+from tests.support.waiting import PATIENCE, until
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 StartServer = Callable[..., AbstractContextManager[Server]]
@@ -84,7 +84,7 @@ def test_a_disk_that_is_full_at_the_start(tmp_path: Path) -> None:
         process = start_command(["serve", "--port", "0", "--store", f"sqlite:{path}"], log)
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
-    assert process.wait(60) == 1
+    assert process.wait(PATIENCE) == 1
     assert process.stdout is not None
     process.stdout.close()
     lines = [line for line in log.read_text().splitlines() if line.startswith("kube32-sim: ")]
@@ -125,7 +125,7 @@ def test_what_cannot_be_opened_ends_the_start_in_one_line(
     path, log = tmp_path / "store", tmp_path / "log"
     make(path)
     process = start_command(["serve", "--port", "0", "--store", f"sqlite:{path}"], log)
-    assert process.wait(60) == 1
+    assert process.wait(PATIENCE) == 1
     assert process.stdout is not None
     process.stdout.close()
     [line] = log.read_text().splitlines()

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from tests.support.kubectl import kubectl_binary
 from tests.support.servers import CLONE, command_environment
+from tests.support.waiting import PATIENCE
 
 
 @dataclass(frozen=True)
@@ -44,6 +45,7 @@ def user_environment(home: Path, kubeconfig: Path) -> dict[str, str]:
 def run(command: str, environment: dict[str, str]) -> str:
     """What it prints in a terminal, started in the clone.  What run.py would prepare is there already."""
     command = command.replace("python3 run.py", f"{sys.executable} -m kube32_sim")
+    command = command.replace(" wait --for", f" wait --timeout={PATIENCE}s --for")
     done = subprocess.run(
         ["sh", "-c", command],
         check=False,
@@ -53,7 +55,7 @@ def run(command: str, environment: dict[str, str]) -> str:
         text=True,
         cwd=CLONE,
         env=environment,
-        timeout=60,
+        timeout=PATIENCE,
     )
     assert done.returncode == 0, f"{command}: {done.returncode}\n{done.stdout}"
     return done.stdout

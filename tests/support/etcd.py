@@ -84,7 +84,7 @@ class Etcd:
         assert self._process is not None
         assert self._process.poll() is None, (self.directory / "etcd.log").read_text(errors="replace")
         try:
-            with closing(HTTPConnection("127.0.0.1", self._health, timeout=1)) as connection:
+            with closing(HTTPConnection("127.0.0.1", self._health, timeout=PATIENCE)) as connection:
                 connection.request("GET", "/health")
                 return connection.getresponse().status == 200
         except (OSError, HTTPException):

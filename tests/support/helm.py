@@ -10,6 +10,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from tests.support.waiting import PATIENCE
+
 _OWN_END = re.compile(r"^I\d{4} .* reflector\.go:\d+\] .*: context canceled\\\"\) .*\n?", re.MULTILINE)
 
 
@@ -62,5 +64,5 @@ class Helm:
             text=True,
             env=kept | {"HOME": str(self.home)},
             cwd=self.home,
-            timeout=60,
+            timeout=PATIENCE,
         )

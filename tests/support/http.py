@@ -8,6 +8,8 @@ import urllib.parse
 from collections.abc import Mapping
 from typing import Any
 
+from tests.support.waiting import PATIENCE
+
 TYPES = {"PATCH": "application/merge-patch+json"}
 
 
@@ -17,7 +19,7 @@ class Http:
     def __init__(self, url: str, token: str = "") -> None:
         address = urllib.parse.urlsplit(url)
         assert address.hostname is not None
-        self._connection = http.client.HTTPConnection(address.hostname, address.port, timeout=30)
+        self._connection = http.client.HTTPConnection(address.hostname, address.port, timeout=PATIENCE)
         self._headers = {"Authorization": f"Bearer {token}"} if token else {}
 
     def request(

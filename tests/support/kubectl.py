@@ -77,7 +77,7 @@ class Kubectl:
             text=True,
             env=self._environment(environment),
             cwd=self.home,
-            timeout=60,
+            timeout=PATIENCE,
         )
 
     @contextmanager
@@ -103,6 +103,8 @@ class Kubectl:
                 lines.join()
 
     def _command(self, arguments: tuple[str, ...]) -> list[str]:
+        if arguments[:1] == ("wait",):  # Replace kubectl's default of 30s. A later --timeout takes precedence.
+            arguments = ("wait", f"--timeout={PATIENCE}s", *arguments[1:])
         return [
             self.binary or kubectl_binary(),
             f"--kubeconfig={self.kubeconfig}",

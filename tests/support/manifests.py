@@ -46,4 +46,4 @@ POD = {
 
 def start_pod(kubectl: Kubectl) -> None:
     kubectl.quietly("create", "-f", "-", stdin=json.dumps(POD))
-    kubectl.quietly("wait", "--for=condition=Ready", "pod/blinky", "--timeout=20s")
+    kubectl.quietly("wait", "--for=condition=Ready", "pod/blinky")

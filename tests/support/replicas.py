@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import Any
 
 from tests.support.http import Http
-from tests.support.servers import START_PATIENCE, put_away, ready_line, start_command
-from tests.support.waiting import until
+from tests.support.servers import put_away, ready_line, start_command
+from tests.support.waiting import NEVER, PATIENCE, until
 
 LEASE = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/kube32-sim"
 SHORT = (
@@ -67,7 +67,7 @@ class Replica:
     def stop(self) -> None:
         """By SIGTERM; it has had no accident."""
         self.signal(signal.SIGTERM)
-        code = self._process.wait(timeout=START_PATIENCE)
+        code = self._process.wait(timeout=PATIENCE)
         text = self.log.read_text()
         assert (code, "Traceback" in text) == (0, False), text
 
@@ -129,8 +129,8 @@ class Story:
     def __init__(self, url: str, namespace: str) -> None:
         address = urllib.parse.urlsplit(url)
         assert address.hostname is not None
-        self._connection = http.client.HTTPConnection(address.hostname, address.port, timeout=120)
-        self._connection.request("GET", f"/api/v1/namespaces/{namespace}/pods?watch=1&timeoutSeconds=120")
+        self._connection = http.client.HTTPConnection(address.hostname, address.port, timeout=NEVER)
+        self._connection.request("GET", f"/api/v1/namespaces/{namespace}/pods?watch=1&timeoutSeconds={NEVER}")
         self._answer = self._connection.getresponse()
         assert self._answer.status == 200
         self.events: list[tuple[str, dict[str, Any]]] = []
@@ -172,6 +172,6 @@ class Story:
         """Hear no more; what was told until now is there."""
         assert self._connection.sock is not None
         self._connection.sock.shutdown(socket.SHUT_RDWR)
-        self._thread.join(10)
+        self._thread.join(PATIENCE)
         self._answer.close()
         self._connection.close()

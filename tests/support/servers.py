@@ -14,10 +14,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.support.http import Http
+from tests.support.waiting import PATIENCE
 
 CLONE = Path(__file__).resolve().parents[2]
-START_PATIENCE = 60.0
-"""Seconds a server may take to its ready line before the test gives up."""
 
 ADMIN_TOKEN = "admin-token"
 
@@ -82,7 +81,7 @@ def doomed_server(directory: Path, *options: str) -> Iterator[Server]:
         url = ready_line(process, log)
         yield Server(url, kubeconfig, log, process.pid)
         process.kill()
-        code = process.wait(timeout=START_PATIENCE)
+        code = process.wait(timeout=PATIENCE)
         assert code == -signal.SIGKILL, f"it ended by itself: exit code {code}; its log:\n{log.read_text()}"
         assert "Traceback" not in log.read_text(), f"the server had an accident; its log:\n{log.read_text()}"
     finally:
@@ -101,7 +100,7 @@ def put_away(process: subprocess.Popen[str]) -> None:
 def ready_line(process: subprocess.Popen[str], log: Path) -> str:
     """The address in the line that says that it is ready."""
     assert process.stdout is not None
-    too_late = threading.Timer(START_PATIENCE, process.kill)
+    too_late = threading.Timer(PATIENCE, process.kill)
     too_late.start()
     try:
         line = process.stdout.readline()
@@ -114,7 +113,7 @@ def ready_line(process: subprocess.Popen[str], log: Path) -> str:
 
 def _stop(process: subprocess.Popen[str], log: Path) -> None:
     process.send_signal(signal.SIGTERM)
-    code = process.wait(timeout=START_PATIENCE)
+    code = process.wait(timeout=PATIENCE)
     text = log.read_text()
     assert code == 0, f"SIGTERM is no clean end: exit code {code}; its log:\n{text}"
     assert "Traceback" not in text, f"the server had an accident; its log:\n{text}"

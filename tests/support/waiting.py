@@ -1,34 +1,79 @@
-"""Waiting for a condition, with a deadline: the only place in the tests that sleeps."""
+"""Wait for conditions without depending on the machine's speed.
+
+Tests do not sleep or assert that something was fast. To test a timeout, use the virtual clock, or set the timeout to
+`NEVER` and call `skip_time`. To test that an operation does not wait for a timeout, set the timeout to `NEVER`.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
+from inspect import isawaitable
 from typing import TypeVar
 
 T = TypeVar("T")
 
-PATIENCE = 20.0
-"""Seconds until a wait gives up: far more than anything takes, so that a slow machine fails no test."""
+PATIENCE = 60
+"""Seconds after which a step that should succeed is considered to hang."""
+
+WORKLOAD_TIMEOUT = 30 * PATIENCE
+"""The same limit for a subprocess that runs a whole workload, such as a benchmark or a fuzzer."""
+
+NEVER = 3600
+"""Seconds for a timeout or lease that must not expire by itself during a test."""
+
+
+class Stopwatch:
+    """Measures real time. Assert only lower bounds on it: a slow machine can exceed any upper bound."""
+
+    def __init__(self) -> None:
+        self._started = time.monotonic()
+
+    def reached(self, seconds: float) -> bool:
+        """Return whether at least `seconds` have passed."""
+        return time.monotonic() - self._started >= seconds
+
+
+def poll(condition: Callable[[], T], timeout: float = PATIENCE) -> T:
+    """Call `condition` until its result is true or the timeout expires, and return the last result."""
+    stopwatch = Stopwatch()
+    while not (result := condition()) and not stopwatch.reached(timeout):
+        time.sleep(0.02)
+    return result
 
 
 def until(condition: Callable[[], T], what: str, patience: float = PATIENCE) -> T:
-    """Ask until the answer is true (any true value), and answer that; AssertionError when it never is."""
-    deadline = time.monotonic() + patience
+    """Return the first true result of `condition`, or fail the test."""
+    result = poll(condition, patience)
+    assert result, f"not within {patience:.0f} s: {what} (last result: {result!r})"
+    return result
+
+
+async def eventually(condition: Callable[[], T | Awaitable[T]], what: str, patience: float = PATIENCE) -> T:
+    """Like `until`, but keeps the event loop running. `condition` may be asynchronous."""
+    stopwatch = Stopwatch()
     while True:
-        answer = condition()
-        if answer:
-            return answer
-        if time.monotonic() > deadline:
-            raise AssertionError(f"not within {patience:.0f} s: {what} (last answer: {answer!r})")
-        time.sleep(0.02)
+        result, interval = condition(), 0.001
+        if isawaitable(result):
+            result, interval = await result, 0.05  # These conditions send requests, so poll less often.
+        if result:
+            return result
+        assert not stopwatch.reached(patience), f"not within {patience:.0f} s: {what} (last result: {result!r})"
+        await asyncio.sleep(interval)
 
 
-async def eventually(condition: Callable[[], object], what: str, patience: float = PATIENCE) -> None:
-    """The same within an event loop, which goes on meanwhile."""
-    deadline = time.monotonic() + patience
-    while not condition():
-        if time.monotonic() > deadline:
-            raise AssertionError(f"not within {patience:.0f} s: {what}")
-        await asyncio.sleep(0.001)
+def observe_for(seconds: float) -> None:
+    """Give another process time to do something that it must not do. Never use this to wait for a result."""
+    time.sleep(seconds)
+
+
+async def skip_time(seconds: float) -> None:
+    """Move the running event loop's clock forward, and run the timers that become due.
+
+    This expires the real-time timeouts of an in-process server, and also those of any concurrent task of the test.
+    """
+    loop = asyncio.get_running_loop()
+    previous = loop.time
+    loop.time = lambda: previous() + seconds
+    await asyncio.sleep(0.001)  # Timers run in order, so this one runs after those that are overdue.

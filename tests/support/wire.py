@@ -10,8 +10,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any
 
-PATIENCE = 20.0
-"""Seconds until a read gives up, unless told otherwise."""
+from tests.support.waiting import PATIENCE
 
 
 @dataclass

@@ -16,7 +16,7 @@ import pytest
 
 from tests.support.http import Http
 from tests.support.servers import CLONE, Server, command_environment, doomed_server, running_server
-from tests.support.waiting import until
+from tests.support.waiting import PATIENCE, until
 
 pty = pytest.importorskip("pty", reason="a terminal is made with pty")
 PODS = "/api/v1/namespaces/default/pods"
@@ -31,7 +31,7 @@ def standing(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
 def once(*arguments: str, code: int = 0) -> str:
     command = [sys.executable, "-m", "kube32_sim", "top", *arguments]
     done = subprocess.run(
-        command, env=command_environment(), cwd=CLONE, capture_output=True, text=True, check=False, timeout=60
+        command, env=command_environment(), cwd=CLONE, capture_output=True, text=True, check=False, timeout=PATIENCE
     )
     assert done.returncode == code, done.stderr
     return done.stdout if code == 0 else done.stderr

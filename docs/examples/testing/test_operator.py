@@ -25,7 +25,7 @@ def operator(kube32: Kube32) -> Iterator[KopfRunner]:
     """The operator beside this test's cluster, once it watches."""
     kube32.apply(BLINKY / "crd.yaml")
     with KopfRunner(["run", "--standalone", "--namespace=default", str(BLINKY / "blinky.py")]) as runner:
-        kube32.wait_for_watch("blinkies")
+        kube32.wait_for_watch("blinkies", timeout=60)
         yield runner
     assert runner.exit_code == 0, runner.output
 
