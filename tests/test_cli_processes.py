@@ -2,7 +2,6 @@
 
 import re
 import signal
-import socket
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -11,6 +10,7 @@ from typing import Any
 import pytest
 
 from tests.support.http import Http
+from tests.support.ports import reserve_port
 from tests.support.servers import Server, running_server, start_command
 from tests.support.waiting import PATIENCE, until
 
@@ -102,8 +102,7 @@ def test_boards_in_a_process_of_their_own(tmp_path: Path) -> None:
 
 
 def test_boards_wait_for_their_server_and_find_one_that_was_started_anew(tmp_path: Path) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = str(free.getsockname()[1])
+    port = str(reserve_port())
     with boards(tmp_path, "--name", "bench", "--server", f"127.0.0.1:{port}"):
         for start in ("first", "second"):
             (tmp_path / start).mkdir()

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 import shlex
 import signal
-import socket
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -14,6 +13,7 @@ import pytest
 
 from tests.support.documents import Command, blocks, commands, run, timeless, user_environment
 from tests.support.etcd import running_etcd
+from tests.support.ports import reserve_port
 from tests.support.replicas import SHORT
 from tests.support.servers import CLONE, put_away, ready_line, start_command
 from tests.support.waiting import PATIENCE, until
@@ -24,17 +24,11 @@ COUNT = 3
 """Of boards, in each of the two processes."""
 
 
-def free_ports(count: int) -> list[int]:
-    with ExitStack() as stack:
-        taken = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
-        return [each.getsockname()[1] for each in taken]
-
-
 class Page:
     """The example with what is different here: ports, the folder, and how many boards there are."""
 
     def __init__(self, folder: Path, etcd: int) -> None:
-        ports = dict(zip(("6443", "6444", "6445"), map(str, free_ports(3)), strict=True))
+        ports = {port: str(reserve_port()) for port in ("6443", "6444", "6445")}
         self._other = ports | {"2379": str(etcd), "500": str(COUNT), "1000": str(2 * COUNT), "/tmp": str(folder)}
         self.etcd, self.servers, self.boards = (block.splitlines() for block in blocks(self.here(EXAMPLE), "sh"))
         self.commands = commands(self.here(EXAMPLE))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import socket
 from pathlib import Path
 
 import pytest
@@ -13,6 +12,7 @@ from kube32_sim.kubeconfig import Access
 from tests.rules.processes import BOARD_OPTIONS, SERVER_OPTIONS, Boards, ProcessWorld, running_boards
 from tests.rules.world import JsonObject, condition, events_of, is_ready, taints
 from tests.support.objects import pod
+from tests.support.ports import reserve_port
 from tests.support.servers import running_server
 
 in_processes = pytest.mark.parametrize("make_world", ["processes"], indirect=True)
@@ -125,8 +125,7 @@ async def test_a_board_that_is_asked_to_end_leaves_its_node_and_finds_its_pods_a
 
 
 async def test_boards_register_again_with_a_server_that_takes_the_place_of_theirs(tmp_path: Path) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
+    port = reserve_port()
     url, uids = f"http://127.0.0.1:{port}", set()
     with running_boards(url, tmp_path, ("bench-0", "bench-1"), *BOARD_OPTIONS) as boards:
         for start in ("first", "second"):

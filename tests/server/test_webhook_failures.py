@@ -21,6 +21,7 @@ from kube32_sim.options import ServeOptions
 from kube32_sim.registry.waiting import ATTEMPTS
 from kube32_sim.webhooks.connecting import Resolver, Unreachable
 from tests.support.objects import MAPS, config_map
+from tests.support.ports import reserve_port
 from tests.support.webhook import ALLOWED, MUTATING, VALIDATING, Hook, certificates, labelled, patched, refused, rule
 from tests.support.wire import Wire
 
@@ -57,7 +58,7 @@ async def configure(cluster: Cluster, client: Object, kind: Resource = VALIDATIN
     await cluster.client.create(kind, "", {"metadata": {"name": "v"}, "webhooks": [webhook]})
 
 
-async def test_who_is_not_reached(bare: Cluster, hook: Hook, unused_tcp_port: int) -> None:
+async def test_who_is_not_reached(bare: Cluster, hook: Hook) -> None:
     async def tried(client: Object) -> str:
         await configure(bare, client)
         said = await fails(bare)
@@ -66,10 +67,11 @@ async def test_who_is_not_reached(bare: Cluster, hook: Hook, unused_tcp_port: in
 
     client = hook.client("v")
     other = base64.b64encode(certificates("other.example.com")[0]).decode()
-    down = f"https://127.0.0.1:{unused_tcp_port}/v"
+    port = reserve_port()
+    down = f"https://127.0.0.1:{port}/v"
     assert await tried({"url": down}) == (
         f'failed calling webhook "v.example.com": failed to call webhook: Post "{down}?timeout=10s": '
-        f"dial tcp 127.0.0.1:{unused_tcp_port}: connect: connection refused"
+        f"dial tcp 127.0.0.1:{port}: connect: connection refused"
     )
     untrusted = "tls: failed to verify certificate: x509: certificate signed by unknown authority"
     assert (await tried({**client, "caBundle": other})).endswith(untrusted)
@@ -303,9 +305,9 @@ async def test_what_went_while_webhooks_were_asked(bare: Cluster, hook: Hook) ->
     assert bare.store.get(("", "configmaps"), "n/c") is None
 
 
-async def test_a_webhook_for_everything_that_is_down_can_be_deleted(bare: Cluster, unused_tcp_port: int) -> None:
+async def test_a_webhook_for_everything_that_is_down_can_be_deleted(bare: Cluster) -> None:
     for kind in (MUTATING, VALIDATING):
-        await configure(bare, {"url": f"https://127.0.0.1:{unused_tcp_port}"}, kind, rules=[EVERYTHING])
+        await configure(bare, {"url": f"https://127.0.0.1:{reserve_port()}"}, kind, rules=[EVERYTHING])
     assert "connection refused" in await fails(bare)
     for kind in (MUTATING, VALIDATING):
         await bare.client.patch(kind, "", "v", {"metadata": {"labels": {"a": "b"}}})

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import shutil
 import signal
-import socket
 import subprocess
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager, closing, contextmanager
@@ -16,6 +15,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from tests.support.ports import reserve_port
 from tests.support.waiting import PATIENCE, until
 
 if TYPE_CHECKING:
@@ -35,20 +35,13 @@ def binary() -> str:
     return found
 
 
-def _free_port() -> int:
-    with socket.socket() as taken:
-        taken.bind(("127.0.0.1", 0))
-        port: int = taken.getsockname()[1]
-        return port
-
-
 class Etcd:
     """One that can be killed and started again on the same data.  tls: etcd's options of its certificates."""
 
     def __init__(self, directory: Path, tls: Sequence[str] = ()) -> None:
         self.directory = directory
         self._tls = tls
-        self.port, self._peer, self._health = _free_port(), _free_port(), _free_port()
+        self.port, self._peer, self._health = reserve_port(), reserve_port(), reserve_port()
         self._process: subprocess.Popen[bytes] | None = None
 
     @property
