@@ -27,7 +27,7 @@ from kube32_sim.cluster import Cluster
 from kube32_sim.http_client import HttpClient
 from kube32_sim.options import ServeOptions
 from tests.support.objects import ENDPOINTS, MAPS, REPLICASETS, config_map, node, pod, replica_set, service
-from tests.support.waiting import PATIENCE
+from tests.support.waiting import PATIENCE, eventually
 
 JsonObject = dict[str, Any]
 NEW_EVENTS = Resource("events.k8s.io", "v1", "events")
@@ -335,9 +335,7 @@ async def test_a_watch_leaves_nothing_behind(client: Client, cluster: Cluster) -
         await client.create(MAPS, "default", config_map("a"))
         await take(events, 1)
         assert cluster.hub.count() == 1
-    async with asyncio.timeout(PATIENCE):
-        while cluster.hub.count():  # noqa: ASYNC110
-            await asyncio.sleep(0.001)
+    await eventually(lambda: cluster.hub.count() == 0, "the watch is closed")
 
 
 async def test_computed_objects_are_current_when_a_watch_begins(client: Client) -> None:

@@ -28,7 +28,7 @@ from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.objects import service
 from tests.support.scenario import template, workload
 from tests.support.servers import doomed_server, running_server
-from tests.support.waiting import PATIENCE, eventually
+from tests.support.waiting import eventually
 
 JsonObject = dict[str, Any]
 FAST = ("--reconcile-interval", "50ms", "--lease-check-interval", "100ms", "--nodes", "linux=3")
@@ -157,11 +157,11 @@ async def check_the_end(url: str, wanted: Wanted) -> None:
         for name in sorted({each["metadata"]["name"] for each in (await client.list(DEPLOYMENTS)).items}):
             if name not in wanted.deployments:
                 await gone(client.delete(DEPLOYMENTS, "default", name))
-        complaints = [""]
-        async with asyncio.timeout(PATIENCE):
-            while complaints:
-                complaints = await differences(client, wanted)
-                await asyncio.sleep(0.05)
+
+        async def converged() -> bool:
+            return not await differences(client, wanted)
+
+        await eventually(converged, "the cluster reaches the desired state")
 
 
 async def differences(client: Client, wanted: Wanted) -> list[str]:

@@ -15,6 +15,7 @@ from kube32_sim.kubelet import process
 from kube32_sim.kubelet.agent import Pace
 from kube32_sim.leading import LocalBoards
 from tests.support.etcd import Etcd
+from tests.support.loop_time import pace_event_loop
 from tests.support.restarting import Outliving
 from tests.support.waiting import PATIENCE, eventually
 from tests.support.webhook import VALIDATING, Hook, rule
@@ -43,6 +44,7 @@ def told(caplog: pytest.LogCaptureFixture) -> list[str]:
 
 @pytest.mark.parametrize("found", [NODE_WRITES, LEASE_WRITES, EVERYTHING], ids=["nodes", "leases", "everything"])
 async def test_a_webhook_that_is_away(tmp_path: Path, caplog: pytest.LogCaptureFixture, found: dict[str, Any]) -> None:
+    pace_event_loop()
     async with Outliving(tmp_path, nodes=2, clock="real") as kept:
         await refuse(kept.cluster, found)
         async with asyncio.timeout(PATIENCE):
@@ -127,6 +129,7 @@ async def test_boards_of_another_process(caplog: pytest.LogCaptureFixture) -> No
 
 
 async def test_where_nothing_refuses_them_they_are_there(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    pace_event_loop()
     async with Outliving(tmp_path, nodes=50, clock="real") as kept:
         assert len((await kept.cluster.client.list(NODES)).items) == 50
     assert told(caplog) == []

@@ -8,12 +8,14 @@ import pytest_asyncio
 
 from kube32_sim.cluster import Cluster
 from kube32_sim.options import ServeOptions
+from tests.support.loop_time import pace_event_loop
 from tests.support.wire import Wire, connected
 
 
 @pytest_asyncio.fixture
 async def bare() -> AsyncIterator[Cluster]:
     """No loops, no boards."""
+    pace_event_loop()
     async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", seed=1)) as cluster:
         yield cluster
 

@@ -15,7 +15,8 @@ from kube32_sim.limits import Limits
 from kube32_sim.server import inflight
 from kube32_sim.server.app import ApiServer
 from kube32_sim.server.handler import Handler
-from tests.support.waiting import eventually
+from tests.support.loop_time import pace_event_loop
+from tests.support.waiting import NEVER, eventually
 from tests.support.wire import Answer, Wire, connected, head
 
 MAPS = "/api/v1/namespaces/default/configmaps"
@@ -27,8 +28,14 @@ def handler_of(cluster: Cluster) -> Handler:
 
 @asynccontextmanager
 async def bounded(**limits: Any) -> AsyncIterator[tuple[Cluster, Wire]]:
+    pace_event_loop()
     async with (
-        Cluster(port=0, nodes=0, controllers="none", limits=Limits(**limits)) as cluster,
+        Cluster(
+            port=0,
+            nodes=0,
+            controllers="none",
+            limits=Limits(**{"request_timeout": NEVER, "read_header_timeout": NEVER, **limits}),
+        ) as cluster,
         connected(cluster.port) as wire,
     ):
         yield cluster, wire

@@ -16,6 +16,7 @@ from kube32_sim.server import streaming
 from kube32_sim.server.app import ApiServer
 from kube32_sim.server.inflight import Seats, asked_timeout
 from tests.server.test_bounds_requests import MAPS, bounded, filled, handler_of, refused
+from tests.support.loop_time import pace_event_loop
 from tests.support.objects import MAPS as MAPS_TYPE
 from tests.support.objects import config_map
 from tests.support.waiting import eventually
@@ -142,6 +143,7 @@ async def test_watches_last_longer_than_requests_may() -> None:
 
 
 async def test_an_advance_of_the_clock_may_last() -> None:
+    pace_event_loop()
     async with Cluster(port=0, nodes=1, clock="virtual", limits=Limits(request_timeout=0.1)) as cluster:
         start = cluster.clock.now()
         async with connected(cluster.port) as wire:

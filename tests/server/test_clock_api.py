@@ -16,9 +16,10 @@ from kube32_sim.api.openapi import answers
 from kube32_sim.client import CLOCKS, LEASES
 from kube32_sim.clock import EPOCH, parse_time
 from kube32_sim.cluster import Cluster
+from tests.support.loop_time import skip_time
 from tests.support.objects import pod
 from tests.support.servers import ADMIN_TOKEN, Server, admin_token_file
-from tests.support.waiting import PATIENCE, eventually
+from tests.support.waiting import NEVER, PATIENCE, eventually
 from tests.support.wire import Answer, Wire, connected
 
 GROUP = "/apis/sim.kube32.io/v1alpha1"
@@ -287,11 +288,12 @@ async def test_watches_are_told_during_an_advance(virtual: Wire, virtual_cluster
 async def test_watches_live_in_the_time_of_those_who_watch(virtual: Wire, virtual_cluster: Cluster) -> None:
     pods = "/api/v1/namespaces/default/pods"
     async with connected(virtual_cluster.port) as short, connected(virtual_cluster.port) as long:
-        brief = await short.watch(f"{pods}?watch=true&timeoutSeconds=1")
+        brief = await short.watch(f"{pods}?watch=true&timeoutSeconds={NEVER}")
         patient = await long.watch(f"{pods}?watch=true&timeoutSeconds=3600")
         await virtual("POST", ADVANCE, advance("2h"))
         await virtual("POST", pods, pod("p"))
         assert (await anext(patient))["type"] == "ADDED"
+        await skip_time(NEVER)
         assert "ADDED" in [event["type"] async for event in brief], "it ends though time stands still"
         assert await seconds(virtual) == 7200
 

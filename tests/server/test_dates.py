@@ -79,6 +79,7 @@ async def test_the_date_moves_with_the_clock(later: Cluster) -> None:
 
 
 async def test_on_a_real_clock_it_is_the_time_of_the_machine(bare: Cluster) -> None:
+    before = int(RealClock().now())
     async with connected(bare.port) as wire:
         said = parsedate_to_datetime((await wire("GET", "/livez")).header("date")).timestamp()
-    assert abs(RealClock().now() - said) < 30
+    assert before <= said <= RealClock().now()

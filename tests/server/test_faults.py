@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import time
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
@@ -20,8 +19,9 @@ from kube32_sim.kubelet.agent import Board, Pace
 from kube32_sim.kubelet.boards import profiles
 from kube32_sim.options import OptionError
 from tests.support.faults import SCENARIO, SCENARIOS, rule, scenario
+from tests.support.loop_time import skip_time
 from tests.support.objects import MAPS
-from tests.support.waiting import eventually
+from tests.support.waiting import NEVER, Stopwatch, eventually
 from tests.support.wire import Answer, Wire, connected
 
 JsonObject = dict[str, Any]
@@ -179,9 +179,9 @@ async def test_answers_are_late_in_the_client_s_time_whatever_the_cluster_s(virt
     async with connected(virtual_cluster.port) as wire:
         await put(wire, rule("late", {"latency": "60ms"}, {"verbs": ["get", "create"]}))
         for answer in (lambda: wire("GET", "/api/v1/nodes/esp32-0"), lambda: create(wire, "a")):
-            began = time.monotonic()
+            stopwatch = Stopwatch()
             got = await answer()
-            assert time.monotonic() - began >= 0.06
+            assert stopwatch.reached(0.06)
             assert (got.status < 300, got.header(HEADER)) == (True, "late")
         assert virtual_cluster.clock.now() == pytest.approx(1767225600.0)
 
@@ -312,11 +312,12 @@ async def test_bookmarks_are_dropped_but_for_that_which_ends_the_initial_events(
 
 async def test_others_who_watch_the_same_are_not_cut(bare: Cluster, wire: Wire, other: Wire) -> None:
     await put(wire, rule("cut", {"watch": {"afterEvents": 1}}, {"userAgents": ["unlucky"]}))
-    watch = f"{MAPS_PATH}?watch=1&timeoutSeconds=1"
+    watch = f"{MAPS_PATH}?watch=1&timeoutSeconds={NEVER}"
     cut, whole = await other.watch(watch, User_Agent="unlucky"), await wire.watch(watch)
     for number in range(3):
         await bare.client.create(MAPS, "default", {"metadata": {"name": f"a{number}"}})
     assert len([event async for event in cut]) == 1
+    await skip_time(NEVER)
     assert len([event async for event in whole]) == 3
 
 

@@ -15,6 +15,7 @@ from kube32_sim.cluster import Cluster
 from kube32_sim.limits import Limits
 from tests.server.test_bounds_requests import handler_of
 from tests.server.test_bounds_together import connections_of
+from tests.support.loop_time import pace_event_loop
 from tests.support.waiting import eventually
 from tests.support.wire import connected, head
 
@@ -129,6 +130,7 @@ async def talk(port: int, seed: int) -> list[int]:
 
 
 async def fuzz(seeds: range, caplog: Any) -> None:
+    pace_event_loop()
     caplog.set_level(logging.ERROR)
     limits = Limits(request_timeout=0.5, read_header_timeout=0.5)
     options = {"port": 0, "nodes": 0, "controllers": "none", "limits": limits}

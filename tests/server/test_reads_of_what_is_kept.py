@@ -11,9 +11,11 @@ from pathlib import Path
 import pytest
 
 from kube32_sim import Cluster
+from kube32_sim.server.streaming import BOOKMARK_SECONDS
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
-from tests.support.waiting import PATIENCE, eventually
+from tests.support.loop_time import skip_time
+from tests.support.waiting import NEVER, PATIENCE, eventually
 from tests.support.wire import connected
 
 MAPS = ("", "configmaps")
@@ -57,8 +59,9 @@ async def test_a_bookmark_tells_of_no_write_that_is_not_on_the_disk(slow: tuple[
     cluster, store, disk = slow
     since = store.durable
     async with connected(cluster.port) as wire:
-        query = f"watch=true&resourceVersion={since}&allowWatchBookmarks=true&timeoutSeconds=2"
+        query = f"watch=true&resourceVersion={since}&allowWatchBookmarks=true&timeoutSeconds={NEVER}"
         events = await wire.watch(f"{PATH}?{query}")
+        await skip_time(BOOKMARK_SECONDS)
         first = await anext(events)
         disk.go()
         second = await anext(events)

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import signal
-import time
 from pathlib import Path
 
 import pytest
 
 from kube32_sim.client import Resource
 from kube32_sim.cluster import Cluster
+from kube32_sim.server import app
+from tests.server.test_bounds_requests import handler_of
 from tests.support.servers import start_command
-from tests.support.waiting import PATIENCE
+from tests.support.waiting import NEVER, PATIENCE, eventually
 from tests.support.wire import connected
 
 MAPS = Resource("", "v1", "configmaps")
@@ -21,9 +22,11 @@ LARGE = '{"metadata":{"generateName":"m-"},"data":{"x":"%s"}}' % ("x" * 900_000)
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-async def test_a_process_with_open_watches_ends_within_two_seconds(tmp_path: Path, number: signal.Signals) -> None:
+async def test_signal_stops_a_process_with_open_connections(tmp_path: Path, number: signal.Signals) -> None:
     """Whether they are idle, not read at all, idle connections, or half a request."""
-    process = start_command(["serve", "--port", "0", "--kubeconfig", str(tmp_path / "k")], tmp_path / "log")
+    process = start_command(
+        ["serve", "--port", "0", f"--request-timeout={NEVER}s", "--kubeconfig", str(tmp_path / "k")], tmp_path / "log"
+    )
     assert process.stdout is not None
     with process.stdout as stdout:
         port = int(stdout.readline().rpartition(":")[2])
@@ -33,17 +36,28 @@ async def test_a_process_with_open_watches_ends_within_two_seconds(tmp_path: Pat
             events = await idle.watch("/api/v1/nodes?watch=true")
             await lazy.watch(f"{PATH}?watch=true")
             await half.send(b"POST /api/v1/namespaces HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100\r\n\r\n{")
-            started = time.monotonic()
             process.send_signal(number)
             seen = [event["type"] async for event in events]
             code = await asyncio.to_thread(process.wait, PATIENCE)
-        took = time.monotonic() - started
     assert code == 0
     assert set(seen) <= {"ADDED", "MODIFIED"}
-    assert took < 2.0
     assert "Traceback" not in (tmp_path / "log").read_text()
 
 
+async def test_incomplete_request_delays_shutdown_by_less_than_two_seconds(bare: Cluster) -> None:
+    async with connected(bare.port) as wire:
+        await wire.ask("POST", PATH, b"{", Content_Length="100")
+        await eventually(lambda: len(handler_of(bare).inflight.deadlines) == 1, "the request is in flight")
+        async with asyncio.timeout(2):  # On the paced clock of `bare`.
+            await bare.stop()
+
+
+@pytest.fixture
+def no_shutdown_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(app, "SHUTDOWN_SECONDS", NEVER)
+
+
+@pytest.mark.usefixtures("no_shutdown_timeout")
 async def test_an_answer_under_way_is_finished(bare: Cluster) -> None:
     for number in range(8):
         await bare.client.create(MAPS, "default", {"metadata": {"name": f"m{number}"}, "data": {"x": "x" * 900_000}})

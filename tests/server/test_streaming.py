@@ -10,10 +10,12 @@ from typing import Any
 import pytest
 
 from kube32_sim.client import NAMESPACES, PODS, Resource
+from kube32_sim.clock import turn
 from kube32_sim.cluster import Cluster
 from kube32_sim.limits import Limits
-from kube32_sim.server import streaming
-from tests.support.waiting import PATIENCE, eventually
+from kube32_sim.server import app, streaming
+from tests.support.loop_time import skip_time
+from tests.support.waiting import NEVER, PATIENCE, eventually
 from tests.support.wire import Wire, connected
 
 MAPS = Resource("", "v1", "configmaps")
@@ -52,6 +54,12 @@ def brief(event: Event) -> tuple[str, str]:
 
 async def take(events: Events, count: int) -> list[Event]:
     return [await anext(events) for _ in range(count)]
+
+
+async def iterate(count: int) -> None:
+    """Let the event loop run `count` iterations."""
+    for _ in range(count):
+        await turn()
 
 
 async def everything(events: Events) -> list[Event]:
@@ -94,7 +102,7 @@ async def read_slowly(wire: Wire, query: str, rng: random.Random) -> list[Event]
     async for event in await wire.watch(f"{PATH}?watch=true&{query}"):
         found.append(event)
         if rng.random() < 0.05:
-            await asyncio.sleep(0.002)
+            await iterate(8)
         if event["object"]["metadata"].get("name") == "the-end":
             break
     return found
@@ -109,7 +117,7 @@ async def test_nothing_is_lost_or_doubled_while_writes_go_on(bare: Cluster, size
     readers: list[tuple[str, dict[str, str], asyncio.Task[list[Event]]]] = []
     async with asyncio.TaskGroup() as group:
         for number in range(12):
-            await asyncio.sleep(0.002)
+            await iterate(8)
             listed = await bare.client.list(MAPS, "default", label_selector=selector.partition("=")[2])
             state = {o["metadata"]["name"]: o["metadata"]["resourceVersion"] for o in listed.items}
             query, given = [
@@ -152,7 +160,7 @@ async def test_bookmarks_never_run_ahead_of_the_events(
     bare: Cluster, wire: Wire, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(streaming, "BOOKMARK_SECONDS", 0.0)
-    events = await wire.watch(f"{PATH}?watch=true&allowWatchBookmarks=true&timeoutSeconds=1")
+    events = await wire.watch(f"{PATH}?watch=true&allowWatchBookmarks=true")
     seen = [await anext(events)]
     for number in range(200):
         await put(bare, f"m{number}")
@@ -205,7 +213,13 @@ async def test_initial_events_can_be_declined(bare: Cluster, wire: Wire) -> None
 
 async def test_timeout_seconds_ends_the_stream_and_leaves_the_connection_usable(bare: Cluster, wire: Wire) -> None:
     await put(bare, "a")
-    events = await everything(await wire.watch(f"{PATH}?watch=true&timeoutSeconds=1&allowWatchBookmarks=true"))
+    stream = await wire.watch(f"{PATH}?watch=true&timeoutSeconds=30&allowWatchBookmarks=true")
+    await skip_time(29)
+    assert bare.hub.count() == 1
+    await skip_time(1)
+    await iterate(8)
+    assert bare.hub.count() == 0
+    events = await everything(stream)
     assert brief(events[0]) == ("ADDED", "a")
     assert events[-1]["type"] == "BOOKMARK"
     assert (await wire("GET", "/healthz")).body == b"ok"
@@ -215,16 +229,14 @@ async def test_timeout_seconds_ends_the_stream_and_leaves_the_connection_usable(
 async def test_nothing_is_written_after_the_end_of_a_stream(bare: Cluster) -> None:
     """The reader is slow, so that the end waits for it; what happens meanwhile is not for this stream any more."""
     async with connected(bare.port, room=4096) as wire:
-        events = await wire.watch(f"{PATH}?watch=true&timeoutSeconds=1")
+        events = await wire.watch(f"{PATH}?watch=true&timeoutSeconds={NEVER}")
         for number in range(60):
             await put(bare, f"m{number}", 60_000)
-        for number in range(150):  # well past the end
-            await put(bare, f"late{number}", 10)
-            await asyncio.sleep(0.01)
-        seen = [brief(event)[1] async for event in events]
-        assert seen[:60] == [f"m{number}" for number in range(60)]
-        assert seen[60:] == [f"late{number}" for number in range(len(seen) - 60)]
-        assert len(seen) < 210
+        await skip_time(NEVER)
+        await iterate(8)
+        await put(bare, "late", 10)
+        await iterate(8)
+        assert [brief(event)[1] async for event in events] == [f"m{number}" for number in range(60)]
         assert (await wire("GET", "/healthz")).body == b"ok"
 
 
@@ -240,7 +252,10 @@ async def test_a_client_that_goes_away_is_forgotten(bare: Cluster) -> None:
 
 
 @pytest.mark.parametrize("reading", [True, False], ids=["live", "catching up"])
-async def test_who_does_not_read_is_cut_off_and_the_others_are_not(reading: bool) -> None:
+async def test_who_does_not_read_is_cut_off_and_the_others_are_not(
+    reading: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(streaming, "STALLED", NEVER)
     limits = Limits(max_watch_backlog_bytes=1 << 20)
     async with (
         Cluster(port=0, nodes=0, controllers="none", limits=limits) as cluster,
@@ -257,7 +272,7 @@ async def one_reader_of_two_is_cut_off(bare: Cluster, wire: Wire, reading: bool)
     async with connected(bare.port, room=4096) as lazy:
         await lazy.ask("GET", f"{PATH}?watch=true")
         await eventually(lambda: bare.hub.count() == 1, "1 open watches")
-        await asyncio.sleep(0.02)
+        await iterate(200)  # Enough for the initial events to fill the socket buffers.
         events = await wire.watch(f"{PATH}?watch=true&resourceVersion={start}")
         for number in range(100):
             await put(bare, f"m{number}", 60_000)
@@ -280,7 +295,7 @@ async def test_stopping_ends_streams_at_once_even_those_that_are_not_read(
         await lazy.ask("GET", f"{PATH}?watch=true")
         events = await wire.watch(f"{PATH}?watch=true&resourceVersion={bare.store.revision}")
         await eventually(lambda: bare.hub.count() == 2, "2 open watches")
-        async with asyncio.timeout(1.0):
+        async with asyncio.timeout(app.SHUTDOWN_SECONDS):  # On the paced clock of `bare`.
             await bare.stop()
         assert await everything(events) == []
     assert bare.hub.count() == 0

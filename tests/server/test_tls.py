@@ -28,11 +28,12 @@ from kube32_sim.cluster import Cluster
 from kube32_sim.http_client import HttpClient
 from kube32_sim.kubeconfig import Access, read_access
 from kube32_sim.options import OptionError, ServeOptions
+from kube32_sim.server import tls_site
 from kube32_sim.server.tls_site import WRONG_DOOR
 from tests.support.certificates import certificates_for
 from tests.support.kubectl import Kubectl
 from tests.support.servers import Server
-from tests.support.waiting import PATIENCE
+from tests.support.waiting import NEVER, PATIENCE
 
 
 def fetch(url: str, authority: bytes | None, token: str = "") -> Any:
@@ -142,6 +143,12 @@ async def test_a_cluster_writes_the_kubeconfig_it_is_asked_for(tmp_path: Path) -
 
 
 LOOPS = [None, uvloop.new_event_loop]
+
+
+@pytest.fixture(autouse=True)
+def no_handshake_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep the timeout from closing a connection that the server must close immediately."""
+    monkeypatch.setattr(tls_site, "PATIENCE", NEVER)
 
 
 @pytest.mark.parametrize("loop", LOOPS, ids=["asyncio", "uvloop"])

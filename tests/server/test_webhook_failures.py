@@ -20,6 +20,7 @@ from kube32_sim.http_client import HttpClient
 from kube32_sim.options import ServeOptions
 from kube32_sim.registry.waiting import ATTEMPTS
 from kube32_sim.webhooks.connecting import Resolver, Unreachable
+from tests.support.loop_time import pace_event_loop
 from tests.support.objects import MAPS, config_map
 from tests.support.ports import reserve_port
 from tests.support.webhook import ALLOWED, MUTATING, VALIDATING, Hook, certificates, labelled, patched, refused, rule
@@ -218,6 +219,7 @@ async def test_validating_webhooks_are_asked_at_the_same_time(bare: Cluster, hoo
 
 async def test_a_webhook_asks_the_server_itself(hook: Hook) -> None:
     """On a virtual clock too, where requests wait for what others brought about: also when a loop is the one asking."""
+    pace_event_loop()
     options = ServeOptions(port=0, nodes=0, controllers="deployment", clock="virtual")
     async with Cluster(options) as cluster, HttpClient(cluster.access) as client:
 
@@ -227,7 +229,7 @@ async def test_a_webhook_asks_the_server_itself(hook: Hook) -> None:
             return ALLOWED
 
         rules = (rule(["pods"], ["CREATE"]), rule(["deployments"], ["CREATE"], "apps"))
-        await hook.configure(cluster, MUTATING, "m", *rules, answer=answer, timeoutSeconds=3)
+        await hook.configure(cluster, MUTATING, "m", *rules, answer=answer)
         template = {"metadata": {"labels": {"app": "d"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
         spec = {"selector": {"matchLabels": {"app": "d"}}, "template": template}
         await client.create(DEPLOYMENTS, "default", {"metadata": {"name": "d"}, "spec": spec})

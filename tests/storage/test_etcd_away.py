@@ -18,7 +18,7 @@ from kube32_sim.storage.interface import Compacted, StoreError, Unavailable
 from tests.storage.test_etcd_store import config_map, counted
 from tests.storage.test_store_model import MAPS
 from tests.support.etcd import Etcd, Stores, running_etcd, stores_on
-from tests.support.waiting import PATIENCE, eventually
+from tests.support.waiting import NEVER, PATIENCE, eventually
 
 
 @pytest.fixture
@@ -105,7 +105,7 @@ async def test_of_a_write_without_an_answer_it_is_said_that_it_may_have_been_sto
             await store.keep("key", bytes)
     finally:
         own_etcd.go_on()
-    store._etcd.patience = 5.0
+    store._etcd.patience = PATIENCE
     await store.create(MAPS, "a/y", config_map("y"))
     store.check()
 
@@ -115,13 +115,13 @@ async def test_an_etcd_that_hangs_is_noticed_although_nobody_writes(
 ) -> None:
     monkeypatch.setattr(following, "SILENCE", 0.1)
     store = await stores.open()
+    store._etcd.patience = NEVER  # Only the progress requests may detect the hang.
     answers: list = []
     monkeypatch.setattr(store._following, "_hear", answers.append)
-    await eventually(lambda: len(answers) > 4, "etcd is asked, and answers")
-    assert store.trouble == ""
+    await eventually(lambda: len(answers) > 4 and not store.trouble, "etcd responds to progress requests")
     own_etcd.pause()
     try:
-        await eventually(lambda: store.trouble, "that it hangs is noticed", following.QUESTIONS + 2)
+        await eventually(lambda: store.trouble, "that it hangs is noticed")
         assert store.trouble == f"etcd at 127.0.0.1:{own_etcd.port} is not followed: it does not answer"
     finally:
         own_etcd.go_on()
@@ -188,12 +188,7 @@ async def test_history_is_compacted_from_time_to_time(stores: Stores) -> None:
             return "compacted" in error.message
         return False
 
-    for _ in range(500):
-        if await forgotten():
-            break
-        await asyncio.sleep(0.02)
-    else:
-        pytest.fail("nothing was compacted")
+    await eventually(forgotten, "the history is compacted")
     assert store.events_since(MAPS, first), "what is known here goes back further"
 
 

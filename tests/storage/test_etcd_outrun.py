@@ -15,6 +15,7 @@ from kube32_sim.storage.interface import KeyExists, KeyMissing, Outrun, Unavaila
 from tests.storage.test_etcd_store import Deaf, answered_late, config_map, counted
 from tests.storage.test_store_model import MAPS
 from tests.support.etcd import Etcd, Stores, running_etcd, stores_on
+from tests.support.waiting import PATIENCE
 
 
 @pytest_asyncio.fixture
@@ -147,7 +148,7 @@ async def test_of_what_was_refused_it_is_never_said_that_it_may_have_been_stored
                             await work()
                     finally:
                         own_etcd.go_on()
-                other._etcd.patience = 5.0
+                other._etcd.patience = PATIENCE
                 assert not other._pending
             assert one.get(MAPS, "a/x").object()["data"] == {"n": "1"}
 

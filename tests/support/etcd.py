@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from tests.support.loop_time import pace_event_loop
 from tests.support.ports import reserve_port
 from tests.support.waiting import PATIENCE, until
 
@@ -129,6 +130,7 @@ class Stores:
         from kube32_sim.storage.etcd.store import EtcdStore
 
         store = await EtcdStore.open(builtin_table(), RealClock(), [self.etcd.endpoint], self.prefix, **options)
+        store._etcd.patience = PATIENCE
         self._open.append(store)
         return store
 
@@ -154,6 +156,7 @@ def fresh_prefix() -> str:
 @asynccontextmanager
 async def stores_on(etcd: Etcd) -> AsyncIterator[Stores]:
     """On a fresh prefix."""
+    pace_event_loop()
     made = Stores(etcd, fresh_prefix())
     try:
         yield made

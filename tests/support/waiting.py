@@ -1,7 +1,7 @@
 """Wait for conditions without depending on the machine's speed.
 
-Tests do not sleep or assert that something was fast. To test a timeout, use the virtual clock, or set the timeout to
-`NEVER` and call `skip_time`. To test that an operation does not wait for a timeout, set the timeout to `NEVER`.
+Tests do not sleep or assert that something was fast. To test a timeout, use the virtual clock or `loop_time`.
+To test that an operation does not wait for a timeout, set the timeout to `NEVER`.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ PATIENCE = 60
 WORKLOAD_TIMEOUT = 30 * PATIENCE
 """The same limit for a subprocess that runs a whole workload, such as a benchmark or a fuzzer."""
 
-NEVER = 3600
+NEVER = 1200
 """Seconds for a timeout or lease that must not expire by itself during a test."""
 
 
@@ -66,14 +66,3 @@ async def eventually(condition: Callable[[], T | Awaitable[T]], what: str, patie
 def observe_for(seconds: float) -> None:
     """Give another process time to do something that it must not do. Never use this to wait for a result."""
     time.sleep(seconds)
-
-
-async def skip_time(seconds: float) -> None:
-    """Move the running event loop's clock forward, and run the timers that become due.
-
-    This expires the real-time timeouts of an in-process server, and also those of any concurrent task of the test.
-    """
-    loop = asyncio.get_running_loop()
-    previous = loop.time
-    loop.time = lambda: previous() + seconds
-    await asyncio.sleep(0.001)  # Timers run in order, so this one runs after those that are overdue.
