@@ -17,9 +17,10 @@ import pytest
 from tests.support.crowd import GROUPS, NAMESPACES, NODES, SHARED, Watcher, Writer, pods
 from tests.support.servers import Server
 from tests.support.truth import Selection, Truth
-from tests.support.waiting import PATIENCE
+from tests.support.waiting import PATIENCE, WORKLOAD_TIMEOUT, eventually, observe_for
 
-SECONDS = 12.0
+ACTIONS = 100
+"""Number of actions per writer."""
 WRITERS = 50
 WATCHERS = 50
 
@@ -46,11 +47,12 @@ def selections() -> list[tuple[str, dict[str, str], Selection]]:
     return chosen
 
 
-async def join(watcher: Watcher, number: int, begin: int, seconds: float) -> None:
+async def join(watcher: Watcher, number: int, begin: int, writer: Writer) -> None:
     """Every other one is there from the start, the others come while it is busy, in one of three ways."""
     if number % 2 == 0:
         await watcher.watch_from(begin)
-    await asyncio.sleep(random.Random(number).uniform(0.05, 0.6) * seconds)
+    progress = random.Random(number).uniform(0.05, 0.6) * ACTIONS
+    await eventually(lambda: writer.effective + writer.refused >= progress, "the writers progress", WORKLOAD_TIMEOUT)
     ways: list[Callable[[], Coroutine[Any, Any, None]]] = [
         watcher.list_and_watch,
         watcher.watch_with_initial_events,
@@ -74,11 +76,11 @@ async def test_every_watcher_sees_every_change_once_and_in_order(server: Server)
         watchers = [Watcher(path, query, selection, session) for path, query, selection in selections()]
         writers = [Writer(number, session, truth) for number in range(WRITERS)]
         watching = [
-            asyncio.create_task(join(watcher, number, begin, SECONDS)) for number, watcher in enumerate(watchers)
+            asyncio.create_task(join(watcher, number, begin, writers[number]))
+            for number, watcher in enumerate(watchers)
         ]
         try:
-            deadline = asyncio.get_running_loop().time() + SECONDS
-            await asyncio.gather(*(writer.write_until(deadline) for writer in writers))
+            await asyncio.gather(*(writer.write(ACTIONS) for writer in writers))
             await caught_up(watchers, truth, watching)
         finally:
             for task in watching:
@@ -100,11 +102,12 @@ async def make_namespaces(session: aiohttp.ClientSession) -> int:
 
 async def caught_up(watchers: list[Watcher], truth: Truth, watching: list[asyncio.Task[None]]) -> None:
     """Wait until each has seen as much as it has to, and a little for what it must not see."""
+    await eventually(lambda: all(watcher.start for watcher in watchers), "all watchers have started")
     with suppress(TimeoutError):  # `check` then says what is missing
         async with asyncio.timeout(PATIENCE):
             for watcher in watchers:
                 await watcher.has_seen(sum(1 for _ in truth.events(watcher.start, watcher.selection)))
-    await asyncio.sleep(AFTERMATH)
+    await asyncio.to_thread(observe_for, AFTERMATH)
     for task in watching:
         assert not task.done(), task.result()
 

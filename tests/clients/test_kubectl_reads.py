@@ -12,6 +12,7 @@ import pytest
 
 from tests.support.manifests import start_pod
 from tests.support.text import rows, section
+from tests.support.waiting import PATIENCE, Stopwatch
 
 
 def test_version_and_discovery(kubectl, full_server):
@@ -82,7 +83,8 @@ def test_get_watching(kubectl):
             return "configmap/" in line and "ADDED" in line
 
         # watch-only shows what comes after its first look: until it has had that, one more is made
-        while not lines.seen and made < 40:
+        stopwatch = Stopwatch()
+        while not lines.seen and not stopwatch.reached(PATIENCE):
             made += 1
             kubectl.quietly("create", "configmap", f"later-{made}")
             lines.poll(next_one)

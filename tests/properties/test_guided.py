@@ -1,4 +1,4 @@
-"""The same readers, with what a fuzzer finds that sees which lines its texts reach; how long: `FUZZ_SECONDS` each."""
+"""Fuzz the decoders with coverage guidance. `FUZZ_RUNS` sets the number of inputs per decoder."""
 
 from __future__ import annotations
 
@@ -12,8 +12,9 @@ import pytest
 
 from tests.support.decoders import DECODERS
 from tests.support.servers import command_environment
+from tests.support.waiting import PATIENCE
 
-SECONDS = int(os.environ.get("FUZZ_SECONDS", "20"))
+RUNS = int(os.environ.get("FUZZ_RUNS", "50000"))
 
 
 @pytest.mark.soak
@@ -22,7 +23,7 @@ SECONDS = int(os.environ.get("FUZZ_SECONDS", "20"))
 def test_nothing_else_happens(name: str, tmp_path: Path) -> None:
     corpus = tmp_path / "corpus"
     corpus.mkdir()
-    bounds = [f"-max_total_time={SECONDS}", "-timeout=10", "-rss_limit_mb=2048", "-max_len=4096", "-verbosity=0"]
+    bounds = [f"-runs={RUNS}", "-seed=1", f"-timeout={PATIENCE}", "-rss_limit_mb=2048", "-max_len=4096", "-verbosity=0"]
     command = [sys.executable, "-m", "tests.support.guided", name, str(corpus), *bounds]
     done = subprocess.run(
         [*command, f"-artifact_prefix={tmp_path}/"],
@@ -30,7 +31,6 @@ def test_nothing_else_happens(name: str, tmp_path: Path) -> None:
         env=command_environment(),
         capture_output=True,
         text=True,
-        timeout=SECONDS + 120,
         check=False,
     )
     assert done.returncode == 0, done.stderr[-4000:]

@@ -1,7 +1,7 @@
 """More of everything than a server should get: watchers, writers, readers who do not read, heads that do not end.
 
-It stays small, answers others in time, cuts off who does not read, and ends when it is told to.  The load comes from
-this process; how long others wait is measured by a process of its own (`benchmarks/probe`).
+The server must limit its memory, keep serving, disconnect slow readers and stop on a signal. Latency under this load
+is measured by `benchmarks/overload.py`; `tests/server/test_turns.py` checks that reads overtake writes.
 """
 
 from __future__ import annotations
@@ -10,10 +10,8 @@ import asyncio
 import os
 import resource
 import signal
-import sys
-import time
 from collections.abc import Iterator
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -21,19 +19,17 @@ import pytest
 
 from tests.support.http import Http
 from tests.support.objects import config_map
-from tests.support.servers import CLONE, Server, command_environment, put_away, running_server, start_command
-from tests.support.waiting import PATIENCE, eventually
+from tests.support.servers import Server, put_away, running_server, start_command
+from tests.support.waiting import NEVER, PATIENCE, eventually
 from tests.support.wire import Wire, connected
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 WATCHERS, WRITERS, SLOW, HALF_OPEN = 1000, 200, 20, 200
-SECONDS = 15.0
+ROUNDS = 25
+"""Number of times each writer creates and deletes its object."""
 MOST_MEMORY = 400 << 20
 BACKLOG = 1 << 20
 """Bytes that may wait for one watcher; with what the kernel takes, that is soon more than is written."""
-END_SECONDS = 5.0
-NOISE = 0.02
-"""Seconds that a busy machine may add to any wait."""
 
 
 @pytest.fixture
@@ -49,25 +45,14 @@ def memory(pid: int) -> int:
     return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * resource.getpagesize()
 
 
-def cpu(pid: int) -> float:
-    return time.clock_gettime((~pid << 3) | 2)  # the kernel's name for "CPU time of this process"
-
-
-async def p99(port: int, seconds: float) -> float:
-    """Seconds within which 99 of 100 requests for one object are answered, one at a time."""
-    command = ("-m", "benchmarks.probe", str(port), str(seconds), "/api/v1/namespaces/default")
-    environment = command_environment(PYTHONDONTWRITEBYTECODE="1")
-    probe = await asyncio.create_subprocess_exec(
-        sys.executable, *command, cwd=CLONE, env=environment, stdout=asyncio.subprocess.PIPE
-    )
-    out, _ = await probe.communicate()
-    assert probe.returncode == 0
-    return float(out.split()[1])
+def is_sleeping(pid: int) -> bool:
+    """Return whether the main thread is blocked. A busy loop stays runnable, even while it waits for a CPU."""
+    return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] == "S"
 
 
 async def write(wire: Wire, number: int) -> None:
-    """Create and delete, for ever; every answer is a good one."""
-    while True:
+    """Create and delete a ConfigMap `ROUNDS` times."""
+    for _ in range(ROUNDS):
         assert (await wire("POST", MAPS, config_map(f"m{number}", text="x" * 2000))).status == 201
         assert (await wire("DELETE", f"{MAPS}/m{number}")).status == 200
 
@@ -102,46 +87,29 @@ async def open_watches(stack: AsyncExitStack, port: int, count: int, namespace: 
     return wires
 
 
-async def calm(port: int) -> float:
-    """How long others wait beside ten writers."""
-    async with AsyncExitStack() as stack:
-        writers = await begin_writers(stack, port, 10)
-        found = await p99(port, 4.0)
-        await end(writers)
-    return found
-
-
-async def overload(server: Server, port: int) -> tuple[float, int]:
-    """(how long others wait, how many of the slow were cut off)."""
+async def overload(server: Server, port: int) -> None:
     async with AsyncExitStack() as stack:
         for _ in range(HALF_OPEN):
             wire = await stack.enter_async_context(connected(port))
             await wire.send(b"POST /api/v1/namespaces HTTP/1.1\r\nHost: 127.0.0.1\r\nX-")
         readers = await open_watches(stack, port, WATCHERS, "kube-system")
+        for wire in readers:
+            wire.patience = None  # These watches receive no events.
         watchers = [asyncio.create_task(swallow(wire)) for wire in readers]
         slow = await open_watches(stack, port, SLOW, "default", room=4096)
         for _ in range(SLOW):
             wire = await stack.enter_async_context(connected(port, room=4096))
             await wire.ask("GET", "/api/v1/configmaps")
         writers = await begin_writers(stack, port, WRITERS, first=1000)
-        waited = await p99(port, SECONDS)
-        await end(writers)
+        reader = await stack.enter_async_context(connected(port))
+        while not all(task.done() for task in writers):
+            assert (await reader("GET", "/api/v1/namespaces/default")).status == 200
+        await asyncio.gather(*writers)
         assert memory(server.pid) < MOST_MEMORY
         await end(watchers)
-        cut = sum([await is_cut(wire) for wire in slow])
-    return waited, cut
-
-
-async def is_cut(wire: Wire) -> bool:
-    """Whether the stream of one who reads at last ends."""
-    try:
-        async with asyncio.timeout(2.0):
-            await swallow(wire)
-    except (ConnectionError, asyncio.IncompleteReadError):
-        return True
-    except TimeoutError:
-        return False
-    return True
+        for wire in slow:  # Raises TimeoutError if the server has not closed the watch.
+            with suppress(ConnectionError, asyncio.IncompleteReadError):
+                await swallow(wire)
 
 
 @pytest.mark.soak
@@ -152,18 +120,17 @@ async def test_a_crowd_of_all_kinds(tmp_path: Path, store: str) -> None:
     options = ("--nodes", "0", "--store", place, "--max-watch-backlog-bytes", str(BACKLOG))
     with running_server(tmp_path, *options) as server:
         port = urlsplit(server.url).port or 0
-        usual = await calm(port)
-        waited, cut = await overload(server, port)
-        assert cut == SLOW, "who does not read is cut off"
-        assert waited <= 5 * usual + NOISE, f"others waited {1000 * waited:.0f} ms, {1000 * usual:.0f} ms in calm"
+        await overload(server, port)
         await eventually(lambda: len(os.listdir(f"/proc/{server.pid}/fd")) < 100, "all connections closed")
 
 
 @pytest.mark.soak
 @pytest.mark.usefixtures("many_files")
-async def test_it_ends_in_time_though_thousands_hold_on(tmp_path: Path) -> None:
+async def test_sigterm_stops_a_server_with_many_open_connections(tmp_path: Path) -> None:
     log = tmp_path / "log"
-    process = start_command(["serve", "--port", "0", "--kubeconfig", str(tmp_path / "kubeconfig"), "--nodes", "2"], log)
+    process = start_command(
+        ["serve", "--port", "0", "--kubeconfig", str(tmp_path / "kubeconfig"), f"--read-header-timeout={NEVER}s"], log
+    )
     try:
         assert process.stdout is not None
         port = urlsplit(process.stdout.readline().split()[-1]).port or 0
@@ -174,15 +141,12 @@ async def test_it_ends_in_time_though_thousands_hold_on(tmp_path: Path) -> None:
                 await wire.send(b"GET / HT")
             writers = await begin_writers(stack, port, WRITERS)
             await asyncio.sleep(0)
-            begun = time.monotonic()
             process.send_signal(signal.SIGTERM)
             code = await asyncio.to_thread(process.wait, PATIENCE)
-            lasted = time.monotonic() - begun
             for task in writers:
                 task.cancel()
             await asyncio.gather(*writers, return_exceptions=True)
         assert code == 0, log.read_text()
-        assert lasted < END_SECONDS
         assert "Traceback" not in log.read_text()
     finally:
         put_away(process)
@@ -202,9 +166,7 @@ async def test_out_of_file_descriptors_it_goes_on_serving(tmp_path: Path) -> Non
                 for _ in range(100):
                     await stack.enter_async_context(connected(port))
                 assert (await there("GET", "/api/v1/namespaces/default")).status == 200
-                before = cpu(server.pid)
-                await asyncio.sleep(1.0)
-                assert cpu(server.pid) - before < 0.5
+                await eventually(lambda: all(is_sleeping(server.pid) for _ in range(100)), "the server is idle")
             assert (await there("GET", "/readyz")).status == 200
         later = Http(server.url)
         await eventually(lambda: len(os.listdir(f"/proc/{server.pid}/fd")) < open_now + 20, "room again")

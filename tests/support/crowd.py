@@ -34,10 +34,9 @@ class Writer:
         self.effective = 0
         self.refused = 0
 
-    async def write_until(self, deadline: float) -> None:
-        clock = asyncio.get_running_loop().time
+    async def write(self, count: int) -> None:
         actions = [self._create, self._patch, self._patch, self._patch, self._update, self._delete, self._live]
-        while clock() < deadline:
+        for _ in range(count):
             await self._random.choice(actions)()
 
     def _shared(self) -> tuple[str, str]:
