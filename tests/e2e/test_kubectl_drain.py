@@ -13,11 +13,11 @@ import pytest
 
 from tests.support.kubectl import Kubectl
 from tests.support.servers import Server, running_server
-from tests.support.waiting import until
+from tests.support.waiting import NEVER, until
 
 QUICK = (
     "--reconcile-interval", "100ms", "--lease-check-interval", "50ms",
-    "--node-lease-duration-seconds", "3", "--eviction-timeout", "500ms", "--default-toleration-seconds", "2",
+    "--node-lease-duration-seconds", str(NEVER), "--eviction-timeout", "500ms", "--default-toleration-seconds", "2",
 )  # fmt: skip
 """Timeouts short enough to wait for."""
 
@@ -149,9 +149,11 @@ def test_a_board_that_does_not_answer_is_drained_when_its_tolerations_are_over(k
     lost = places(kubectl, "deployment")
     assert set(lost.values()) == {"esp32-0"}
     kubectl("annotate", "node", "esp32-0", "sim.kube32.io/fault=partitioned")
-    told = kubectl("drain", "esp32-0", "--ignore-daemonsets").splitlines()
-    assert {f"pod/{name} evicted" for name in lost} < set(told)
-    assert told[-1] == "node/esp32-0 drained"
+    with kubectl.streaming("drain", "esp32-0", "--ignore-daemonsets") as output:
+        kubectl("wait", "--for=jsonpath={.metadata.deletionTimestamp}", "pods", *lost)
+        kubectl("patch", "-n", "kube-node-lease", "lease/esp32-0", "-p", '{"spec":{"leaseDurationSeconds":1}}')
+        output.wait_for(lambda line: line == "node/esp32-0 drained", "end of the drain")
+    assert {f"pod/{name} evicted" for name in lost} < set(output.seen)
     node = kubectl.json("get", "node", "esp32-0")
     assert {taint["effect"] for taint in node["spec"]["taints"]} == {"NoSchedule", "NoExecute"}
     kubectl("rollout", "status", "deployment/deployment")

@@ -6,15 +6,16 @@ import re
 import shlex
 import signal
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from pathlib import Path
 
 import pytest
 
 from tests.support.documents import Command, blocks, commands, run, timeless, user_environment
 from tests.support.etcd import running_etcd
+from tests.support.http import Http
 from tests.support.ports import reserve_port
-from tests.support.replicas import SHORT
+from tests.support.replicas import STABLE, expire_lease
 from tests.support.servers import CLONE, put_away, ready_line, start_command
 from tests.support.waiting import PATIENCE, until
 
@@ -57,12 +58,12 @@ def page(tmp_path: Path) -> Iterator[Page]:
 def test_the_example(page: Page, tmp_path: Path) -> None:
     assert page.etcd[0].startswith("etcd --data-dir")
     with ExitStack() as stack:
-        servers = []
+        servers, urls = [], []
         for number, line in enumerate(page.servers):
             log = tmp_path / f"server-{number}.log"
-            servers.append(start_command([*words(line), *SHORT], log))
+            servers.append(start_command([*words(line), *STABLE], log))
             stack.callback(put_away, servers[-1])
-            ready_line(servers[-1], log)
+            urls.append(ready_line(servers[-1], log))
             until(lambda: "became leader" in (tmp_path / "server-0.log").read_text(), "the first leads")
         for number, line in enumerate(page.boards):
             log = tmp_path / f"boards-{number}.log"
@@ -75,6 +76,8 @@ def test_the_example(page: Page, tmp_path: Path) -> None:
         environment = user_environment(tmp_path, tmp_path / "kube32-one")
         _follow(page.commands[:killed], environment)
         servers[0].send_signal(signal.SIGKILL)
+        with closing(Http(urls[1])) as client:
+            expire_lease(client)
         _follow(page.commands[killed:], environment)
         for number, process in enumerate(servers[1:], 1):
             process.send_signal(signal.SIGTERM)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import signal
 from collections.abc import Iterator
 from contextlib import ExitStack
 from datetime import datetime, timedelta
@@ -52,6 +53,8 @@ def test_two_replicas_of_which_one_leads(admin: Kubectl, kubeconfig: Path) -> No
         leader = until(lambda: lease(admin).get("holderIdentity", ""), "one leads")
         other = "ab".replace(leader, "")
         replicas[other].says(f"lease held by {leader} and has not expired")
+        replicas[other].process.send_signal(signal.SIGSTOP)  # It must not take over before the lease is inspected.
+        running.callback(replicas[other].process.send_signal, signal.SIGCONT)
         admin("create", "-f", str(FLEET / "lamps.yaml"))
         admin("wait", "fleet/lamps", "--for=jsonpath={.status.ready}=3")
         made = {"configmap/lamps-groups", "deployment.apps/lamps-esp32-c3", "deployment.apps/lamps-esp32-s3"}
@@ -62,6 +65,7 @@ def test_two_replicas_of_which_one_leads(admin: Kubectl, kubeconfig: Path) -> No
         admin("patch", "fleet", "lamps", "--type=merge", "-p", json.dumps({"spec": {"groups": groups}}))
         left = lease(admin)
         assert left["holderIdentity"] == leader, "nothing was released"
+        replicas[other].process.send_signal(signal.SIGCONT)
         replicas[other].says(f"{other} leads")
         taken = lease(admin)
         assert taken["holderIdentity"] == other

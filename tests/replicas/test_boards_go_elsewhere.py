@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import signal
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
 import pytest
+from kube32_sim.kubelet.board import RENEWALS, Pace
 
+from kube32_sim.kubelet import servers
 from tests.support.etcd import Etcd, fresh_prefix
 from tests.support.http import Http
-from tests.support.replicas import SHORT, Replica, running_replicas
+from tests.support.replicas import STABLE, Replica, expire_lease, running_replicas
 from tests.support.servers import put_away, start_command
 from tests.support.waiting import PATIENCE, until
 
@@ -21,8 +22,6 @@ NODES = "/api/v1/nodes"
 PODS = "/api/v1/namespaces/default/pods"
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 COUNT = 5
-SLACK = 2.0
-"""Seconds by which the loss of a node may come after the end of its lease."""
 
 
 @contextmanager
@@ -64,46 +63,42 @@ def renewals(client: Http) -> dict[str, str]:
     return {lease["metadata"]["name"]: lease["spec"]["renewTime"] for lease in client.get(LEASES)["items"]}
 
 
-LONG = pytest.mark.soak
+def test_failover_timeout_leaves_time_to_renew_the_default_lease() -> None:
+    lease = Pace().lease
+    assert 2 * lease / RENEWALS + servers.PATIENCE < lease
 
 
-@pytest.mark.parametrize(
-    ("number", "lease"),
-    [
-        pytest.param(signal.SIGKILL, 6, marks=LONG),
-        pytest.param(signal.SIGKILL, 15, marks=LONG),
-        pytest.param(signal.SIGSTOP, 15, marks=LONG),  # it takes connections, and says nothing
-    ],
-)
-def test_a_replica_is_lost(tmp_path: Path, etcd: Etcd, number: signal.Signals, lease: int) -> None:
-    """For longer than a lease lasts, and nothing is to be seen of it at the other."""
-    with running_replicas(tmp_path, etcd.url + fresh_prefix(), 2, *SHORT, "--nodes", "0") as replicas:
+@pytest.mark.soak
+@pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGSTOP])
+def test_boards_fail_over_without_restarting_pods(tmp_path: Path, etcd: Etcd, number: signal.Signals) -> None:
+    with running_replicas(tmp_path, etcd.url + fresh_prefix(), 2, *STABLE, "--nodes", "0") as replicas:
         used, other = replicas
         log = tmp_path / "boards.log"
-        with boards(log, "--server", f"{used.url},{other.url}", "--node-lease-duration-seconds", str(lease)):
+        with boards(log, "--server", f"{used.url},{other.url}", "--node-lease-duration-seconds", "3"):
             try:
-                _lose(used, other, log, number, lease)
+                _lose(used, other, log, number, replicas.leader())
             finally:
                 if number == signal.SIGSTOP:
                     used.signal(signal.SIGCONT)
 
 
-def _lose(used: Replica, other: Replica, log: Path, number: signal.Signals, lease: int) -> None:
+def _lose(used: Replica, other: Replica, log: Path, number: signal.Signals, leader: Replica) -> None:
     client = other.http()
     until(lambda: len(ready(client)) == COUNT, "the boards are Ready")
     client.post(PODS, pod("early"))
     until(lambda: runs(client, "early"), "a pod runs")
-    nodes, before, renewed = ready(client), containers(client), renewals(client)
+    nodes, before = ready(client), containers(client)
 
     used.signal(number)
-    lost = time.monotonic()
+    if leader is used:
+        expire_lease(client)
     until(lambda: f"going on with {other.url}" in log.read_text(), "the boards have turned to the other")
     client.post(PODS, pod("late"))
     until(lambda: runs(client, "late"), "they hear of new pods there")
-    until(lambda: time.monotonic() - lost > lease + SLACK, "the last renewals at the first have run out")
+    renewed = renewals(client)
+    until(lambda: all(renewals(client)[name] > renewed.get(name, "") for name in nodes), "all leases are renewed")
     until(lambda: other.says("became leader"), "somebody looks after nodes")
     assert ready(client) == nodes
-    assert all(renewals(client)[name] > renewed[name] for name in nodes)
     assert containers(client)["early"] == before["early"]
     assert client.get("/api/v1/events?fieldSelector=reason%3DNodeNotReady")["items"] == []
     assert log.read_text().count("WARNING") == 1

@@ -7,18 +7,17 @@ import logging
 
 import pytest
 
-from kube32_sim.client import Resource
+from kube32_sim.client import LEASES, Resource
 from kube32_sim.cluster import Cluster
-from kube32_sim.election import Election
 from kube32_sim.options import ServeOptions
 from kube32_sim.runtime.leader_election import Elector
 from tests.support.etcd import Etcd
+from tests.support.replicas import ELECTION
 from tests.support.waiting import eventually
 
 DEPLOYMENTS = ("apps", "deployments")
 WEBS = Resource("apps", "v1", "deployments")
 PODS = ("", "pods")
-ELECTION = Election(leader_elect_lease_duration=1.0, leader_elect_renew_deadline=0.8, leader_elect_retry_period=0.2)
 SPEC = {"containers": [{"name": "c", "image": "i"}]}
 
 
@@ -36,14 +35,17 @@ async def test_it_writes_nothing(etcd: Etcd, monkeypatch: pytest.MonkeyPatch, ca
         blind = old.candidate.elector
         await eventually(lambda: blind.leading, "the first leads")
         await eventually(lambda: old.store.count(("", "nodes")) == 1, "its board is there")
-        tried, looks = Elector._try, asyncio.Event()
+        tried, looks, blocked = Elector._try, asyncio.Event(), asyncio.Event()
 
         async def never(elector: Elector, patience: float) -> bool:
             if elector is blind:
+                blocked.set()
                 await looks.wait()
             return await tried(elector, patience)
 
         monkeypatch.setattr(Elector, "_try", never)
+        await eventually(blocked.is_set, "the first stops renewing")
+        await old.client.patch(LEASES, "kube-system", "kube32-sim", {"spec": {"leaseDurationSeconds": 1}})
         async with Cluster(options(etcd, "deposed")) as new:
             assert new.candidate is not None
             second = new.candidate.elector

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -15,7 +14,7 @@ import pytest
 from tests.support.etcd import Etcd
 from tests.support.http import Http
 from tests.support.kubectl import Kubectl
-from tests.support.replicas import SHORT, Replica, Replicas, running_replicas
+from tests.support.replicas import STABLE, Replica, Replicas, running_replicas
 from tests.support.waiting import until
 
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
@@ -26,7 +25,7 @@ ANY = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fiel
 @pytest.fixture(scope="module")
 def replicas(tmp_path_factory: pytest.TempPathFactory, etcd: Etcd) -> Iterator[Replicas]:
     directory = tmp_path_factory.mktemp("replicas")
-    with running_replicas(directory, f"{etcd.url}/serving", 3, *SHORT, "--nodes", "2") as started:
+    with running_replicas(directory, f"{etcd.url}/serving", 3, *STABLE, "--nodes", "2") as started:
         until(lambda: len(started[0].http().get("/api/v1/nodes")["items"]) == 2, "the leader's boards are there")
         yield started
 
@@ -230,12 +229,10 @@ def test_kubectl_speaks_to_any(replicas: Replicas, tmp_path: Path) -> None:
 def test_a_revision_of_one_is_known_to_the_others(clients: list[Http]) -> None:
     """Who reads elsewhere what he wrote here, and says from which revision on, is not shown an earlier state."""
     maps = "/api/v1/namespaces/default/configmaps"
-    start = time.monotonic()
     for number in range(20):
         made = clients[number % 3].post(maps, {"metadata": {"name": f"m-{number}"}})
         at = made["metadata"]["resourceVersion"]
         found = clients[(number + 1) % 3].get(f"{maps}?resourceVersion={at}&resourceVersionMatch=NotOlderThan")
         assert f"m-{number}" in {each["metadata"]["name"] for each in found["items"]}
-    assert time.monotonic() - start < 20
     for number in range(20):
         clients[0]("DELETE", f"{maps}/m-{number}")

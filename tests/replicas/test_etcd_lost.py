@@ -5,15 +5,14 @@ from __future__ import annotations
 import os
 import signal
 import socket
-import time
 from pathlib import Path
 
 import pytest
 
 from tests.support.etcd import Etcd, running_etcd
 from tests.support.http import Http
-from tests.support.replicas import SHORT, running_replicas
-from tests.support.waiting import PATIENCE, until
+from tests.support.replicas import STABLE, running_replicas
+from tests.support.waiting import PATIENCE, Stopwatch, until
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 PODS = "/api/v1/namespaces/default/pods"
@@ -47,7 +46,8 @@ LONG = pytest.mark.soak
     [("stopped", 1.0), pytest.param("stopped", 30.0, marks=LONG), pytest.param("silent", 30.0, marks=LONG)],
 )
 def test_it_comes_back(tmp_path: Path, manner: str, seconds: float) -> None:
-    with running_etcd(tmp_path) as etcd, running_replicas(tmp_path, etcd.url, 2, *SHORT, "--nodes", "1") as replicas:
+    options = (*STABLE, "--leader-elect-renew-deadline", "1500ms", "--nodes", "1")  # An early expiry is harmless.
+    with running_etcd(tmp_path) as etcd, running_replicas(tmp_path, etcd.url, 2, *options) as replicas:
         first = replicas.leader()
         clients = [each.http() for each in replicas]
         clients[0].post(DEPLOYMENTS, WEB)
@@ -58,12 +58,12 @@ def test_it_comes_back(tmp_path: Path, manner: str, seconds: float) -> None:
             etcd.kill()
         else:
             etcd.pause()
-        gone = time.monotonic()
+        outage = Stopwatch()
         for number, client in enumerate(clients):
             until(lambda c=client, n=number: refused(c, f"lost-{n}"), "a write is refused")
             assert client.get(PODS)["items"], "reads go on"
         until(lambda: first.says("stopped leading"), "the leader gives up")
-        until(lambda: time.monotonic() - gone > seconds, "it has been away for long enough", seconds + 5)
+        until(lambda: outage.reached(seconds), "it has been away for long enough", seconds + PATIENCE)
         assert all(refused(client, "still-lost") for client in clients)
 
         if manner == "stopped":

@@ -13,16 +13,15 @@ import pytest_asyncio
 from kube32_sim.api.customs.naming import is_true
 from kube32_sim.client import Resource
 from kube32_sim.cluster import Cluster
-from kube32_sim.election import Election
 from kube32_sim.options import ServeOptions
 from kube32_sim.registry import unfinished_types
 from tests.support.definitions import custom, definition, served
 from tests.support.etcd import Etcd
+from tests.support.replicas import ELECTION
 from tests.support.waiting import eventually
 
 DEFINITIONS = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
 STORED = (DEFINITIONS.group, DEFINITIONS.plural)
-ELECTION = Election(leader_elect_lease_duration=2.0, leader_elect_renew_deadline=1.5, leader_elect_retry_period=0.2)
 NAME = "widgets.example.com"
 
 

@@ -7,12 +7,11 @@ from typing import Any
 
 from kube32_sim import Cluster
 from kube32_sim.client import NODES, PODS, Resource
-from kube32_sim.election import Election
 from tests.support.etcd import Etcd
+from tests.support.replicas import ELECTION
 from tests.support.waiting import eventually
 
 CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
-ELECTION = Election(leader_elect_lease_duration=2.0, leader_elect_renew_deadline=1.5, leader_elect_retry_period=0.2)
 
 
 def pod(name: str, **spec: Any) -> dict[str, Any]:

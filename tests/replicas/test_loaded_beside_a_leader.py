@@ -6,17 +6,16 @@ from collections.abc import Sequence
 
 from kube32_sim import Cluster
 from kube32_sim.client import PODS, Resource
-from kube32_sim.election import Election
 from kube32_sim.storage.interface import JsonObject
 from tests.snapshot.loads import config_map, load_objects, owner_reference, save_all
 from tests.support.etcd import Etcd
+from tests.support.replicas import ELECTION
 from tests.support.waiting import eventually
 
 DEPLOYMENTS = Resource("apps", "v1", "deployments")
 MAPS = Resource("", "v1", "configmaps")
 REPLICAS, KIDS = 80, 100
 OWNER = "10000000-0000-4000-8000-000000000000"
-ELECTION = Election(leader_elect_retry_period=0.2)
 
 
 def deployment(name: str, replicas: int) -> JsonObject:

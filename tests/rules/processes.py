@@ -1,8 +1,7 @@
 """The second world of the rules: a server, and each board a process of its own, over HTTP and on the real clock.
 
-Timeouts are short, but none is so short that a machine which is busy for a second or two would break it.  A server is
-started once for each set of options; so are boards, but after a test that did something to them others are.  Every test
-has a namespace of its own.
+A node's lease expires only after the test shortens it. Tests with the same options share a server, and share boards
+unless they disturb them. Every test has its own namespace.
 """
 
 from __future__ import annotations
@@ -11,28 +10,28 @@ import asyncio
 import itertools
 import signal
 import subprocess
-import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, asynccontextmanager, contextmanager
 from pathlib import Path
 from typing import Any
 
 from kube32_sim.api.errors import ApiError
-from kube32_sim.client import NAMESPACES, NODES, PODS, Resource
+from kube32_sim.client import LEASES, NAMESPACES, NODES, PODS, Resource
+from kube32_sim.clock import RealClock
 from kube32_sim.http_client import HttpClient
 from kube32_sim.kubeconfig import Access
 from tests.rules.world import JsonObject, T, Timings, is_ready
 from tests.support.servers import Server, put_away, running_server, start_command
-from tests.support.waiting import PATIENCE
+from tests.support.waiting import NEVER, PATIENCE, eventually, observe_for
 
-TIMINGS = Timings(lease=3, eviction=1, toleration=2, reconcile=0.1, lease_check=0.05)
+TIMINGS = Timings(lease=1, eviction=1, toleration=2, reconcile=0.1, lease_check=0.05)
 SERVER_OPTIONS = (
     "--reconcile-interval", f"{TIMINGS.reconcile}s",
     "--lease-check-interval", f"{TIMINGS.lease_check}s",
     "--eviction-timeout", f"{TIMINGS.eviction}s",
     "--default-toleration-seconds", f"{TIMINGS.toleration}",
 )  # fmt: skip
-BOARD_OPTIONS = ("--node-lease-duration-seconds", f"{TIMINGS.lease}")
+BOARD_OPTIONS = ("--node-lease-duration-seconds", str(NEVER))
 
 
 POLL_EVERY = 0.05
@@ -59,7 +58,7 @@ class BoardProcess:
     def start(self) -> None:
         """Start it, again perhaps; its log begins anew."""
         assert self._process is None
-        self._process = start_command(self._arguments, self.log)
+        self._process = start_command(self._arguments, self.log, "tests.rules.board_main")
 
     def pause(self) -> None:
         """It hangs: it keeps its connections, and neither says nor hears anything."""
@@ -117,21 +116,26 @@ class ProcessWorld:
         return self._boards
 
     async def now(self) -> float:
-        return time.time()
+        return RealClock().now()
 
     async def wait(self, seconds: float) -> None:
-        await asyncio.sleep(seconds)
+        await asyncio.to_thread(observe_for, seconds)
 
     async def until(self, condition: Callable[[], Awaitable[T]], what: str, within: float) -> T:
-        deadline = time.monotonic() + within + PATIENCE
-        while not (found := await condition()):
-            if time.monotonic() > deadline:
-                raise TimeoutError(f"{what} is not true within {within:g} s and {PATIENCE:g} more; it is {found!r}")
-            await asyncio.sleep(POLL_EVERY)
-        return found
+        return await eventually(condition, what, within + PATIENCE)
 
     async def unplug(self, node: str) -> None:
         self.boards[node].pause()
+        await self.expire_lease(node)
+
+    async def expire_lease(self, node: str) -> None:
+        """Shorten the lease of a killed or paused board until its node is no longer Ready."""
+
+        async def expired() -> bool:  # Repeats the patch, because a renewal may still be in flight.
+            await self.client.patch(LEASES, "kube-node-lease", node, {"spec": {"leaseDurationSeconds": TIMINGS.lease}})
+            return not is_ready(await self.client.get(NODES, "", node))
+
+        await eventually(expired, f"the lease of {node} expires")
 
     async def plug_in(self, node: str) -> None:
         self.boards[node].resume()

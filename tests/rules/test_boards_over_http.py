@@ -10,10 +10,11 @@ from kube32_sim.client import LEASES, NODES, PODS
 from kube32_sim.http_client import HttpClient
 from kube32_sim.kubeconfig import Access
 from tests.rules.processes import BOARD_OPTIONS, SERVER_OPTIONS, Boards, ProcessWorld, running_boards
-from tests.rules.world import JsonObject, condition, events_of, is_ready, taints
+from tests.rules.world import JsonObject, condition, events_of, is_ready, record, taints
 from tests.support.objects import pod
 from tests.support.ports import reserve_port
 from tests.support.servers import running_server
+from tests.support.waiting import NEVER
 
 in_processes = pytest.mark.parametrize("make_world", ["processes"], indirect=True)
 
@@ -63,15 +64,17 @@ async def reasons(world: ProcessWorld, name: str) -> list[str]:
 async def test_a_killed_board_loses_its_pods_and_is_ready_when_it_is_started_again(world: ProcessWorld) -> None:
     first = await run(world, "a")
     lost = first["spec"]["nodeName"]
+    nodes, pods = await record(world, NODES), await record(world, PODS)
     world.boards[lost].kill()
+    await world.expire_lease(lost)
 
     node = await ready_status(world, lost, "Unknown")
     assert condition(node, "Ready")["reason"] == "NodeStatusUnknown"
-    assert list(taints(node)) == ["NoSchedule"]
-    there = await world.client.get(PODS, world.namespace, "a")
-    assert (there["spec"]["nodeName"], there["status"]["phase"]) == (lost, "Running")
 
     moved = await running(world, "a", away_from=lost)
+    assert next(list(taints(state[lost])) for state in await nodes() if taints(state[lost])) == ["NoSchedule"]
+    there = next(state["a"] for state in await pods() if not is_ready(state["a"]))
+    assert (there["spec"]["nodeName"], there["status"]["phase"]) == (lost, "Running")
     assert moved["metadata"]["uid"] == first["metadata"]["uid"]
     assert condition(moved, "DisruptionTarget")["reason"] == "DeletionByTaintManager"
     node = await world.client.get(NODES, "", lost)
@@ -110,7 +113,7 @@ async def test_a_board_that_is_asked_to_end_leaves_its_node_and_finds_its_pods_a
     world.boards[node].stop()
     assert is_ready(await world.client.get(NODES, "", node))
     lease = await world.client.get(LEASES, "kube-node-lease", node)
-    assert lease["spec"]["leaseDurationSeconds"] == world.timings.lease
+    assert lease["spec"]["leaseDurationSeconds"] == NEVER
 
     world.boards[node].start()
 

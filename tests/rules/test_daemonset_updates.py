@@ -11,7 +11,7 @@ from kube32_sim.client import DAEMONSETS, PODS
 from kube32_sim.clock import parse_time
 from tests.rules.conftest import MakeWorld
 from tests.rules.workloads import HASH, READY_AFTER, by_node, daemonset, get_daemonset, names, of_owner
-from tests.rules.world import JsonObject, World, is_ready, pods_of
+from tests.rules.world import JsonObject, World, count_available, is_ready, pods_of, record
 
 KEEP = "example.com/keep"
 
@@ -73,17 +73,15 @@ async def test_w1_a_daemonset_is_looked_at_every_second(world: World):
 async def test_ds5_an_update_goes_node_by_node(make_world: MakeWorld):
     world = await make_world(nodes=3)
     owner = await start(world, pod={"annotations": {READY_AFTER: "1"}})
+    history = await record(world, PODS)
     await update(world)
-    fewest = 3
 
     async def over() -> bool:
-        nonlocal fewest
         pods = await by_node(world, owner)
-        fewest = min(fewest, sum(map(is_ready, pods.values())))
         return len(pods) == 3 and all(image_of(pod) == "i:2" and is_ready(pod) for pod in pods.values())
 
     await world.until(over, "the update is over", 30)
-    assert fewest == 2
+    assert min(map(count_available, await history())) == 2
 
 
 @pytest.mark.rule("DS5", "DS7", "W1")

@@ -22,7 +22,7 @@ from tests.rules.deployments import (
     rolled_out,
     rolling,
 )
-from tests.rules.world import World, events_of, is_ready, pods_of
+from tests.rules.world import World, count_available, events_of, is_ready, pods_of, record
 
 RECREATE = {"type": "Recreate", "rollingUpdate": None}
 
@@ -41,18 +41,16 @@ async def test_d5_a_rollout_replaces_all_pods_and_keeps_enough_of_them_available
     await create(world, deployment(4, annotations={READY_AFTER: "0.5"}))
     await rolled_out(world)
     old = await names(world)
+    history = await record(world, PODS)
     await patch(world, new_image("i:2"))
-    least = 4
 
     async def done() -> bool:
-        nonlocal least
         ready = await images(world, ready=True)
-        least = min(least, len(ready))
         assert len(await live(world)) <= 4, "there is no surge"
         return ready == ["i:2"] * 4
 
     await world.until(done, "all pods are new", 100 * world.timings.reconcile)
-    assert least == 3
+    assert min(map(count_available, await history())) == 3
     assert set(old).isdisjoint(await names(world))
     await rolled_out(world)
 

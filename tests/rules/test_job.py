@@ -14,7 +14,7 @@ from kube32_sim.client import JOBS, PODS
 from kube32_sim.clock import parse_time, rfc3339
 from tests.rules.conftest import MakeWorld
 from tests.rules.workloads import get_job, job, names, of_owner
-from tests.rules.world import JsonObject, World, condition, events_of, pods_of
+from tests.rules.world import JsonObject, World, condition, events_of, pods_of, record
 
 REACHED = ("CompletionsReached", "Reached expected number of succeeded pods")
 BACKOFF = ("BackoffLimitExceeded", "Job has reached the specified backoff limit")
@@ -56,17 +56,15 @@ def conditions(found: JsonObject) -> list[tuple[str, str, str, str]]:
 @pytest.mark.everywhere
 @pytest.mark.rule("J1", "J2", "J3")
 async def test_j1_pods_are_started_until_enough_have_succeeded(world: World):
+    history = await record(world, PODS)
     owner = await create(world, seconds=1, completions=5, parallelism=2)
-    most = 0
 
     async def complete() -> JsonObject | None:
-        nonlocal most
-        most = max(most, len(await active(world, owner)))
         found = await get_job(world)
         return found if condition(found, "Complete").get("status") == "True" else None
 
     found = await world.until(complete, "the Job is complete", 30)
-    assert most == 2
+    assert max(sum(pod["status"]["phase"] != "Succeeded" for pod in pods.values()) for pods in await history()) == 2
     assert found["status"]["succeeded"] == 5
     assert conditions(found) == [("SuccessCriteriaMet", "True", *REACHED), ("Complete", "True", *REACHED)]
     assert await phases(world, owner) == ["Succeeded"] * 5

@@ -9,7 +9,7 @@ import pytest
 from kube32_sim.client import DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, SERVICES
 from kube32_sim.clock import EPOCH, parse_time, rfc3339
 from tests.rules.conftest import MakeWorld
-from tests.rules.world import JsonObject, World, condition, events_of, is_ready, pods_of, taints
+from tests.rules.world import JsonObject, World, condition, events_of, is_ready, pods_of, record, taints
 from tests.support.objects import ENDPOINTS, pod, pod_spec, service
 
 UNREACHABLE = "node.kubernetes.io/unreachable"
@@ -303,17 +303,23 @@ async def test_n3_to_n9_the_whole_story_of_a_board_that_is_lost_and_found(world:
         return await ready_on() == node
 
     await world.until(runs_here, "the pod runs", 10)
-    await world.unplug(node)
+    nodes, pods = await record(world, NODES), await record(world, PODS)
     since = await world.now()
+    await world.unplug(node)
+
+    def marks(found: JsonObject) -> tuple[list[str], str]:
+        return list(taints(found)), condition(found, "Ready")["status"]
 
     async def marked(effects: list[str], status: str) -> bool:
-        found = await node_of(world, node)
-        return (condition(found, "Ready")["status"], list(taints(found))) == (status, effects)
+        return marks(await node_of(world, node)) == (effects, status)
+
+    async def was_unknown() -> bool:
+        return any(marks(state[node]) == (["NoSchedule"], "Unknown") for state in await nodes())
 
     async def runs_nowhere() -> bool:
-        return await ready_on() == ""
+        return any(not is_ready(state["p"]) for state in await pods())
 
-    await world.until(lambda: marked(["NoSchedule"], "Unknown"), "the node is Unknown", timings.lease + 1)
+    await world.until(was_unknown, "the node is Unknown", timings.lease + 1)
     await world.until(runs_nowhere, "the pod is not Ready", 1)
     await world.until(lambda: marked(["NoSchedule", "NoExecute"], "Unknown"), "NoExecute", timings.eviction + 1)
 

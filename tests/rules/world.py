@@ -5,12 +5,14 @@ A test written against `World` runs in both (mark it `everywhere`), each with ti
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+import asyncio
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from typing import Any, Protocol, TypeVar
 
-from kube32_sim.client import EVENTS, NODES, PODS, Client
+from kube32_sim.client import EVENTS, NODES, PODS, Client, Resource
 from kube32_sim.cluster import Cluster
+from tests.support.waiting import PATIENCE
 
 JsonObject = dict[str, Any]
 T = TypeVar("T")
@@ -91,6 +93,38 @@ class VirtualWorld:
 
 async def pods_of(world: World, namespace: str = "") -> list[JsonObject]:
     return (await world.client.list(PODS, namespace or world.namespace)).items
+
+
+async def record(world: World, resource: Resource) -> Callable[[], Awaitable[list[dict[str, JsonObject]]]]:
+    """Return a function that lists every state of a resource since this call, each as objects by name.
+
+    Unlike polling, this cannot miss a short-lived state.
+    """
+    start = await world.client.list(resource)
+
+    def by_name(items: list[JsonObject]) -> dict[str, JsonObject]:
+        return {item["metadata"]["name"]: item for item in items}
+
+    def versions(items: Iterable[JsonObject]) -> set[str]:
+        return {item["metadata"]["resourceVersion"] for item in items}
+
+    async def history() -> list[dict[str, JsonObject]]:
+        states, current = [by_name(start.items)], versions((await world.client.list(resource)).items)
+        watch = world.client.watch(resource, resource_version=start.resource_version)
+        async with asyncio.timeout(PATIENCE), watch as events:
+            while versions(states[-1].values()) != current:
+                event = await anext(events)
+                states.append(states[-1] | by_name([event.object]))
+                if event.type == "DELETED":
+                    del states[-1][event.object["metadata"]["name"]]
+        return states
+
+    return history
+
+
+def count_available(pods: dict[str, JsonObject]) -> int:
+    """Count the pods that are Ready and not terminating."""
+    return sum(is_ready(pod) and "deletionTimestamp" not in pod["metadata"] for pod in pods.values())
 
 
 async def events_of(world: World, name: str, reason: str = "") -> list[JsonObject]:

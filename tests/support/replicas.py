@@ -14,19 +14,25 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
+from kube32_sim.election import Election
 from tests.support.http import Http
 from tests.support.servers import put_away, ready_line, start_command
 from tests.support.waiting import NEVER, PATIENCE, until
 
 LEASE = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/kube32-sim"
-SHORT = (
-    *("--leader-elect-lease-duration", "2s"),
-    *("--leader-elect-renew-deadline", "1500ms"),
-    *("--leader-elect-retry-period", "300ms"),
+STABLE = (
+    *("--leader-elect-lease-duration", f"{2 * NEVER}s"),
+    *("--leader-elect-renew-deadline", f"{NEVER}s"),
+    *("--leader-elect-retry-period", "200ms"),
+    *("--not-ready-timeout", f"{NEVER}s"),
     *("--reconcile-interval", "100ms"),
 )
-LEASE_SECONDS, LONGEST_LOOK = 2.0, 0.3 * 2.2
-"""How long the lease of SHORT lasts, and the longest time between two looks at it."""
+"""Server options with which a slow machine loses neither a leader nor a node. See `expire_lease`."""
+
+ELECTION = Election(
+    leader_elect_lease_duration=2.0 * NEVER, leader_elect_renew_deadline=NEVER, leader_elect_retry_period=0.2
+)
+"""The same leader election settings for an in-process cluster."""
 
 
 class Replica:
@@ -87,9 +93,10 @@ class Replicas(list[Replica]):
         """Who runs the loops, as its log says."""
 
         def leading() -> list[Replica]:
-            return [one for one in self if one.running and _leads(one.log.read_text())]
+            leaders = [one for one in self if one.running and _leads(one.log.read_text())]
+            return leaders if len(leaders) == 1 else []
 
-        (found,) = until(leading, "somebody leads")
+        (found,) = until(leading, "exactly one replica leads")
         return found
 
     def others(self, one: Replica) -> list[Replica]:
@@ -121,6 +128,22 @@ def holder(client: Http) -> str:
     """Who has the lease; "" for nobody."""
     status, lease = client.request("GET", LEASE)
     return str(lease["spec"].get("holderIdentity", "")) if status == 200 else ""
+
+
+def expire_lease(client: Http) -> None:
+    """Shorten the lease of a killed or paused leader, and wait until another replica takes over."""
+    previous = holder(client)
+
+    def taken_over() -> bool:
+        lease = client.get(LEASE)
+        if lease["spec"]["holderIdentity"] != previous:
+            return True
+        if lease["spec"]["leaseDurationSeconds"] != 1:  # Repeated if a renewal was still in flight.
+            lease["spec"]["leaseDurationSeconds"] = 1
+            assert client.request("PUT", LEASE, lease)[0] in (200, 409)
+        return False
+
+    until(taken_over, "another replica takes over")
 
 
 class Story:
