@@ -104,9 +104,12 @@ def test_an_upgrade_that_fails(helm, kubectl):
     assert "UPGRADE FAILED" in helm.fails("upgrade", "lamp", CHART, *briefly, TOO_LARGE)
     assert history(helm) == ["deployed", "failed"]
     rolling_back = "--atomic" if helm.major < 4 else "--rollback-on-failure"
-    error = helm.fails("upgrade", "lamp", CHART, *waiting(helm, "--timeout=3s"), rolling_back, TOO_LARGE)
+    for seconds in (2, 8, 32):  # Helm uses one timeout for the upgrade, which must fail, and for the rollback.
+        error = helm.fails("upgrade", "lamp", CHART, *waiting(helm, f"--timeout={seconds}s"), rolling_back, TOO_LARGE)
+        if "error occurred while rolling back" not in error:
+            break
     assert "rolled back" in error
-    assert history(helm)[2:] == ["failed", "deployed"]
+    assert history(helm)[-2:] == ["failed", "deployed"]
     memory = "jsonpath={.spec.template.spec.containers[0].resources.requests.memory}"
     assert kubectl("get", "ds/lamp-agent", "-o", memory) == "32Ki"
     error = helm.fails("upgrade", "lamp", CHART, "--set=replicas=-1")

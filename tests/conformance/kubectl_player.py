@@ -16,23 +16,21 @@ import re
 import shlex
 import subprocess
 import tempfile
-import threading
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
-from tests.conformance.player import Result, Session
+from tests.conformance.player import Result, Session, extending_timeouts
 from tests.conformance.shapes import UUID
 from tests.conformance.shaping import substitute
-from tests.support.waiting import PATIENCE
+from tests.support.http import Http
+from tests.support.waiting import PATIENCE, until
 
 COMMANDS = Path(__file__).parent / "commands"
 RELEASE = 32
 """The minor version that the cases were recorded with: others say some things in other words."""
-
-HEAD_START = 2.0
-"""Seconds that a command runs before the writes of its `during` are made."""
 
 
 _RECENT = r"20(?!24)\d\d"
@@ -61,6 +59,7 @@ def load_commands() -> dict[str, dict[str, Any]]:
     return {f"kubectl/{file.stem}": json.loads(file.read_text(encoding="utf-8")) for file in files}
 
 
+@extending_timeouts
 def play_commands(case: Mapping[str, Any], url: str, kubectl: Path) -> Result:
     """What `player.play` answers, of a case of commands."""
     session = Session(case, url, "")
@@ -112,8 +111,7 @@ class Commands:
         }
 
     def _command(self, step: Mapping[str, Any], label: str) -> None:
-        with self._meanwhile(step.get("during", ())):
-            done = self._run(step)
+        done = self._run_with_writes(step) if step.get("during") else self._run(step)
         got: dict[str, Any] = {"exit": done.returncode}
         for stream, text in (("stdout", done.stdout), ("stderr", done.stderr)):
             if stream not in step.get("ignore", ()):
@@ -122,17 +120,23 @@ class Commands:
         differing = [line for what in got for line in differences(what, expected.get(what), got[what])]
         self._session.report(label, f"kubectl {step['run']}", differing)
 
-    @contextmanager
-    def _meanwhile(self, steps: Sequence[Mapping[str, Any]]) -> Iterator[None]:
-        """Makes the writes of `during` while a command runs."""
-        timer = threading.Timer(HEAD_START, lambda: [self._session.ask(step["request"]) for step in steps])
-        if steps:
-            timer.start()
-        try:
-            yield
-        finally:
-            if steps:
-                timer.join()
+    def _run_with_writes(self, step: Mapping[str, Any]) -> subprocess.CompletedProcess[str]:
+        """Run a command, and make the writes of `during` as soon as kubectl is waiting for them."""
+        watches = "apiserver_longrunning_requests"
+        until(lambda: self._sum_metric(watches) == 0, "earlier watches are closed")
+        # `wait --for=create` polls instead of watching.
+        metric = 'apiserver_request_total.*code="404"' if "--for=create" in step["run"] else watches
+        before = self._sum_metric(metric)
+        with ThreadPoolExecutor(1) as executor:
+            command = executor.submit(self._run, step)
+            until(lambda: command.done() or self._sum_metric(metric) > before, "kubectl is waiting")
+            for write in step["during"]:
+                self._session.ask(write["request"])
+            return command.result()
+
+    def _sum_metric(self, pattern: str) -> float:
+        with closing(Http(self._url)) as client:
+            return sum(map(float, re.findall(rf"^{pattern}.* (\S+)$", client.get("/metrics"), re.M)))
 
     def _run(self, step: Mapping[str, Any]) -> subprocess.CompletedProcess[str]:
         words = substitute(shlex.split(step["run"]), self._session.variables)

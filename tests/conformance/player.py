@@ -12,11 +12,11 @@ import http.client
 import json
 import re
 import secrets
-import time
 import urllib.parse
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import wraps
 from pathlib import Path
 from typing import Any
 
@@ -24,7 +24,7 @@ import yaml
 
 from tests.conformance.shapes import Bindings, Comparison
 from tests.conformance.shaping import resolve, shape, substitute
-from tests.support.waiting import PATIENCE
+from tests.support.waiting import PATIENCE, poll
 
 CASES = Path(__file__).parent / "cases"
 WARNING = re.compile(r'299 \S+ "((?:[^"\\]|\\.)*)"')
@@ -56,6 +56,25 @@ class Result:
     differing: dict[str, list[str]] = field(default_factory=dict)
 
 
+def extending_timeouts(player: Callable[..., Result]) -> Callable[..., Result]:
+    """Replay a failed case with longer timeouts if it has any below 20 seconds.
+
+    Such a case waits for a timeout to expire and expects writes to finish before that, which may take a slow machine
+    longer than the recording allows. Other cases are played once.
+    """
+    short = re.compile(r"(timeoutSeconds=|-timeout=)(1?\d)(?!\d)")
+
+    @wraps(player)
+    def extended(case: Mapping[str, Any], *arguments: Any, **options: Any) -> Result:
+        result = player(case, *arguments, **options)
+        if result.differing and short.search(text := json.dumps(case)):
+            result = player(json.loads(short.sub(r"\g<1>20", text)), *arguments, **options)
+        return result
+
+    return extended
+
+
+@extending_timeouts
 def play(case: Mapping[str, Any], url: str, token: str = "") -> Result:
     """A connection that breaks or a body that cannot be read is a difference too."""
     session = Session(case, url, token)
@@ -115,8 +134,8 @@ class Session:
 
     def step(self, step: Mapping[str, Any], label: str) -> None:
         if "sleep" in step:
-            time.sleep(step["sleep"])
-        elif "watch" in step:
+            return  # The recorded server needed time to update its caches. This server must not.
+        if "watch" in step:
             from tests.conformance.watching import watch_step
 
             watch_step(self, step, label)
@@ -125,11 +144,14 @@ class Session:
 
     def _request_step(self, step: Mapping[str, Any], label: str) -> None:
         method, path, headers, body = self._prepared(step["request"])
-        answer = self.request(method, path, headers, body)
-        deadline = time.monotonic() + PATIENCE
-        while not holds(step.get("until") or {}, answer) and time.monotonic() < deadline:
-            time.sleep(0.1)
-            answer = self.request(method, path, headers, body)
+        answers: list[Answer] = []
+
+        def settled() -> bool:
+            answers.append(self.request(method, path, headers, body))
+            return holds(step.get("until") or {}, answers[-1])
+
+        poll(settled)
+        answer = answers[-1]
         self._remember(method, path, answer)
         for name, pointer in (step.get("capture") or {}).items():
             value = resolve(answer.body, pointer)

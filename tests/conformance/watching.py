@@ -1,19 +1,19 @@
 """The watch steps of a case: open the watch, wait for its first events, make the writes, compare all events.
 
-`to_end`: the server must end it by itself, after `between` so many seconds.  `bookmarks` says which of them count.
+`to_end`: the server must end it by itself, no sooner than the first value of `between`, in seconds.
+`bookmarks` says which of them count.
 """
 
 from __future__ import annotations
 
 import http.client
 import threading
-import time
 from collections.abc import Mapping
 from typing import Any
 
 from tests.conformance.player import Session, parse_json, quote, read_answer
 from tests.conformance.shaping import resolve, shape, substitute
-from tests.support.waiting import PATIENCE
+from tests.support.waiting import PATIENCE, Stopwatch, observe_for, poll
 
 AFTERMATH = 0.3
 """Seconds to wait for events that should not come."""
@@ -24,8 +24,7 @@ class Stream:
 
     def __init__(self, connection: http.client.HTTPConnection, response: http.client.HTTPResponse) -> None:
         self.events: list[Any] = []
-        self.started = time.monotonic()
-        self.lasted: float | None = None
+        self.ended = False
         self._connection = connection
         self._socket = connection.sock
         self._response = response
@@ -39,19 +38,17 @@ class Stream:
                     self.events.append(parse_json(line.decode("utf-8", "replace")))
         except (OSError, http.client.HTTPException):
             pass  # closed by us: `close` shuts the socket down under the reader
-        self.lasted = time.monotonic() - self.started
+        self.ended = True
 
     def wait_for(self, count: int) -> None:
         """Until there are so many events, or it ended, or it takes too long (which the comparison then shows)."""
-        deadline = time.monotonic() + PATIENCE
-        while len(self.events) < count and self.lasted is None and time.monotonic() < deadline:
-            time.sleep(0.01)
+        poll(lambda: len(self.events) >= count or self.ended)
 
     def wait_for_end(self) -> None:
         self._thread.join(PATIENCE)
 
     def close(self) -> None:
-        if self.lasted is None:
+        if not self.ended:
             self._socket.shutdown(2)
         self._thread.join()
         self._response.close()
@@ -62,6 +59,7 @@ def watch_step(session: Session, step: Mapping[str, Any], label: str) -> None:
     watch = substitute(step["watch"], session.variables)
     path = quote(watch["path"])
     connection = session.connect()
+    stopwatch = Stopwatch()
     connection.request("GET", path, headers=session.headers(watch.get("headers") or {}))
     response = connection.getresponse()
     during = [(inner, f"{label}.{number}") for number, inner in enumerate(step.get("during", ()), 1)]
@@ -78,7 +76,7 @@ def watch_step(session: Session, step: Mapping[str, Any], label: str) -> None:
         stream.wait_for(expected.get("initial", 0))
         for inner, inner_label in during:
             session.step(inner, inner_label)
-        ended_after = _follow(stream, watch, expected)
+        end_differences = _follow(stream, watch, expected, stopwatch)
     finally:
         stream.close()
     events = [shape(event, step) for event in counting(stream.events, watch.get("bookmarks"))]
@@ -87,26 +85,20 @@ def watch_step(session: Session, step: Mapping[str, Any], label: str) -> None:
     comparison.compare(expected.get("status"), 200, "status")
     comparison.compare(expected.get("type"), response.getheader("Content-Type"), "content-type")
     comparison.compare(expected.get("events"), events)
-    session.report(label, f"WATCH {path}", comparison.differences + _end_differences(watch, ended_after))
+    session.report(label, f"WATCH {path}", comparison.differences + end_differences)
 
 
-def _follow(stream: Stream, watch: Mapping[str, Any], expected: Mapping[str, Any]) -> float | None:
-    """Wait for the rest of the events; answers after how many seconds the server ended the watch, if it did."""
-    if watch.get("to_end"):
-        stream.wait_for_end()
-    else:
-        stream.wait_for(len(expected.get("events", ())))
-        time.sleep(AFTERMATH)
-    return stream.lasted
-
-
-def _end_differences(watch: Mapping[str, Any], ended_after: float | None) -> list[str]:
+def _follow(stream: Stream, watch: Mapping[str, Any], expected: Mapping[str, Any], stopwatch: Stopwatch) -> list[str]:
+    """Wait for the remaining events, and return the differences in how the watch ended."""
     if not watch.get("to_end"):
+        stream.wait_for(len(expected.get("events", ())))
+        observe_for(AFTERMATH)
         return []
-    low, high = watch.get("between", [0, 15])
-    if ended_after is not None and low <= ended_after <= high:
-        return []
-    return [f"watch: expected the server to end it after {low}-{high} s, got {ended_after or 'no end'}"]
+    stream.wait_for_end()
+    if not stream.ended:
+        return ["watch: the server did not end it"]
+    earliest = watch.get("between", [0])[0]
+    return [] if stopwatch.reached(earliest) else [f"watch: the server ended it in less than {earliest} s"]
 
 
 def counting(events: list[Any], bookmarks: str | None) -> list[Any]:

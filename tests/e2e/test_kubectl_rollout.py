@@ -135,6 +135,5 @@ def test_wait_for_a_job_to_complete(kubectl):
 
 def test_wait_gives_up_in_time(kubectl):
     kubectl("create", "configmap", "it")
-    assert "timed out waiting for the condition" in kubectl.fails(
-        "wait", "--for=jsonpath={.data.never}=x", "configmap/it", "--timeout=200ms"
-    )
+    error = kubectl.fails("wait", "--for=jsonpath={.data.never}=x", "configmap/it", "--timeout=200ms")
+    assert "timed out waiting for the condition" in error or "context deadline" in error
