@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ssl
-import time
 from pathlib import Path
 from typing import Any
 
@@ -13,7 +12,7 @@ from cryptography import x509
 from kube32_sim.api.account_tokens import OF_THIS_PROCESS
 from kube32_sim.api.builtin import builtin_table
 from kube32_sim.client import Resource
-from kube32_sim.clock import VirtualClock
+from kube32_sim.clock import RealClock, VirtualClock
 from kube32_sim.cluster import Cluster
 from kube32_sim.http_client import HttpClient
 from kube32_sim.kept import own_authority, reached
@@ -105,7 +104,7 @@ def store() -> MemoryStore:
 
 async def test_an_authority_is_renewed_in_time_for_the_same_key() -> None:
     """Who has the certificate of before goes on trusting the server for as long as that is good itself."""
-    kept, now = store(), time.time()
+    kept, now = store(), RealClock().now()
     first = await own_authority(kept, now)
     assert await own_authority(kept, now + 8 * YEAR) == first
     later = await own_authority(kept, now + 9.5 * YEAR)
