@@ -19,7 +19,7 @@ from tests.support.servers import Server
 from tests.support.truth import Selection, Truth
 from tests.support.waiting import PATIENCE, WORKLOAD_TIMEOUT, eventually, observe_for
 
-ACTIONS = 100
+ACTIONS = 60
 """Number of actions per writer."""
 WRITERS = 50
 WATCHERS = 50

@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from kube32_sim.kubelet.board import RENEWALS, Pace
 
 from kube32_sim.kubelet import servers
+from kube32_sim.kubelet.agent import RENEWALS, Pace
 from tests.support.etcd import Etcd, fresh_prefix
 from tests.support.http import Http
 from tests.support.replicas import STABLE, Replica, expire_lease, running_replicas
@@ -74,7 +74,7 @@ def test_boards_fail_over_without_restarting_pods(tmp_path: Path, etcd: Etcd, nu
     with running_replicas(tmp_path, etcd.url + fresh_prefix(), 2, *STABLE, "--nodes", "0") as replicas:
         used, other = replicas
         log = tmp_path / "boards.log"
-        with boards(log, "--server", f"{used.url},{other.url}", "--node-lease-duration-seconds", "3"):
+        with boards(log, "--server", f"{used.url},{other.url}"):
             try:
                 _lose(used, other, log, number, replicas.leader())
             finally:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
-from inspect import isawaitable
+from inspect import iscoroutine
 from typing import TypeVar
 
 T = TypeVar("T")
@@ -55,7 +55,7 @@ async def eventually(condition: Callable[[], T | Awaitable[T]], what: str, patie
     stopwatch = Stopwatch()
     while True:
         result, interval = condition(), 0.001
-        if isawaitable(result):
+        if iscoroutine(result):
             result, interval = await result, 0.05  # These conditions send requests, so poll less often.
         if result:
             return result
