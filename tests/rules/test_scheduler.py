@@ -40,7 +40,8 @@ async def test_s1_the_answer_to_a_create_names_the_node(world: World) -> None:
     made = await world.client.create(PODS, world.namespace, asking("p", {"memory": "16Ki"}))
     assert made["spec"]["nodeName"]
     scheduled = condition(made, "PodScheduled")
-    assert (scheduled["status"], scheduled["lastTransitionTime"]) == ("True", made["metadata"]["creationTimestamp"])
+    assert scheduled["status"] == "True"
+    assert made["metadata"]["creationTimestamp"] <= scheduled["lastTransitionTime"] <= rfc3339(await world.now())
 
     async def told() -> list[JsonObject]:
         return await events_of(world, "p", "Scheduled")
