@@ -7,6 +7,7 @@ nothing else behind.
 from __future__ import annotations
 
 import gc
+import signal
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import AbstractContextManager
 from functools import partial
@@ -33,6 +34,12 @@ settings.register_profile(
     "reproducible", deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=True, database=None
 )
 settings.load_profile("reproducible")
+
+
+def pytest_sessionstart() -> None:
+    """Let subprocesses receive SIGINT. A shell starts background jobs with it ignored, which children inherit."""
+    if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
+        signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
 def pytest_collection_finish() -> None:
