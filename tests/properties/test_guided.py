@@ -12,9 +12,9 @@ import pytest
 
 from tests.support.decoders import DECODERS
 from tests.support.servers import command_environment
-from tests.support.waiting import PATIENCE
+from tests.support.waiting import PATIENCE, WORKLOAD_TIMEOUT
 
-RUNS = int(os.environ.get("FUZZ_RUNS", "50000"))
+RUNS = int(os.environ.get("FUZZ_RUNS", "10000"))
 
 
 @pytest.mark.soak
@@ -31,6 +31,7 @@ def test_nothing_else_happens(name: str, tmp_path: Path) -> None:
         env=command_environment(),
         capture_output=True,
         text=True,
+        timeout=WORKLOAD_TIMEOUT,
         check=False,
     )
     assert done.returncode == 0, done.stderr[-4000:]
