@@ -7,6 +7,7 @@ nothing else behind.
 from __future__ import annotations
 
 import gc
+import signal
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import AbstractContextManager
 from functools import partial
@@ -15,6 +16,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 import pytest_asyncio
+from hypothesis import HealthCheck, settings
 
 from tests.support.etcd import Etcd, running_etcd
 from tests.support.http import Http
@@ -26,6 +28,18 @@ if TYPE_CHECKING:
 
 
 FAST = ("--reconcile-interval", "100ms", "--lease-check-interval", "100ms")
+
+# Property tests must not depend on the machine's speed, on randomness or on earlier runs.
+settings.register_profile(
+    "reproducible", deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=True, database=None
+)
+settings.load_profile("reproducible")
+
+
+def pytest_sessionstart() -> None:
+    """Let subprocesses receive SIGINT. A shell starts background jobs with it ignored, which children inherit."""
+    if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
+        signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
 def pytest_collection_finish() -> None:

@@ -170,7 +170,7 @@ def test_ctrl_c_ends_an_advance_and_time_stands_again(virtual: Server, now: Call
     with advancing(virtual, subprocess.PIPE) as process:
         until(lambda: now() > before, "time passes")
         process.send_signal(signal.SIGINT)
-        said = process.communicate(timeout=60)
+        said = process.communicate(timeout=PATIENCE)
         assert (process.returncode, said) == (130, ("", ""))
     until(lambda: stands(now), "time stands")
 
@@ -187,7 +187,7 @@ def test_advance_shows_progress_on_a_terminal(
         while b"seconds:" not in seen:
             seen += os.read(master, 4096)  # which fails when the process ends
         process.send_signal(signal.SIGINT)
-        assert process.wait(timeout=60) == 130
+        assert process.wait(timeout=PATIENCE) == 130
     os.close(master)
     until(lambda: stands(now), "time stands")
 

@@ -11,9 +11,10 @@ from tests.support import programs
 from tests.support.helm import Helm, remarks
 from tests.support.kubectl import Kubectl
 from tests.support.servers import Server
+from tests.support.waiting import PATIENCE
 
 CHART = str(Path(__file__).parent / "chart")
-PATIENT = ("--wait", "--timeout=20s")
+PATIENT = ("--wait", f"--timeout={PATIENCE}s")
 TOO_LARGE = "--set=memory=64Mi"
 """What no board has room for: the pods of such an upgrade stay Pending."""
 
@@ -43,7 +44,7 @@ def test_a_release_from_installation_to_removal(helm, kubectl):
     assert helm.quietly("version", "--template={{.Version}}").startswith(f"v{helm.major}.")
     patient = PATIENT if helm.major >= 4 else ()
     told = helm.quietly("install", "lamp", CHART, *patient)
-    kubectl("rollout", "status", "deploy/lamp", "--timeout=20s")
+    kubectl("rollout", "status", "deploy/lamp")
     assert "STATUS: deployed" in told
     assert "lamp blinks on 2 boards." in told
     assert kubectl("get", "deploy/lamp", "-o", "jsonpath={.status.readyReplicas}") == "2"
@@ -63,7 +64,7 @@ def test_a_release_from_installation_to_removal(helm, kubectl):
     assert "it blinks" in helm.quietly("test", "lamp", "--logs")
 
     helm.quietly("upgrade", "lamp", CHART, *patient, "--set=greeting=bye,replicas=3")
-    kubectl("rollout", "status", "deploy/lamp", "--timeout=20s")
+    kubectl("rollout", "status", "deploy/lamp")
     assert kubectl.json("get", "configmap/lamp")["data"]["greeting"] == "bye"
     assert kubectl("get", "deploy/lamp", "-o", "jsonpath={.status.readyReplicas}") == "3"
     helm.quietly("rollback", "lamp", "1", *patient)
@@ -95,9 +96,12 @@ def test_an_upgrade_that_fails(helm, kubectl):
     assert "UPGRADE FAILED" in helm.fails("upgrade", "lamp", CHART, *briefly, TOO_LARGE)
     assert history(helm) == ["deployed", "failed"]
     rolling_back = "--atomic" if helm.major < 4 else "--rollback-on-failure"
-    error = helm.fails("upgrade", "lamp", CHART, *waiting(helm, "--timeout=3s"), rolling_back, TOO_LARGE)
+    for seconds in (2, 8, 32):  # Helm uses one timeout for the upgrade, which must fail, and for the rollback.
+        error = helm.fails("upgrade", "lamp", CHART, *waiting(helm, f"--timeout={seconds}s"), rolling_back, TOO_LARGE)
+        if "error occurred while rolling back" not in error:
+            break
     assert "rolled back" in error
-    assert history(helm)[2:] == ["failed", "deployed"]
+    assert history(helm)[-2:] == ["failed", "deployed"]
     memory = "jsonpath={.spec.template.spec.containers[0].resources.requests.memory}"
     assert kubectl("get", "ds/lamp-agent", "-o", memory) == "32Ki"
     error = helm.fails("upgrade", "lamp", CHART, "--set=replicas=-1")

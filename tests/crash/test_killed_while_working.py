@@ -157,11 +157,11 @@ async def check_the_end(url: str, wanted: Wanted) -> None:
         for name in sorted({each["metadata"]["name"] for each in (await client.list(DEPLOYMENTS)).items}):
             if name not in wanted.deployments:
                 await gone(client.delete(DEPLOYMENTS, "default", name))
-        complaints = [""]
-        async with asyncio.timeout(60):
-            while complaints:
-                complaints = await differences(client, wanted)
-                await asyncio.sleep(0.05)
+
+        async def converged() -> bool:
+            return not await differences(client, wanted)
+
+        await eventually(converged, "the cluster reaches the desired state")
 
 
 async def differences(client: Client, wanted: Wanted) -> list[str]:

@@ -5,18 +5,19 @@ from __future__ import annotations
 import re
 import shlex
 import signal
-import socket
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from pathlib import Path
 
 import pytest
 
 from tests.support.documents import Command, blocks, commands, run, timeless, user_environment
 from tests.support.etcd import running_etcd
-from tests.support.replicas import SHORT
+from tests.support.http import Http
+from tests.support.ports import reserve_port
+from tests.support.replicas import STABLE, expire_lease
 from tests.support.servers import CLONE, put_away, ready_line, start_command
-from tests.support.waiting import until
+from tests.support.waiting import PATIENCE, until
 
 DOCUMENT = (CLONE / "docs/scaling.md").read_text(encoding="utf-8")
 EXAMPLE = DOCUMENT.split("## Three replicas")[1].split("## Measured")[0]
@@ -24,17 +25,11 @@ COUNT = 3
 """Of boards, in each of the two processes."""
 
 
-def free_ports(count: int) -> list[int]:
-    with ExitStack() as stack:
-        taken = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
-        return [each.getsockname()[1] for each in taken]
-
-
 class Page:
     """The example with what is different here: ports, the folder, and how many boards there are."""
 
     def __init__(self, folder: Path, etcd: int) -> None:
-        ports = dict(zip(("6443", "6444", "6445"), map(str, free_ports(3)), strict=True))
+        ports = {port: str(reserve_port()) for port in ("6443", "6444", "6445")}
         self._other = ports | {"2379": str(etcd), "500": str(COUNT), "1000": str(2 * COUNT), "/tmp": str(folder)}
         self.etcd, self.servers, self.boards = (block.splitlines() for block in blocks(self.here(EXAMPLE), "sh"))
         self.commands = commands(self.here(EXAMPLE))
@@ -63,12 +58,12 @@ def page(tmp_path: Path) -> Iterator[Page]:
 def test_the_example(page: Page, tmp_path: Path) -> None:
     assert page.etcd[0].startswith("etcd --data-dir")
     with ExitStack() as stack:
-        servers = []
+        servers, urls = [], []
         for number, line in enumerate(page.servers):
             log = tmp_path / f"server-{number}.log"
-            servers.append(start_command([*words(line), *SHORT], log))
+            servers.append(start_command([*words(line), *STABLE], log))
             stack.callback(put_away, servers[-1])
-            ready_line(servers[-1], log)
+            urls.append(ready_line(servers[-1], log))
             until(lambda: "became leader" in (tmp_path / "server-0.log").read_text(), "the first leads")
         for number, line in enumerate(page.boards):
             log = tmp_path / f"boards-{number}.log"
@@ -81,10 +76,12 @@ def test_the_example(page: Page, tmp_path: Path) -> None:
         environment = user_environment(tmp_path, tmp_path / "kube32-one")
         _follow(page.commands[:killed], environment)
         servers[0].send_signal(signal.SIGKILL)
+        with closing(Http(urls[1])) as client:
+            expire_lease(client)
         _follow(page.commands[killed:], environment)
         for number, process in enumerate(servers[1:], 1):
             process.send_signal(signal.SIGTERM)
-            assert process.wait(timeout=60) == 0
+            assert process.wait(timeout=PATIENCE) == 0
             assert "Traceback" not in (tmp_path / f"server-{number}.log").read_text()
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import signal
 from collections.abc import Iterator
 from contextlib import ExitStack
 from datetime import datetime, timedelta
@@ -12,7 +13,7 @@ from typing import Any
 import pytest
 
 from tests.support.kubectl import Kubectl
-from tests.support.operators import OPERATORS, PATIENCE, Operator, kubeconfig_of, running_operator
+from tests.support.operators import OPERATORS, Operator, kubeconfig_of, running_operator
 from tests.support.waiting import until
 
 FLEET = OPERATORS / "fleet"
@@ -49,9 +50,11 @@ def test_two_replicas_of_which_one_leads(admin: Kubectl, kubeconfig: Path) -> No
         for identity in "ab":
             operator = running_operator(kubeconfig, CONTROLLER, "--identity", identity, log=identity)
             replicas[identity] = running.enter_context(operator)
-        leader = until(lambda: lease(admin).get("holderIdentity", ""), "one leads", PATIENCE)
+        leader = until(lambda: lease(admin).get("holderIdentity", ""), "one leads")
         other = "ab".replace(leader, "")
         replicas[other].says(f"lease held by {leader} and has not expired")
+        replicas[other].process.send_signal(signal.SIGSTOP)  # It must not take over before the lease is inspected.
+        running.callback(replicas[other].process.send_signal, signal.SIGCONT)
         admin("create", "-f", str(FLEET / "lamps.yaml"))
         admin("wait", "fleet/lamps", "--for=jsonpath={.status.ready}=3")
         made = {"configmap/lamps-groups", "deployment.apps/lamps-esp32-c3", "deployment.apps/lamps-esp32-s3"}
@@ -62,19 +65,18 @@ def test_two_replicas_of_which_one_leads(admin: Kubectl, kubeconfig: Path) -> No
         admin("patch", "fleet", "lamps", "--type=merge", "-p", json.dumps({"spec": {"groups": groups}}))
         left = lease(admin)
         assert left["holderIdentity"] == leader, "nothing was released"
+        replicas[other].process.send_signal(signal.SIGCONT)
         replicas[other].says(f"{other} leads")
         taken = lease(admin)
         assert taken["holderIdentity"] == other
         waited = time_of(taken["acquireTime"]) - time_of(left["renewTime"])
         assert waited > timedelta(seconds=left["leaseDurationSeconds"])
-        until(
-            lambda: names(admin, "deployments") == {"deployment.apps/lamps-esp32-s3"}, "the other reconciles", PATIENCE
-        )
+        until(lambda: names(admin, "deployments") == {"deployment.apps/lamps-esp32-s3"}, "the other reconciles")
         admin("wait", "fleet/lamps", "--for=jsonpath={.status.ready}=1")
         admin("wait", "fleet/lamps", "--for=jsonpath={.status.observedGeneration}=2")
 
         admin("delete", "fleet", "lamps")
-        until(lambda: not names(admin, "configmaps,deployments,pods"), "what it owned is collected", PATIENCE)
+        until(lambda: not names(admin, "configmaps,deployments,pods"), "what it owned is collected")
 
 
 def test_without_its_verb_nobody_leads(admin: Kubectl, kubeconfig: Path) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import signal
-import socket
 import subprocess
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager, closing, contextmanager
@@ -13,18 +12,13 @@ from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from tests.support.loop_time import pace_event_loop
+from tests.support.ports import reserve_port
 from tests.support.programs import ETCD
 from tests.support.waiting import PATIENCE, until
 
 if TYPE_CHECKING:
     from kube32_sim.storage.etcd.store import EtcdStore  # a test of one small module does not pay for gRPC
-
-
-def _free_port() -> int:
-    with socket.socket() as taken:
-        taken.bind(("127.0.0.1", 0))
-        port: int = taken.getsockname()[1]
-        return port
 
 
 class Etcd:
@@ -33,7 +27,7 @@ class Etcd:
     def __init__(self, directory: Path, tls: Sequence[str] = ()) -> None:
         self.directory = directory
         self._tls = tls
-        self.port, self._peer, self._health = _free_port(), _free_port(), _free_port()
+        self.port, self._peer, self._health = reserve_port(), reserve_port(), reserve_port()
         self._process: subprocess.Popen[bytes] | None = None
 
     @property
@@ -69,7 +63,7 @@ class Etcd:
         assert self._process is not None
         assert self._process.poll() is None, (self.directory / "etcd.log").read_text(errors="replace")
         try:
-            with closing(HTTPConnection("127.0.0.1", self._health, timeout=1)) as connection:
+            with closing(HTTPConnection("127.0.0.1", self._health, timeout=PATIENCE)) as connection:
                 connection.request("GET", "/health")
                 return connection.getresponse().status == 200
         except (OSError, HTTPException):
@@ -121,6 +115,7 @@ class Stores:
         from kube32_sim.storage.etcd.store import EtcdStore
 
         store = await EtcdStore.open(builtin_table(), RealClock(), [self.etcd.endpoint], self.prefix, **options)
+        store._etcd.patience = PATIENCE
         self._open.append(store)
         return store
 
@@ -146,6 +141,7 @@ def fresh_prefix() -> str:
 @asynccontextmanager
 async def stores_on(etcd: Etcd) -> AsyncIterator[Stores]:
     """On a fresh prefix."""
+    pace_event_loop()
     made = Stores(etcd, fresh_prefix())
     try:
         yield made

@@ -67,7 +67,7 @@ class Kubectl:
             text=True,
             env=self._environment(environment),
             cwd=self.home,
-            timeout=60,
+            timeout=PATIENCE,
         )
 
     @contextmanager
@@ -93,6 +93,8 @@ class Kubectl:
                 lines.join()
 
     def _command(self, arguments: tuple[str, ...]) -> list[str]:
+        if arguments[:1] == ("wait",):  # Replace kubectl's default of 30s. A later --timeout takes precedence.
+            arguments = ("wait", f"--timeout={PATIENCE}s", *arguments[1:])
         return [
             self.binary or DEFAULT_KUBECTL.path(),
             f"--kubeconfig={self.kubeconfig}",
