@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, fields
 from functools import partial
 from typing import Any
 
-from kube32_sim.option_fields import flag
+from kube32_sim.option_fields import flag, invalid_value
 
 JITTER = 1.2
 """Candidates wait up to this much of the retry period longer (client-go's JitterFactor)."""
@@ -23,34 +23,50 @@ class Election:
     """Each field is an option of the same name; durations are seconds.  Raises ValueError."""
 
     leader_elect: bool | None = _option(
-        None, "replicas that share a store elect one that runs loops and boards", "true with etcd"
+        None, "Elect one of the replicas that share an etcd to run the controllers and nodes.", "true with etcd"
     )
     leader_elect_lease_duration: float = _option(
-        15.0, "time without renewal after which others take the lead; whole seconds", "15s"
+        15.0, "Time without a renewal after which another replica can become leader, in whole seconds.", "15s"
     )
-    leader_elect_renew_deadline: float = _option(10.0, "time without renewal after which the leader gives up", "10s")
-    leader_elect_retry_period: float = _option(2.0, "time between two looks at the lease, or renewals of it", "2s")
-    leader_elect_resource_name: str = _option("kube32-sim", "name of the Lease", "kube32-sim")
-    leader_elect_resource_namespace: str = _option("kube-system", "its namespace", "kube-system")
+    leader_elect_renew_deadline: float = _option(
+        10.0, "Time without a successful renewal after which the leader steps down.", "10s"
+    )
+    leader_elect_retry_period: float = _option(2.0, "Interval between attempts to acquire or renew the Lease.", "2s")
+    leader_elect_resource_name: str = _option("kube32-sim", "Name of the leader election Lease.", "kube32-sim")
+    leader_elect_resource_namespace: str = _option(
+        "kube-system", "Namespace of the leader election Lease.", "kube-system"
+    )
 
     def __post_init__(self) -> None:
         lease, deadline = self.leader_elect_lease_duration, self.leader_elect_renew_deadline
         retry = self.leader_elect_retry_period
         if lease < 1 or lease != int(lease):
-            raise ValueError(f"--leader-elect-lease-duration: {lease:g}s is no whole number of seconds, 1 or more")
+            raise ValueError(
+                invalid_value(
+                    "--leader-elect-lease-duration", f"{lease:g}s", "must be a whole number of seconds, at least 1"
+                )
+            )
         if lease <= deadline:
             raise ValueError(
-                f"--leader-elect-lease-duration: {lease:g}s is not longer than "
-                f"--leader-elect-renew-deadline {deadline:g}s"
+                invalid_value(
+                    "--leader-elect-lease-duration",
+                    f"{lease:g}s",
+                    f"must be longer than --leader-elect-renew-deadline ({deadline:g}s)",
+                )
             )
-        if retry <= 0 or deadline <= JITTER * retry:
+        if retry <= 0:
+            raise ValueError(invalid_value("--leader-elect-retry-period", f"{retry:g}s", "must be positive"))
+        if deadline <= JITTER * retry:
             raise ValueError(
-                f"--leader-elect-renew-deadline: {deadline:g}s is not longer than {JITTER} times "
-                f"--leader-elect-retry-period {retry:g}s"
+                invalid_value(
+                    "--leader-elect-renew-deadline",
+                    f"{deadline:g}s",
+                    f"must be longer than {JITTER} times --leader-elect-retry-period ({retry:g}s)",
+                )
             )
         for name in ("leader_elect_resource_name", "leader_elect_resource_namespace"):
             if not getattr(self, name):
-                raise ValueError(f"{flag(name)}: is empty")
+                raise ValueError(invalid_value(flag(name), "", "must not be empty"))
 
 
 def add_election(group: argparse._ArgumentGroup, duration: Callable[[str], float]) -> None:
@@ -61,7 +77,7 @@ def add_election(group: argparse._ArgumentGroup, duration: Callable[[str], float
         if option.default is None:
             add(type=_truth, metavar="BOOL", nargs="?", const=True)
         elif isinstance(option.default, float):
-            add(type=duration, metavar="D")
+            add(type=duration, metavar="DURATION")
         else:
             add(metavar="NAME")
 
@@ -72,7 +88,7 @@ def _truth(text: str) -> bool:
         return True
     if text.lower() in ("false", "f", "0"):
         return False
-    raise argparse.ArgumentTypeError(f"{text!r} is neither true nor false")
+    raise argparse.ArgumentTypeError("must be true or false")
 
 
 DEFAULTS = Election()

@@ -14,16 +14,16 @@ class EtcdAccess:
     """Each field is an option of the same name; without any, etcd is spoken to without TLS.  Raises ValueError."""
 
     etcd_cafile: Path | None = field(
-        default=None, metadata={"text": "speak TLS with etcd, whose certificate is of these authorities (PEM)"}
+        default=None, metadata={"text": "Connect to etcd over TLS and verify it against this PEM CA bundle."}
     )
-    etcd_certfile: Path | None = field(default=None, metadata={"text": "and show etcd this certificate (PEM)"})
-    etcd_keyfile: Path | None = field(default=None, metadata={"text": "the certificate's private key (PEM)"})
+    etcd_certfile: Path | None = field(default=None, metadata={"text": "PEM client certificate for etcd."})
+    etcd_keyfile: Path | None = field(default=None, metadata={"text": "PEM private key for --etcd-certfile."})
 
     def __post_init__(self) -> None:
         if (self.etcd_certfile is None) != (self.etcd_keyfile is None):
-            raise ValueError("--etcd-certfile and --etcd-keyfile: give both or neither")
+            raise ValueError("--etcd-certfile and --etcd-keyfile must be used together")
         if self.etcd_certfile is not None and self.etcd_cafile is None:
-            raise ValueError("--etcd-certfile: needs --etcd-cafile, by which etcd is known")
+            raise ValueError("--etcd-certfile requires --etcd-cafile")
 
     @property
     def given(self) -> bool:

@@ -15,6 +15,7 @@ from kube32_sim.election import Election
 from kube32_sim.etcd_access import PLAIN, EtcdAccess
 from kube32_sim.hosts import is_loopback, spelled
 from kube32_sim.limits import DEFAULTS, Limits
+from kube32_sim.option_fields import invalid_value, one_of
 
 LOOPS = (
     "scheduler",
@@ -49,8 +50,6 @@ AUTHORIZATION_MODES = ("AlwaysAllow", "RBAC", "AlwaysDeny")
 """What `--authorization-mode` knows."""
 ETCD_PREFIX = "kube32-sim"
 """Of keys in etcd unless the store's address says another."""
-_OTHER_MODES = ("ABAC", "Node", "Webhook")
-"""What kube-apiserver knows besides."""
 
 KUBECONFIG = Path("~/.kube/kube32-sim")
 """Where `serve` writes its kubeconfig unless told otherwise."""
@@ -75,7 +74,7 @@ def selected_loops(selection: str) -> frozenset[str]:
         return frozenset()
     for word in words:
         if word != "*" and word.removeprefix("-") not in LOOPS:
-            raise OptionError(f"--controllers: unknown controller {word!r}; there are: {', '.join(LOOPS)}")
+            raise OptionError(invalid_value("--controllers", word, one_of(LOOPS)))
     off = {word[1:] for word in words if word.startswith("-")}
     on = set(LOOPS) - off if "*" in words else set()
     return frozenset(on | {word for word in words if word in LOOPS})
@@ -85,17 +84,11 @@ def authorization_modes(selection: str) -> tuple[str, ...]:
     """The modes of an `--authorization-mode` list, in the order in which they are asked."""
     modes = [word.strip() for word in selection.split(",")]
     for mode in modes:
-        if mode in _OTHER_MODES:
-            more = "; nodes that call as system:nodes get a binding of the ClusterRole system:node" * (mode == "Node")
-            raise OptionError(
-                f"--authorization-mode: {mode} is not supported, only {', '.join(AUTHORIZATION_MODES)}{more}"
-            )
         if mode not in AUTHORIZATION_MODES:
-            raise OptionError(
-                f"--authorization-mode: {mode!r} is not a valid mode; there are: {', '.join(AUTHORIZATION_MODES)}"
-            )
+            hint = "; to authorize nodes, bind the ClusterRole system:node to the group system:nodes" * (mode == "Node")
+            raise OptionError(invalid_value("--authorization-mode", mode, one_of(AUTHORIZATION_MODES) + hint))
         if modes.count(mode) > 1:
-            raise OptionError(f"--authorization-mode: {mode} is there twice")
+            raise OptionError(invalid_value("--authorization-mode", selection, f"{mode} must be listed only once"))
     return tuple(modes)
 
 
@@ -120,25 +113,29 @@ def store_place(url: str) -> StorePlace:
     scheme, colon, rest = url.partition(":")
     if scheme == "sqlite" and colon:
         if not rest or rest.endswith("/"):
-            raise OptionError(f"--store: {url!r} names no file; say sqlite:PATH")
+            raise OptionError(invalid_value("--store", url, "must name a file, as in sqlite:PATH"))
         if rest == ":memory:":
-            raise OptionError(f"--store: {url!r} would be a file of that name; say memory, or sqlite:./:memory:")
+            raise OptionError(invalid_value("--store", url, "use memory, or sqlite:./:memory: for a file of that name"))
         return StorePlace("sqlite", path=Path(rest).expanduser())
     if scheme == "etcd" and rest.startswith("//"):
         hosts, _, prefix = rest[2:].partition("/")
         prefix = "/".join(part for part in prefix.split("/") if part)
         endpoints = tuple(_endpoint(url, host) for host in hosts.split(","))
         return StorePlace("etcd", endpoints=endpoints, prefix=f"/{prefix or ETCD_PREFIX}")
-    raise OptionError(f"--store: {url!r} is none of memory, sqlite:PATH and etcd://HOST:PORT[,HOST:PORT...][/PREFIX]")
+    raise OptionError(
+        invalid_value("--store", url, "must be memory, sqlite:PATH or etcd://HOST:PORT[,HOST:PORT...][/PREFIX]")
+    )
 
 
 def _endpoint(url: str, text: str) -> tuple[str, int]:
     if "@" in text:  # not repeated: it may be a password
-        raise OptionError("--store: etcd is spoken to without user and password; say etcd://HOST:PORT")
+        raise OptionError(
+            "invalid value for --store: etcd usernames and passwords are not supported; use etcd://HOST:PORT"
+        )
     host, _, port = text.rpartition(":")
     host = host.removeprefix("[").removesuffix("]")
     if not host or not _is_number(port) or not 1 <= int(port) <= 65535:
-        raise OptionError(f"--store: {text!r} in {url!r} is no HOST:PORT of an etcd member")
+        raise OptionError(invalid_value("--store", url, f'etcd endpoint "{text}" must be HOST:PORT'))
     return host, int(port)
 
 
@@ -148,13 +145,15 @@ def mixed_boards(text: str) -> dict[str, int]:
     for word in text.split(","):
         kind, equals, number = (part.strip() for part in word.partition("="))
         if not equals:
-            raise OptionError(f"--nodes: {text!r} is neither a number nor a mix like esp32-s3=20,esp32-c3=5")
+            raise OptionError(
+                invalid_value("--nodes", text, "must be a number or a list such as esp32-s3=20,esp32-c3=5")
+            )
         if kind not in BOARDS:
-            raise OptionError(f"--nodes: unknown board {kind!r}; there are: {', '.join(BOARDS)}")
+            raise OptionError(invalid_value("--nodes", text, f'node type "{kind}" {one_of(BOARDS)}'))
         if kind in mix:
-            raise OptionError(f"--nodes: {kind} is there twice")
+            raise OptionError(invalid_value("--nodes", text, f"{kind} must be listed only once"))
         if not _is_number(number):
-            raise OptionError(f"--nodes: {number!r} is no number of {kind} boards")
+            raise OptionError(invalid_value("--nodes", text, f"the {kind} count must be a non-negative integer"))
         mix[kind] = int(number)
     return mix
 
@@ -274,9 +273,13 @@ class ServeOptions:
         try:
             network = ipaddress.IPv4Network(self.service_cluster_ip_range)
         except ValueError as error:
-            raise OptionError(f"--service-cluster-ip-range: {error}") from None
+            raise OptionError(
+                invalid_value(
+                    "--service-cluster-ip-range", self.service_cluster_ip_range, f"must be an IPv4 CIDR ({error})"
+                )
+            ) from None
         if not 12 <= network.prefixlen <= 28:
-            raise OptionError(f"--service-cluster-ip-range: {network} is not between a /12 and a /28")
+            raise OptionError(invalid_value("--service-cluster-ip-range", network, "must be between a /12 and a /28"))
         return network
 
     @property
@@ -285,93 +288,97 @@ class ServeOptions:
         text = self.service_node_port_range
         low, dash, high = text.partition("-")
         if not (dash and low.isdecimal() and high.isdecimal() and 1 <= int(low) <= int(high) <= 65535):
-            raise OptionError(f"--service-node-port-range: {text!r} is no range like 30000-32767")
+            raise OptionError(invalid_value("--service-node-port-range", text, "must be a range such as 30000-32767"))
         return range(int(low), int(high) + 1)
 
 
 def _check_numbers(options: ServeOptions) -> None:
     if not 0 <= options.port <= 65535:
-        raise OptionError(f"--port: {options.port} is not between 0 and 65535")
+        raise OptionError(invalid_value("--port", options.port, "must be between 0 and 65535"))
     if options.default_toleration_seconds < 0:
-        raise OptionError(f"--default-toleration-seconds: {options.default_toleration_seconds} is less than 0")
+        raise OptionError(
+            invalid_value("--default-toleration-seconds", options.default_toleration_seconds, "must be at least 0")
+        )
     for option, seconds in (
         ("--reconcile-interval", options.reconcile_interval),
         ("--lease-check-interval", options.lease_check_interval),
     ):
         if seconds < 0.01:
-            raise OptionError(f"{option}: shorter than 10ms")
+            raise OptionError(invalid_value(option, f"{seconds:g}s", "must be at least 10ms"))
 
 
 def _check_boards(options: ServeOptions) -> None:
     if options.board is not None and options.board not in BOARDS:
-        raise OptionError(f"--board: unknown board {options.board!r}; there are: {', '.join(BOARDS)}")
+        raise OptionError(invalid_value("--board", options.board, one_of(BOARDS)))
     count = _count(options.nodes)
     if isinstance(count, int):
         most = MOST_LINUX if options.board == LINUX else MOST_BOARDS
         if not 0 <= count <= most:
-            raise OptionError(f"--nodes: {count} is {'less than 0' if count < 0 else f'more than {most}'}")
+            raise OptionError(invalid_value("--nodes", count, f"must be between 0 and {most}"))
         return
     mix = mixed_boards(count)
     if options.board is not None:
-        raise OptionError(f"--board: not together with a mix of boards (--nodes {options.nodes})")
+        raise OptionError(f"--board cannot be used when --nodes lists node types ({options.nodes})")
     share = MOST_BOARDS // sum(kind != LINUX for kind in BOARDS)
     for kind, many in mix.items():
         most = MOST_LINUX if kind == LINUX else share
         if many > most:
-            raise OptionError(f"--nodes: {many} of {kind} are more than {most}, the most of one kind in a mix")
+            raise OptionError(invalid_value("--nodes", count, f"the {kind} count must be at most {most}"))
 
 
 def check_pace(lease: int, report: float) -> None:
     """What boards take for their leases' duration and the time between two reports (seconds)."""
     if lease < 1:
-        raise OptionError(f"--node-lease-duration-seconds: {lease} is less than 1")
+        raise OptionError(invalid_value("--node-lease-duration-seconds", lease, "must be at least 1"))
     if report < 0.1:
-        raise OptionError("--node-status-update-frequency: shorter than 100ms")
+        raise OptionError(invalid_value("--node-status-update-frequency", f"{report:g}s", "must be at least 100ms"))
 
 
 def _check_words(options: ServeOptions) -> None:
     profile = options.scheduler_profile
     if profile not in SCHEDULER_PROFILES:
-        raise OptionError(f"--scheduler-profile: {profile!r} is none; there are: {', '.join(SCHEDULER_PROFILES)}")
+        raise OptionError(invalid_value("--scheduler-profile", profile, one_of(SCHEDULER_PROFILES)))
     if profile != SCHEDULER_PROFILES[0] and "scheduler" not in options.loops:
-        raise OptionError(f"--scheduler-profile: {profile} needs the scheduler, which --controllers switches off")
+        raise OptionError(f"--scheduler-profile {profile} requires the scheduler, which --controllers disables")
     if options.clock not in ("real", "virtual"):
-        raise OptionError(f"--clock: {options.clock!r} is neither real nor virtual")
+        raise OptionError(invalid_value("--clock", options.clock, "must be one of real, virtual"))
 
 
 def _check_replicas(options: ServeOptions) -> None:
     if options.store_place.kind != "etcd":
         if options.etcd.given:
-            raise OptionError(f"--etcd-cafile: --store {options.store} is no etcd; say etcd://HOST:PORT")
+            raise OptionError(f"--etcd-cafile requires --store etcd://HOST:PORT, not {options.store}")
         if options.elects:
-            raise OptionError(
-                f"--leader-elect: with --store {options.store} there is no other replica; only those on one etcd elect"
-            )
+            raise OptionError(f"--leader-elect requires --store etcd://HOST:PORT, not {options.store}")
         return
     if options.clock == "virtual":
-        raise OptionError("--clock: replicas on one etcd have no virtual clock in common; use sqlite:PATH, or memory")
+        raise OptionError("--clock virtual cannot be shared by etcd replicas; use --store memory or sqlite:PATH")
     if options.seed is not None:
-        raise OptionError("--seed: replicas on one etcd would all make the same names and uids; leave it out")
+        raise OptionError("--seed cannot be used with etcd: all replicas would generate the same names and UIDs")
 
 
 def _check_access(options: ServeOptions) -> None:
     if (options.tls_cert is None) != (options.tls_key is None):
-        raise OptionError("--tls-cert and --tls-key: give both or neither")
+        raise OptionError("--tls-cert and --tls-key must be used together")
     if options.tls_self_signed and options.tls_cert is not None:
-        raise OptionError("--tls-self-signed: not together with --tls-cert")
+        raise OptionError("--tls-self-signed cannot be used with --tls-cert")
     if options.client_ca_file is not None and not options.tls:
-        raise OptionError("--client-ca-file: needs TLS; add --tls-self-signed, or --tls-cert and --tls-key")
+        raise OptionError("--client-ca-file requires TLS; add --tls-self-signed, or --tls-cert and --tls-key")
     _check_hosts(options)
 
 
 def _check_hosts(options: ServeOptions) -> None:
     if not options.host.strip():
-        raise OptionError("--host: no address; 0.0.0.0 is every one of this machine, :: those of IPv6 too")
+        raise OptionError(
+            invalid_value("--host", options.host, "must not be empty; use 0.0.0.0 or :: for all addresses")
+        )
     for host in options.allowed_hosts:
         if not spelled(host):
-            raise OptionError(f"--allowed-host: {host!r} is no name or address of a machine, without scheme and port")
+            raise OptionError(
+                invalid_value("--allowed-host", host, "must be a hostname or IP address without scheme or port")
+            )
     if not is_loopback(options.host) and not options.authenticated and not options.allow_anonymous:
         raise OptionError(
-            f"--host: {options.host} can be reached from other machines, where every caller would be an administrator; "
-            "add --tls-self-signed and --token-file, or --allow-anonymous if that is what you want"
+            f"--host {options.host} would give other machines administrator access without authentication; add "
+            "--tls-self-signed and --token-file, or --allow-anonymous to accept the risk"
         )

@@ -49,22 +49,22 @@ COMMANDS = "serve, kubelet, preview, clock, snapshot, fork, diff"
     [
         (
             "servee",
-            f"argument COMMAND: invalid choice: 'servee' (choose from {KNOWN}); did you mean 'serve'?",
+            f'invalid value "servee" for COMMAND: must be one of {KNOWN}; did you mean "serve"?',
         ),
         (
             "tests",
-            f"argument COMMAND: invalid choice: 'tests' (choose from {KNOWN})",
+            f'invalid value "tests" for COMMAND: must be one of {KNOWN}',
         ),
-        ("clock status", "argument ACTION: invalid choice: 'status' (choose from show, advance); did you mean 'show'?"),
+        ("clock status", 'invalid value "status" for ACTION: must be one of show, advance; did you mean "show"?'),
         (
             "clock advanc 1s",
-            "argument ACTION: invalid choice: 'advanc' (choose from show, advance); did you mean 'advance'?",
+            'invalid value "advanc" for ACTION: must be one of show, advance; did you mean "advance"?',
         ),
         (
             "preview -f x --profile kestral",
-            "argument --profile: invalid choice: 'kestral' (choose from kube32, kestrel); did you mean 'kestrel'?",
+            'invalid value "kestral" for --profile: must be one of kube32, kestrel; did you mean "kestrel"?',
         ),
-        ("clock show -o wide", "argument -o/--output: invalid choice: 'wide' (choose from json, yaml)"),
+        ("clock show -o wide", 'invalid value "wide" for --output: must be one of json, yaml'),
     ],
 )
 def test_what_was_probably_meant(
@@ -79,8 +79,8 @@ def test_started_by_run_py_it_knows_the_commands_of_that(
     typed: str, meant: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv(PROGRAM, "python3 run.py")
-    problem = f"argument COMMAND: invalid choice: '{typed}' (choose from {KNOWN}, test)"
-    assert told(typed, capsys) == f"{problem}; did you mean '{meant}'?"
+    problem = f'invalid value "{typed}" for COMMAND: must be one of {KNOWN}, test'
+    assert told(typed, capsys) == f'{problem}; did you mean "{meant}"?'
 
 
 @pytest.fixture
@@ -116,40 +116,73 @@ def test_help_of_a_command_tells_defaults_and_examples(command: str, capsys: pyt
     assert caught.value.code == 0
     text = capsys.readouterr().out
     assert "examples:" in text
-    assert "(default: esp32-s3)" in text
+    assert "(default: esp32-s3)" in " ".join(text.split())
 
 
 @pytest.mark.parametrize(
     ("arguments", "complaint"),
     [
         ("", "the following arguments are required: COMMAND"),
-        ("bake", "argument COMMAND: invalid choice: 'bake'"),
+        ("bake", 'invalid value "bake" for COMMAND: must be one of serve, '),
         ("serve --bake", "unrecognized arguments: --bake"),
         ("serve --nod 3", "unrecognized arguments: --nod 3"),
-        ("serve --port many", "argument --port: invalid int value: 'many'"),
-        ("serve --port 70000", "--port: 70000 is not between 0 and 65535"),
-        ("serve --nodes -1", "--nodes: -1 is less than 0"),
-        ("serve --nodes many", "--nodes: 'many' is neither a number nor a mix like esp32-s3=20,esp32-c3=5"),
-        ("serve --nodes esp32=1 --board esp32", "--board: not together with a mix of boards (--nodes esp32=1)"),
-        ("serve --board arduino", "--board: unknown board 'arduino'; there are: esp32, "),
-        ("serve --eviction-timeout soon", "argument --eviction-timeout: invalid duration 'soon'"),
-        ("serve --eviction-timeout -1s", "expected one argument (one that begins with - is written OPTION=VALUE)"),
-        ("serve --eviction-timeout=-1s", "argument --eviction-timeout: invalid duration '-1s'"),
-        ("serve --node-lease-duration-seconds 0", "--node-lease-duration-seconds: 0 is less than 1"),
-        ("serve --node-status-update-frequency 1ms", "--node-status-update-frequency: shorter than 100ms"),
-        ("kubelet --name a --node-lease-duration-seconds 0", "--node-lease-duration-seconds: 0 is less than 1"),
-        ("serve --controllers everything", "--controllers: unknown controller 'everything'; there are: scheduler, "),
-        ("serve --store file:x", "--store: 'file:x' is none of memory, sqlite:PATH and etcd://HOST:PORT"),
-        ("serve --etcd-cafile x", "--etcd-cafile: --store memory is no etcd"),
-        ("serve --clock wall", "--clock: 'wall' is neither real nor virtual"),
-        ("serve --host 0.0.0.0", "--host: 0.0.0.0 can be reached from other machines"),
+        ("serve --port many", 'invalid value "many" for --port: must be an integer'),
+        ("serve --port 70000", 'invalid value "70000" for --port: must be between 0 and 65535'),
+        ("serve --nodes -1", 'invalid value "-1" for --nodes: must be between 0 and 32768'),
+        (
+            "serve --nodes many",
+            'invalid value "many" for --nodes: must be a number or a list such as esp32-s3=20,esp32-c3=5',
+        ),
+        ("serve --nodes esp32=1 --board esp32", "--board cannot be used when --nodes lists node types (esp32=1)"),
+        ("serve --board arduino", 'invalid value "arduino" for --board: must be one of esp32, '),
+        (
+            "serve --eviction-timeout soon",
+            'invalid value "soon" for --eviction-timeout: must be a non-negative duration such as 500ms, 15s or '
+            "1m30s, or a number of seconds",
+        ),
+        (
+            "serve --eviction-timeout -1s",
+            'argument --eviction-timeout: expected one argument (use OPTION=VALUE if the value starts with "-")',
+        ),
+        (
+            "serve --eviction-timeout=-1s",
+            'invalid value "-1s" for --eviction-timeout: must be a non-negative duration such as 500ms, 15s or 1m30s, '
+            "or a number of seconds",
+        ),
+        (
+            "serve --node-lease-duration-seconds 0",
+            'invalid value "0" for --node-lease-duration-seconds: must be at least 1',
+        ),
+        (
+            "serve --node-status-update-frequency 1ms",
+            'invalid value "0.001s" for --node-status-update-frequency: must be at least 100ms',
+        ),
+        (
+            "kubelet --name a --node-lease-duration-seconds 0",
+            'invalid value "0" for --node-lease-duration-seconds: must be at least 1',
+        ),
+        ("serve --controllers everything", 'invalid value "everything" for --controllers: must be one of scheduler, '),
+        (
+            "serve --store file:x",
+            'invalid value "file:x" for --store: must be memory, sqlite:PATH or '
+            "etcd://HOST:PORT[,HOST:PORT...][/PREFIX]",
+        ),
+        ("serve --etcd-cafile x", "--etcd-cafile requires --store etcd://HOST:PORT, not memory"),
+        ("serve --clock wall", 'invalid value "wall" for --clock: must be one of real, virtual'),
+        (
+            "serve --host 0.0.0.0",
+            "--host 0.0.0.0 would give other machines administrator access without authentication",
+        ),
         ("serve --host no.such.name", "--host: the name 'no.such.name' is not known: Name or service not known"),
         (f"serve --host {'a' * 64}.example", "is not known: it is no name of a machine"),
-        ("serve --tls-cert x.pem", "--tls-cert and --tls-key: give both or neither"),
+        ("serve --tls-cert x.pem", "--tls-cert and --tls-key must be used together"),
         ("kubelet", "the following arguments are required: --name"),
-        ("kubelet --name a --count 0", "--count: 0 is less than 1"),
-        ("kubelet --name a --board x", "--board: unknown board 'x'"),
-        ("kubelet --name Not_A_Name", "--name: 'Not_A_Name' cannot name a node"),
+        ("kubelet --name a --count 0", 'invalid value "0" for --count: must be at least 1'),
+        ("kubelet --name a --board x", 'invalid value "x" for --board: must be one of esp32, '),
+        (
+            "kubelet --name Not_A_Name",
+            'invalid value "Not_A_Name" for --name: must be a lowercase RFC 1123 subdomain such as node-1',
+        ),
         ("kubelet --name a --server http://x --kubeconfig y", "not allowed with argument --server"),
     ],
 )

@@ -57,4 +57,4 @@ def test_an_unknown_shell_is_named(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit) as caught:
         cli.run(["completion", "fihs"])
     assert caught.value.code == 2
-    assert "did you mean 'fish'?" in capsys.readouterr().err
+    assert 'did you mean "fish"?' in capsys.readouterr().err

@@ -22,7 +22,7 @@ UNITS = {"KiB": 1 << 10, "MiB": 1 << 20, "s": 1, "min": 60}
 
 @pytest.mark.parametrize("name", NAMES)
 def test_none_may_be_nothing(name: str) -> None:
-    with pytest.raises(ValueError, match=rf"^{flag(name)}: 0 is less than "):
+    with pytest.raises(ValueError, match=rf'^invalid value "0" for {flag(name)}: must be at least '):
         Limits(**{name: 0})
 
 
@@ -35,7 +35,7 @@ def test_the_command_line_has_the_same_defaults() -> None:
 def test_what_cannot_be_is_told(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit):
         cli.run(["serve", "--max-watches", "0"])
-    assert "--max-watches: 0 is less than 1" in capsys.readouterr().err
+    assert 'invalid value "0" for --max-watches: must be at least 1' in capsys.readouterr().err
 
 
 async def test_the_history_is_as_long_as_it_was_said() -> None:

@@ -1,6 +1,6 @@
-"""The parser of the command line: options, their help texts, and nothing that runs.
+"""Command-line arguments and help texts, with one module per command.
 
-One module a command; `parser` has what they share.
+This package must be importable with only the standard library, so that help needs no installed dependencies.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from kube32_sim.arguments import (
     top,
     why,
 )
-from kube32_sim.arguments.parser import PROGRAM, Commands, Parser
+from kube32_sim.arguments.parser import PROGRAM, Commands, Parser, parser_settings
 from kube32_sim.version import VERSION
 
 __all__ = ["COMMANDS", "PROGRAM", "Parser", "build_parser"]
@@ -45,18 +45,25 @@ COMMANDS: Mapping[str, Callable[[Commands], None]] = {
     "scenario": scenario.add,
     "completion": completion.add,
 }
-"""What adds each command, in the order in which a help lists them."""
+"""Functions that register the commands, in the order shown by `--help`."""
 
 
 def build_parser() -> Parser:
-    """All commands."""
+    """Build the parser for all commands."""
     parser = Parser(
         prog=os.environ.get(PROGRAM) or "kube32-sim",
-        description="A Kubernetes API server, control loops and ESP32 boards to test against: no containers run.",
-        epilog="`%(prog)s COMMAND --help` tells the options of a command.",
+        **parser_settings(
+            "Simulate a Kubernetes control plane and its nodes, without running containers",
+            details=[],
+            examples={
+                "Start a cluster with two simulated ESP32 boards": "serve",
+                "Show where the pods in a manifest would be scheduled": "preview -f app.yaml",
+            },
+        ),
     )
     parser.add_argument("--version", action="version", version=f"kube32-sim {VERSION}")
-    commands = parser.add_subparsers(title="commands", metavar="COMMAND", required=True)
+    hint = "Run `%(prog)s COMMAND --help` for the options of a command."
+    commands = parser.add_subparsers(title="commands", description=hint, metavar="COMMAND", required=True)
     for add in COMMANDS.values():
         add(commands)
     return parser

@@ -1,4 +1,4 @@
-"""Options about boards, which `serve` and `kubelet` have in common."""
+"""Node options shared by `serve` and `kubelet`."""
 
 from __future__ import annotations
 
@@ -9,22 +9,26 @@ from kube32_sim.options import BOARDS, DEFAULT_BOARD, LINUX
 
 
 def add_board(group: argparse._ActionsContainer) -> None:
-    kinds = f"{', '.join(kind for kind in BOARDS if kind != LINUX)}; or {LINUX}, an ordinary node"
-    group.add_argument("--board", metavar="NAME", help=f"kind of board: {kinds} (default: {DEFAULT_BOARD})")
+    boards = ", ".join(board for board in BOARDS if board != LINUX)
+    group.add_argument(
+        "--board",
+        metavar="NAME",
+        help=f"Node type: {boards}, or {LINUX} for an ordinary node. (default: {DEFAULT_BOARD})",
+    )
 
 
-def add_pace(group: argparse._ActionsContainer) -> None:
+def add_heartbeat_options(group: argparse._ActionsContainer) -> None:
     group.add_argument(
         "--node-lease-duration-seconds",
         type=int,
         default=15,
         metavar="N",
-        help="how long a board's lease lasts; it is renewed three times as often (default: %(default)s)",
+        help="Duration of a node's Lease. The node renews it after a third of this time. (default: %(default)s)",
     )
     group.add_argument(
         "--node-status-update-frequency",
         type=duration,
         default="10s",
-        metavar="D",
-        help="how often a board reports its status though nothing changes (default: %(default)s)",
+        metavar="DURATION",
+        help="Interval at which a node reports its status if nothing has changed. (default: %(default)s)",
     )

@@ -1,4 +1,4 @@
-"""The options of `kube32-sim clock`."""
+"""Arguments of `kube32-sim clock`."""
 
 from __future__ import annotations
 
@@ -6,25 +6,44 @@ from kube32_sim.arguments.parser import Commands, add_action, add_actions, add_c
 
 
 def add(commands: Commands) -> None:
-    about = "tell what time it is in a running simulator, or move its clock on"
     parser = add_command(
         commands,
         "clock",
-        about,
-        "`%(prog)s ACTION --help` tells the options of an action.\n\n"
-        "examples:\n"
-        "  %(prog)s show\n"
-        "  %(prog)s advance 330s -o json",
+        "Show or advance the clock of a running simulator",
+        usage="ACTION [OPTION]...",
+        details=["Only a virtual clock (`serve --clock virtual`) can be advanced."],
+        examples={
+            "Show the current time": "show",
+            "Skip five minutes": "advance 5m",
+        },
     )
-    parser.description = f"{parser.description}  Only a virtual clock can be moved."
     actions = add_actions(parser)
-    add_output(add_action(actions, "show", "tell the mode of the clock, real or virtual, and its time", "[OPTION]..."))
-    about = "move a virtual clock on; answers when all that is due has run"
-    advance = add_action(actions, "advance", about, "D [OPTION]...")
+    add_output(
+        add_action(
+            actions,
+            "show",
+            "Show the clock mode (real or virtual) and the current time",
+            usage="[OPTION]...",
+            examples={
+                "Show the current time": "",
+                "Print the Clock object": "-o yaml",
+            },
+        )
+    )
+    advance = add_action(
+        actions,
+        "advance",
+        "Advance a virtual clock and wait for all work that becomes due",
+        usage="DURATION [OPTION]...",
+        examples={
+            "Skip five minutes": "5m",
+            "Skip 330 seconds and print the result as JSON": "330 -o json",
+        },
+    )
     add_output(advance)
     advance.add_argument(
         "duration",
         type=duration,
-        metavar="D",
-        help="how far: a duration of Go's (500ms, 15s, 1h30m) or a number of seconds",
+        metavar="DURATION",
+        help="Time to skip: a duration such as 500ms, 15s or 1h30m, or a number of seconds.",
     )

@@ -1,4 +1,4 @@
-"""The options of `kube32-sim completion`."""
+"""Arguments of `kube32-sim completion`."""
 
 from __future__ import annotations
 
@@ -11,11 +11,13 @@ def add(commands: Commands) -> None:
     parser = add_command(
         commands,
         "completion",
-        "print a script that completes commands and options in a shell",
-        "examples:\n"
-        "  source <(%(prog)s bash)                          # for this shell; into ~/.bashrc for all\n"
-        "  %(prog)s zsh > ~/.zfunc/_kube32-sim              # a folder of your $fpath, before compinit\n"
-        "  %(prog)s fish > ~/.config/fish/completions/kube32-sim.fish",
-        "SHELL",
+        "Print a shell completion script",
+        usage="SHELL",
+        details=["For the current bash session, run `source <(%(prog)s bash)`."],
+        examples={
+            "Install for bash-completion": "bash > ~/.local/share/bash-completion/completions/kube32-sim",
+            "Install for zsh (add the directory to $fpath before compinit)": "zsh > ~/.zfunc/_kube32-sim",
+            "Install for fish": "fish > ~/.config/fish/completions/kube32-sim.fish",
+        },
     )
-    parser.add_argument("shell", choices=SHELLS, metavar="SHELL", help=", ".join(SHELLS))
+    parser.add_argument("shell", choices=SHELLS, metavar="SHELL", help=f"One of {', '.join(SHELLS)}.")

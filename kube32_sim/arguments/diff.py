@@ -1,26 +1,29 @@
-"""The options of `kube32-sim diff`."""
+"""Arguments of `kube32-sim diff`."""
 
 from __future__ import annotations
 
-from kube32_sim.arguments.parser import WHERE, Commands, add_command, add_server
+from kube32_sim.arguments.parser import SERVER_LOOKUP, Commands, add_command, add_server
 
 
 def add(commands: Commands) -> None:
-    about = "tell what is different between two states of a cluster: placements, disruptions, objects"
     parser = add_command(
         commands,
         "diff",
-        about,
-        "A and B are each a fork of the running simulator by its name, `.` for the simulator itself, a URL,\n"
-        "a kubeconfig, or a file that `snapshot save` has written.  " + WHERE + "\n\n"
-        "Exit codes as of diff(1): 0 nothing is different, 1 something is, 2 there was trouble.\n\n"
-        "examples:\n"
-        "  %(prog)s . what-if\n"
-        "  %(prog)s before.jsonl . -o wide",
-        "A B [OPTION]...",
+        "Compare pod placements, disruptions and objects between two cluster states",
+        usage="A B [OPTION]...",
+        details=[
+            "A and B can each be `.` for the running simulator, the name of one of its forks, a server URL, a "
+            "kubeconfig, or a file written by `snapshot save`.",
+            SERVER_LOOKUP,
+            "Exit status: 0 if there are no differences, 1 if there are differences, 2 on error.",
+        ],
+        examples={
+            "Compare the simulator with its fork what-if": ". what-if",
+            "Show the fields that have changed since a snapshot": "before.jsonl . -o wide",
+        },
     )
-    parser.add_argument("first", metavar="A", help="the state that is compared with")
-    parser.add_argument("second", metavar="B", help="the state of which is told what is different")
+    parser.add_argument("first", metavar="A", help="Baseline state.")
+    parser.add_argument("second", metavar="B", help="State to compare with the baseline.")
     add_server(parser)
     parser.add_argument(
         "-o",
@@ -28,5 +31,5 @@ def add(commands: Commands) -> None:
         choices=("wide", "json", "yaml"),
         default="",
         metavar="FORMAT",
-        help="wide: with the fields that differ; json or yaml: as an object",
+        help="Output format: wide (also lists the changed fields), json or yaml.",
     )

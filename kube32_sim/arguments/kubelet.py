@@ -1,30 +1,32 @@
-"""The options of `kube32-sim kubelet`."""
+"""Arguments of `kube32-sim kubelet`."""
 
 from __future__ import annotations
 
-from kube32_sim.arguments.boards import add_board, add_pace
-from kube32_sim.arguments.parser import RAW, Commands, add_servers
+from kube32_sim.arguments.boards import add_board, add_heartbeat_options
+from kube32_sim.arguments.parser import SERVER_LOOKUP, Commands, add_command, add_servers
 
 
 def add(commands: Commands) -> None:
-    parser = commands.add_parser(
+    parser = add_command(
+        commands,
         "kubelet",
-        help="run simulated boards in a process of their own",
-        description="Run simulated boards in a process of their own, speaking only HTTP to the server.",
-        epilog="The server is looked for in --server, --kubeconfig, $KUBECONFIG, then the file that `serve` writes.\n\n"
-        "examples:\n"
-        "  %(prog)s --name bench --board esp32-c6\n"
-        "  %(prog)s --server http://127.0.0.1:6443 --name board --count 1000   # board-0 … board-999\n"
-        "  %(prog)s --server http://one:6443,http://two:6443 --name board  # two replicas of one cluster",
-        formatter_class=RAW,
-        usage="%(prog)s --name NAME [OPTION]...",
-        allow_abbrev=False,
+        "Run simulated nodes in a separate process",
+        usage="--name NAME [OPTION]...",
+        details=["The nodes communicate with the API server only through its HTTP API.", SERVER_LOOKUP],
+        examples={
+            "Add one ESP32-C6 node": "--name bench --board esp32-c6",
+            "Add the nodes board-0 to board-999": "--server http://127.0.0.1:6443 --name board --count 1000",
+            "Fail over between two replicas": "--server http://one:6443,http://two:6443 --name board",
+        },
     )
-    parser.set_defaults(command="kubelet", error=parser.error)
     add_servers(parser)
-    parser.add_argument("--name", required=True, help="name of the node, or the start of the names")
+    parser.add_argument("--name", required=True, help="Node name, or the name prefix if --count is greater than 1.")
     parser.add_argument(
-        "--count", type=int, default=1, metavar="N", help="how many boards; more than one are NAME-0, NAME-1, …"
+        "--count",
+        type=int,
+        default=1,
+        metavar="N",
+        help="Number of nodes. Multiple nodes are named NAME-0, NAME-1 and so on. (default: %(default)s)",
     )
     add_board(parser)
-    add_pace(parser)
+    add_heartbeat_options(parser)

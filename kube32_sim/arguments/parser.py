@@ -1,148 +1,162 @@
-"""The parser itself, and what commands have in common: durations, where the server is, how actions are added."""
+"""The argument parser, and the options and help layout that commands share."""
 
 from __future__ import annotations
 
 import argparse
 import difflib
 import os
-import re
-from collections.abc import Iterator
-from typing import TYPE_CHECKING, NoReturn, TypeAlias
+import textwrap
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias
 
 from kube32_sim.durations import parse_duration
+from kube32_sim.option_fields import invalid_value, one_of
 from kube32_sim.terminal import printable
 
 PROGRAM = "KUBE32_SIM_PROGRAM"
-"""Environment variable: what to call the program in usage lines, where it was started in another way (`run.py`)."""
-
+"""Environment variable that overrides the program name in help and usage messages. `run.py` sets it."""
 
 ONLY_RUN_PY = ("test",)
-"""Commands that `run.py` has besides ours."""
-_CHOICE = re.compile(r"(argument (\S+): invalid choice: '(.*)')(?:,.*)? \(choose from (.*)\)", re.DOTALL)
-_OTHER_WORDS = {"run": "serve", "start": "serve", "status": "show", "get": "show", "step": "advance"}
-"""What other programs call it."""
+"""Commands that only `run.py` provides."""
+_SYNONYMS = {"run": "serve", "start": "serve", "status": "show", "get": "show", "step": "advance"}
+"""Command names from other tools, mapped to the command to suggest."""
 
 
 class Parser(argparse.ArgumentParser):
-    """argparse takes what begins with `-` for an option: where that may be a value, it says so.
-
-    Whoever mistypes one of several words is told which was probably meant.
-    """
+    """Argument parser whose errors name the option, the invalid value and the valid values."""
 
     def error(self, message: str) -> NoReturn:
-        if choice := _CHOICE.fullmatch(message):
-            message = _with_suggestion(*choice.groups())
-        elif message.endswith("expected one argument"):
-            message += " (one that begins with - is written OPTION=VALUE)"
-        elif message.endswith("required: D"):
-            message += " (a duration of 0 or more)"
+        # argparse treats a value that starts with "-" as an option, and then reports the value as missing.
+        if message.endswith("expected one argument"):
+            message += ' (use OPTION=VALUE if the value starts with "-")'
+        elif message.endswith("required: DURATION"):
+            message += " (must not be negative)"
         elif message.endswith("required: ACTION"):
-            message += f" ({', '.join(self._words())})"
+            message += f" ({', '.join(self._subcommands())})"
         super().error(printable(message))
 
-    def _words(self) -> Iterator[str]:
-        """The actions that there are."""
+    def _get_value(self, action: argparse.Action, arg_string: str) -> Any:
+        try:
+            return super()._get_value(action, arg_string)
+        except argparse.ArgumentError as error:
+            reason = "must be an integer" if action.type is int else error.message
+            self.error(invalid_value(_argument_name(action), arg_string, reason))
+
+    def _check_value(self, action: argparse.Action, value: Any) -> None:
+        if action.choices is None or value in action.choices:
+            return
+        choices = list(action.choices)
+        if action.metavar == "COMMAND" and os.environ.get(PROGRAM):
+            choices += ONLY_RUN_PY
+        (closest,) = difflib.get_close_matches(value, choices, 1) or [_SYNONYMS.get(value)]
+        suggestion = f'; did you mean "{closest}"?' if closest in choices else ""
+        self.error(invalid_value(_argument_name(action), value, one_of(choices) + suggestion))
+
+    def _subcommands(self) -> Iterator[str]:
         for action in self._actions:
             if isinstance(action, argparse._SubParsersAction):
                 yield from action.choices
 
 
-def _with_suggestion(problem: str, argument: str, given: str, choices: str) -> str:
-    known = re.findall(r"[\w.-]+", choices)
-    if argument == "COMMAND" and os.environ.get(PROGRAM):
-        known += ONLY_RUN_PY
-    close = difflib.get_close_matches(given, known, 1) or [_OTHER_WORDS.get(given, "")]
-    meant = f"; did you mean '{close[0]}'?" if close[0] in known else ""
-    return f"{problem} (choose from {', '.join(known)}){meant}"
+def _argument_name(action: argparse.Action) -> str:
+    return action.option_strings[-1] if action.option_strings else str(action.metavar)
 
 
 if TYPE_CHECKING:
     Commands: TypeAlias = argparse._SubParsersAction[Parser]
 else:
-    Commands = argparse._SubParsersAction  # which is generic to type checkers only
+    Commands = argparse._SubParsersAction  # The class is not subscriptable at run time.
 
-RAW = argparse.RawDescriptionHelpFormatter
-WHERE = "The server is looked for in --server, --kubeconfig, $KUBECONFIG, then the file that `serve` writes."
-"""What the help of a command says that talks to a running simulator."""
-
-
-def sentence(about: str) -> str:
-    return f"{about[:1].upper()}{about[1:]}."
+SERVER_LOOKUP = (
+    "The server is taken from --server or --kubeconfig, then from $KUBECONFIG, then from the kubeconfig that `serve` "
+    "writes by default."
+)
+"""Help paragraph for commands that connect to a server."""
 
 
 def duration(text: str) -> float:
-    """Seconds, of a duration as Go writes it or a number of seconds."""
+    """Convert a Go duration or a number of seconds to seconds."""
     try:
         return parse_duration(text)
-    except ValueError as error:
-        raise argparse.ArgumentTypeError(str(error)) from None
+    except ValueError:
+        raise argparse.ArgumentTypeError(
+            "must be a non-negative duration such as 500ms, 15s or 1m30s, or a number of seconds"
+        ) from None
 
 
-def add_command(commands: Commands, name: str, about: str, epilog: str, usage: str | None = None) -> Parser:
-    """A command.  about: what it does, as in a list of commands.  usage: its words after the name, if not made."""
-    parser = commands.add_parser(
-        name,
-        help=about,
-        description=sentence(about),
-        epilog=epilog,
-        formatter_class=RAW,
-        usage=None if usage is None else f"%(prog)s {usage}",
-        allow_abbrev=False,
-    )
+def parser_settings(summary: str, details: Sequence[str], examples: Mapping[str, str]) -> dict[str, Any]:
+    """Return the `Parser` arguments that give every command the same help layout.
+
+    Args:
+        summary: One line without a final period.
+        details: Paragraphs that follow the summary.
+        examples: Maps the description of each example to the arguments that follow the command's name.
+    """
+    paragraphs = [textwrap.fill(text, 78, break_on_hyphens=False) for text in details]
+    entries = [f"  # {comment}\n  %(prog)s {arguments}".rstrip() for comment, arguments in examples.items()]
+    return {
+        "description": "\n\n".join([f"{summary}.", *paragraphs]),
+        "epilog": "examples:\n" + "\n\n".join(entries),
+        "formatter_class": argparse.RawDescriptionHelpFormatter,
+        "allow_abbrev": False,
+    }
+
+
+def add_command(
+    commands: Commands, name: str, summary: str, *, usage: str, details: Sequence[str] = (), examples: Mapping[str, str]
+) -> Parser:
+    """Add a command, whose name is stored in `parsed.command`. See `parser_settings` for the help arguments."""
+    settings = parser_settings(summary, details, examples)
+    parser = commands.add_parser(name, help=summary, usage=f"%(prog)s {usage}", **settings)
     parser.set_defaults(command=name, error=parser.error)
     return parser
 
 
 def add_actions(parser: Parser) -> Commands:
-    """A command of several actions: which was meant is `parsed.action`."""
-    return parser.add_subparsers(title="actions", metavar="ACTION", required=True)
+    """Make a command require a subcommand, whose name is stored in `parsed.action`."""
+    hint = "Run `%(prog)s ACTION --help` for the options of an action."
+    return parser.add_subparsers(title="actions", description=hint, prog=parser.prog, metavar="ACTION", required=True)
 
 
-def add_action(actions: Commands, name: str, about: str, usage: str, *, server: bool = True) -> Parser:
-    """An action.  server: it talks to a running simulator, and has the options that say to which."""
-    parser = actions.add_parser(
-        name,
-        help=about,
-        description=sentence(about),
-        epilog=WHERE if server else None,
-        usage=" ".join(["%(prog)s", *usage.split()]),
-        allow_abbrev=False,
-    )
+def add_action(actions: Commands, name: str, summary: str, *, usage: str, examples: Mapping[str, str]) -> Parser:
+    """Add a subcommand that connects to a server."""
+    settings = parser_settings(summary, [SERVER_LOOKUP], examples)
+    parser = actions.add_parser(name, help=summary, usage=f"%(prog)s {usage}", **settings)
     parser.set_defaults(action=name, error=parser.error)
-    if server:
-        add_server(parser)
+    add_server(parser)
     return parser
 
 
 def add_output(parser: argparse.ArgumentParser) -> None:
-    """`-o json|yaml` of a command whose answer is one object: "" where not given."""
+    """Add `-o json|yaml`, which defaults to the empty string."""
     parser.add_argument(
-        "-o", "--output", choices=("json", "yaml"), default="", metavar="FORMAT", help="json or yaml: as an object"
+        "-o", "--output", choices=("json", "yaml"), default="", metavar="FORMAT", help="Output format: json or yaml."
     )
 
 
 def add_server(parser: argparse.ArgumentParser) -> argparse._MutuallyExclusiveGroup:
-    """One: both are texts, "" where not given."""
+    """Add the options that select one server, and return their mutually exclusive group."""
     where = parser.add_mutually_exclusive_group()
-    where.add_argument("--server", default="", metavar="URL", help="address of the server")
-    where.add_argument("--kubeconfig", default="", metavar="FILE", help="kubeconfig that names the server")
+    where.add_argument("--server", default="", metavar="URL", help="URL of the API server.")
+    where.add_argument("--kubeconfig", default="", metavar="FILE", help="Path to the kubeconfig file.")
     return where
 
 
 def add_servers(parser: argparse.ArgumentParser) -> None:
-    """Several of one cluster, any of which will do: both are lists of what was given."""
+    """Add repeatable options that select the replicas of one cluster."""
     where = parser.add_mutually_exclusive_group()
     where.add_argument(
         "--server",
         action="append",
         default=[],
         metavar="URL",
-        help="address of the server, or of several replicas, with commas between or one in each `--server`",
+        help="URL of the API server. To fail over between replicas, repeat the option or separate the URLs with "
+        "commas.",
     )
     where.add_argument(
         "--kubeconfig",
         action="append",
         default=[],
         metavar="FILE",
-        help="kubeconfig that names the server; several for several replicas, one in each `--kubeconfig`",
+        help="Path to the kubeconfig file. Can be repeated, once per replica.",
     )

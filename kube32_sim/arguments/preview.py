@@ -1,37 +1,37 @@
-"""The options of `kube32-sim preview`."""
+"""Arguments of `kube32-sim preview`."""
 
 from __future__ import annotations
 
 import argparse
 
-from kube32_sim.arguments.parser import RAW, Commands, add_server
-from kube32_sim.arguments.preview_questions import EXAMPLES, add_questions
-
-_EPILOG = (
-    "Pods count, and those of Deployments, ReplicaSets, ReplicationControllers, StatefulSets, DaemonSets\n"
-    "and Jobs.  The cluster is looked for in --nodes, --server, --kubeconfig, $KUBECONFIG, then the file that\n"
-    "`serve` writes.  `kubectl get nodes,pods,limitranges,priorityclasses -A -o yaml` makes a file for --nodes.\n\n"
-    "examples:\n"
-    "  %(prog)s -f manifests/blinky.yaml                  # on the running simulator\n"
-    "  %(prog)s -f app/ -o wide                           # what each node says of each pod\n"
-    "  %(prog)s -f app.yaml --kubeconfig ~/.kube/config --profile kestrel\n"
-    "  %(prog)s -f app.yaml --nodes state.yaml            # on nodes, and pods, of a file\n"
-    f"{EXAMPLES}\n"
-    "  %(prog)s --operations replay.json                  # Kestrel's own operations, from an empty cluster"
-)
+from kube32_sim.arguments.parser import SERVER_LOOKUP, Commands, add_command, add_server
+from kube32_sim.arguments.preview_questions import add_questions
 
 
 def add(commands: Commands) -> None:
-    parser = commands.add_parser(
+    parser = add_command(
+        commands,
         "preview",
-        help="tell where the pods of manifests would go, and why not elsewhere; nothing is created",
-        description="Tell where the pods of manifests would go, and why not elsewhere.  Nothing is created.",
-        epilog=_EPILOG,
-        formatter_class=RAW,
-        usage="%(prog)s (-f FILE... | --explain POD | --operations FILE) [OPTION]...",
-        allow_abbrev=False,
+        "Show where pods would be scheduled, without creating them",
+        usage="(-f FILE... | --explain POD | --operations FILE) [OPTION]...",
+        details=[
+            "Supports Pods, Deployments, ReplicaSets, ReplicationControllers, StatefulSets, DaemonSets and Jobs.",
+            SERVER_LOOKUP,
+            "To work offline, pass --nodes a file with the output of this command:",
+            "`kubectl get nodes,pods,limitranges,priorityclasses -A -o yaml`",
+        ],
+        examples={
+            "Preview a manifest on the running simulator": "-f manifests/blinky.yaml",
+            "Show the result for every pod on every node": "-f app/ -o wide",
+            "Preview on another cluster": "-f app.yaml --kubeconfig ~/.kube/config --profile kestrel",
+            "Preview on the nodes and pods in a file": "-f app.yaml --nodes state.yaml",
+            "Suggest changes that would make a pod in the manifest fit": "-f app.yaml --explain web-2",
+            "Suggest changes for a Pending pod in the cluster": "--explain web-2",
+            "Count how many more pods fit": "-f app.yaml --how-many",
+            "Count how many more pods fit if any one node fails": "-f app.yaml --how-many --survive node",
+            "Run Kestrel operations on an empty cluster": "--operations replay.json",
+        },
     )
-    parser.set_defaults(command="preview", error=parser.error)
     parser.add_argument(
         "-f",
         "--filename",
@@ -39,42 +39,46 @@ def add(commands: Commands) -> None:
         action="extend",
         default=[],
         metavar="FILE",
-        help="manifests: files, directories, or - for stdin",
+        help="Manifest files or directories, or - for standard input.",
     )
     parser.add_argument(
         "-n",
         "--namespace",
         default="",
         metavar="NAME",
-        help="of objects that name none (default: the kubeconfig's, or default)",
+        help="Namespace for objects that do not specify one. (default: from the kubeconfig, or default)",
     )
     where = add_server(parser)
-    where.add_argument("--nodes", default="", metavar="FILE", help="take nodes, and pods on them, from a file instead")
-    _add_answer(parser)
+    where.add_argument(
+        "--nodes", default="", metavar="FILE", help="Read the nodes and existing pods from a file instead of a server."
+    )
+    _add_scheduling_options(parser)
 
 
-def _add_answer(parser: argparse.ArgumentParser) -> None:
-    """By which rules, and how it is told."""
+def _add_scheduling_options(parser: argparse.ArgumentParser) -> None:
+    """Add the options that control scheduling and its output."""
     parser.add_argument(
         "--profile",
         choices=("kube32", "kestrel"),
         metavar="NAME",
-        help="rules: kube32, as the simulator schedules, or kestrel: cpu and memory, taints, affinity, preemption "
-        "(default: kube32)",
+        help="Scheduler profile: kube32 (memory and pins) or kestrel (CPU, memory, taints, affinity and "
+        "preemption). (default: kube32)",
     )
     parser.add_argument(
         "-o",
         "--output",
         choices=("table", "wide", "json", "yaml"),
         metavar="FORMAT",
-        help="table, wide, json or yaml; all but table tell of every node (default: table; of --operations: json)",
+        help="Output format: table, wide, json or yaml. All formats except table include per-node results. "
+        "(default: table, or json with --operations)",
     )
     parser.add_argument(
         "--limit",
         type=int,
         default=0,
         metavar="K",
-        help="with -o wide, json or yaml: tell of the K best nodes of each pod only, and how many more there are",
+        help="With -o wide, json or yaml, show only the K best nodes for each pod and count the rest. (default: "
+        "all nodes)",
     )
     parser.add_argument(
         "--verify",
@@ -83,5 +87,8 @@ def _add_answer(parser: argparse.ArgumentParser) -> None:
     )
     add_questions(parser)
     parser.add_argument(
-        "--operations", default="", metavar="FILE", help="replay a JSON list of operations instead; - for stdin"
+        "--operations",
+        default="",
+        metavar="FILE",
+        help="Run a JSON list of Kestrel operations instead of previewing manifests. Use - for standard input.",
     )

@@ -1,26 +1,28 @@
-"""The options of `kube32-sim record`."""
+"""Arguments of `kube32-sim record`."""
 
 from __future__ import annotations
 
-from kube32_sim.arguments.parser import WHERE, Commands, add_command, add_server, duration
+from kube32_sim.arguments.parser import SERVER_LOOKUP, Commands, add_command, add_server, duration
 
 
 def add(commands: Commands) -> None:
     parser = add_command(
         commands,
         "record",
-        "record what clients do to a running simulator, and where its pods go",
-        "It records until Ctrl-C.  `kube32-sim replay FILE` plays the file.\n"
-        f"{WHERE}\n\n"
-        "examples:\n"
-        "  %(prog)s incident.jsonl.gz\n"
-        "  %(prog)s incident.jsonl --for 30m",
-        "FILE [OPTION]...",
+        "Record client writes and pod placements in a running simulator",
+        usage="FILE [OPTION]...",
+        details=["Press Ctrl-C to stop. Use the `replay` command to replay the file.", SERVER_LOOKUP],
+        examples={
+            "Record to a compressed file": "incident.jsonl.gz",
+            "Record for 30 minutes": "incident.jsonl --for 30m",
+        },
     )
     add_server(parser)
     parser.add_argument(
-        "file", metavar="FILE", help="JSON lines, compressed where it ends in .gz; - for standard output"
+        "file",
+        metavar="FILE",
+        help="Output file in JSON Lines format, compressed if the name ends in .gz. Use - for standard output.",
     )
     parser.add_argument(
-        "--for", dest="lasts", type=duration, metavar="D", help="end after this long (of real time) by itself"
+        "--for", dest="lasts", type=duration, metavar="DURATION", help="Stop after this amount of real time."
     )

@@ -1,28 +1,29 @@
-"""The options of `kube32-sim scenario`."""
+"""Arguments of `kube32-sim scenario`."""
 
 from __future__ import annotations
 
-from kube32_sim.arguments.parser import Commands, add_command
+from kube32_sim.arguments.parser import Commands, add_command, add_output
 
 
 def add(commands: Commands) -> None:
     parser = add_command(
         commands,
         "scenario",
-        "run scenarios: what happens to a cluster at which time, and what has to be so then",
-        "Each runs in a private simulator on a virtual clock.  A directory stands for all *.scenario.yaml in it.\n"
-        "Exit codes: 0 all went as expected, 1 one did not.\n\n"
-        "examples:\n"
-        "  %(prog)s lost-board.scenario.yaml\n"
-        "  %(prog)s scenarios/ --junit report.xml",
-        "FILE... [OPTION]...",
+        "Run YAML test scenarios of timed actions and assertions",
+        usage="FILE... [OPTION]...",
+        details=[
+            "Each scenario runs in its own simulator on a virtual clock.",
+            "Exit status: 0 if all scenarios pass, 1 if any fails.",
+        ],
+        examples={
+            "Run one scenario": "lost-board.scenario.yaml",
+            "Run a directory of scenarios and write a report": "scenarios/ --junit report.xml",
+        },
     )
-    parser.add_argument("files", nargs="+", metavar="FILE", help="scenarios, or directories of them")
     parser.add_argument(
-        "--check", action="store_true", help="read the files, tell what is wrong with them, run nothing"
+        "files", nargs="+", metavar="FILE", help="Scenario file, or a directory of `*.scenario.yaml` files."
     )
-    parser.add_argument("--junit", default="", metavar="FILE", help="write a report there too, as JUnit's XML")
-    parser.add_argument(
-        "-o", "--output", choices=("json", "yaml"), default="", metavar="FORMAT", help="json or yaml: as an object"
-    )
-    parser.add_argument("-q", "--quiet", action="store_true", help="tell only of scenarios that fail")
+    parser.add_argument("--check", action="store_true", help="Validate the files without running them.")
+    parser.add_argument("--junit", default="", metavar="FILE", help="Also write a JUnit XML report to this file.")
+    add_output(parser)
+    parser.add_argument("-q", "--quiet", action="store_true", help="Report only the scenarios that fail.")

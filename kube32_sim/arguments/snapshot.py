@@ -1,4 +1,4 @@
-"""The options of `kube32-sim snapshot`."""
+"""Arguments of `kube32-sim snapshot`."""
 
 from __future__ import annotations
 
@@ -6,41 +6,73 @@ from kube32_sim.arguments.parser import Commands, add_action, add_actions, add_c
 
 
 def add(commands: Commands) -> None:
-    """The command and its actions."""
     parser = add_command(
         commands,
         "snapshot",
-        "save the state of a cluster in a file, or load it into a running simulator",
-        "`%(prog)s ACTION --help` tells the options of an action.\n\n"
-        "examples:\n"
-        "  %(prog)s save state.jsonl\n"
-        "  %(prog)s load state.jsonl\n"
-        "  %(prog)s save production.jsonl.gz --kubeconfig ~/.kube/config     # of a real cluster",
+        "Save cluster state to a file, or load it into a running simulator",
+        usage="ACTION [OPTION]...",
+        examples={
+            "Save the state of the simulator": "save state.jsonl",
+            "Load a saved state": "load state.jsonl",
+        },
     )
     actions = add_actions(parser)
-    save = add_action(actions, "save", "save all objects of a cluster, as of one moment", "FILE [OPTION]...")
+    _add_save(actions)
+    _add_load(actions)
+
+
+def _add_save(actions: Commands) -> None:
+    save = add_action(
+        actions,
+        "save",
+        "Save a point-in-time snapshot of all objects in a cluster",
+        usage="FILE [OPTION]...",
+        examples={
+            "Save the state of the simulator": "state.jsonl",
+            "Save a real cluster without its Secrets": "prod.jsonl.gz --kubeconfig ~/.kube/config --without-secrets",
+        },
+    )
     save.add_argument(
         "file",
         metavar="FILE",
-        help="JSON lines; YAML where it ends in .yaml, compressed where it ends in .gz; - for stdout",
+        help="Output file, or - for standard output. The format is JSON Lines, or YAML if the name ends in "
+        ".yaml. Append .gz to compress it.",
     )
-    save.add_argument("--without-secrets", action="store_true", help="leave Secrets out")
-    load = add_action(actions, "load", "load objects into a running simulator, as they are", "FILE... [OPTION]...")
+    save.add_argument("--without-secrets", action="store_true", help="Omit Secrets.")
+
+
+def _add_load(actions: Commands) -> None:
+    load = add_action(
+        actions,
+        "load",
+        "Load objects, including their status, into a running simulator",
+        usage="FILE... [OPTION]...",
+        examples={
+            "Load a snapshot": "state.jsonl",
+            "Overwrite objects that already exist": "state.jsonl --on-conflict replace",
+        },
+    )
     load.add_argument(
         "files",
         nargs="+",
         metavar="FILE",
-        help="snapshots, or what `kubectl get -o yaml` or `-o json` prints; - for stdin",
+        help="Snapshot, YAML or JSON output of `kubectl get`, or - for standard input.",
     )
     load.add_argument(
         "--on-conflict",
         choices=("fail", "skip", "replace"),
         default="fail",
-        metavar="WORD",
-        help="of objects that there are already: fail, skip or replace (default: %(default)s)",
+        metavar="POLICY",
+        help="How to handle objects that already exist: fail, skip or replace. (default: %(default)s)",
     )
-    load.add_argument("--dry-run", action="store_true", help="tell what would be loaded, and load nothing")
     load.add_argument(
-        "--strict", action="store_true", help="fail where a type is not served or a field is unknown, and load nothing"
+        "--dry-run", action="store_true", help="Report what would be loaded without changing the cluster."
     )
-    load.add_argument("--leave-nodes", action="store_true", help="let no simulated boards run the loaded nodes")
+    load.add_argument(
+        "--strict",
+        action="store_true",
+        help="Fail without loading anything if a resource type is not served or a field is unknown.",
+    )
+    load.add_argument(
+        "--leave-nodes", action="store_true", help="Do not start simulated kubelets for the loaded nodes."
+    )

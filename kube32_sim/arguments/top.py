@@ -1,22 +1,25 @@
-"""The options of `kube32-sim top`."""
+"""Arguments of `kube32-sim top`."""
 
 from __future__ import annotations
 
-from kube32_sim.arguments.parser import WHERE, Commands, add_command, add_output, add_server
+from kube32_sim.arguments.parser import SERVER_LOOKUP, Commands, add_command, add_output, add_server
 
 
 def add(commands: Commands) -> None:
     parser = add_command(
         commands,
         "top",
-        "show what boards have left and what runs on them, live in a terminal",
-        f"{WHERE}\n\n"
-        "Keys: q or Ctrl-C ends it, s sorts by the next column, arrow and page keys scroll.\n\n"
-        "examples:\n"
-        "  %(prog)s                       # live, until q\n"
-        "  %(prog)s --sort heap           # what has least heap left first\n"
-        "  %(prog)s --once | head         # one table",
+        "Display a live view of node resources and pods",
         usage="[OPTION]...",
+        details=[
+            "Press s to sort by the next column, the arrow and page keys to scroll, and q or Ctrl-C to quit.",
+            SERVER_LOOKUP,
+        ],
+        examples={
+            "Watch all nodes": "",
+            "List the nodes with the least free heap first": "--sort heap",
+            "Print the table once": "--once",
+        },
     )
     add_server(parser)
     parser.add_argument(
@@ -24,14 +27,18 @@ def add(commands: Commands) -> None:
         "--namespace",
         default="",
         metavar="NAME",
-        help="tell of the pods of this namespace only (default: of all)",
+        help="Show only the pods in this namespace. (default: all namespaces)",
     )
     parser.add_argument(
         "--sort",
         choices=("name", "heap", "psram", "pins", "pods"),
         default="name",
         metavar="COLUMN",
-        help="name, heap, psram, pins or pods: what has least left, or most pods, first (default: name)",
+        help="Sort by name, by heap, psram or pins (least free first), or by pods (most first). (default: %(default)s)",
     )
-    parser.add_argument("--once", action="store_true", help="print one table and end, as without a terminal")
+    parser.add_argument(
+        "--once",
+        action="store_true",
+        help="Print the table once and exit. This is the default if the output is not a terminal.",
+    )
     add_output(parser)

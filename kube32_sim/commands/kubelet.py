@@ -6,6 +6,7 @@ import argparse
 from collections.abc import Callable, Coroutine
 from typing import Any
 
+from kube32_sim.option_fields import invalid_value, one_of
 from kube32_sim.options import BOARDS, DEFAULT_BOARD, OptionError, check_pace
 
 
@@ -21,13 +22,13 @@ def run(parsed: argparse.Namespace) -> int:
 def _prepare(parsed: argparse.Namespace) -> Callable[[], Coroutine[Any, Any, None]]:
     board = DEFAULT_BOARD if parsed.board is None else parsed.board
     if board not in BOARDS:
-        raise OptionError(f"--board: unknown board {board!r}; there are: {', '.join(BOARDS)}")
+        raise OptionError(invalid_value("--board", board, one_of(BOARDS)))
     if parsed.count < 1:
-        raise OptionError(f"--count: {parsed.count} is less than 1")
+        raise OptionError(invalid_value("--count", parsed.count, "must be at least 1"))
     count: int = parsed.count
     names = [parsed.name] if count == 1 else [f"{parsed.name}-{number}" for number in range(count)]
     if not all(_is_node_name(name) for name in names):
-        raise OptionError(f"--name: {parsed.name!r} cannot name a node: lower-case letters, digits, '-' and '.'")
+        raise OptionError(invalid_value("--name", parsed.name, "must be a lowercase RFC 1123 subdomain such as node-1"))
     lease, report = parsed.node_lease_duration_seconds, parsed.node_status_update_frequency
     check_pace(lease, report)
     from kube32_sim.kubeconfig import find_servers

@@ -301,7 +301,7 @@ def test_a_start_that_fails_leaves_nothing() -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken, pytest.raises(OSError, match="address already in use"):
         Cluster(port=taken.getsockname()[1]).__enter__()
     assert threads() == before
-    with pytest.raises(OptionError, match="--nodes: -1"):
+    with pytest.raises(OptionError, match='invalid value "-1" for --nodes'):
         Cluster(ServeOptions(nodes=-1))
 
 

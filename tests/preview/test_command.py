@@ -125,7 +125,7 @@ def test_what_is_no_replay_is_told(
         (["--operations", "x", "--verify"], "--verify does not go with --operations"),
         (["--operations", "x", "-o", "wide"], "-o wide does not go with --operations"),
         (["-f", "x", "--nodes", "y", "--server", "z"], "not allowed with argument"),
-        (["-f", "x", "-o", "xml"], "invalid choice: 'xml'"),
+        (["-f", "x", "-o", "xml"], 'invalid value "xml" for --output'),
         (["-f"], "expected at least one argument"),
     ],
 )

@@ -321,9 +321,9 @@ def test_what_cannot_be_read_is_told_by_its_line(
 @pytest.mark.parametrize(
     ("arguments", "why"),
     [
-        ("--speed 0", "'0' is neither max nor a number above 0"),
-        ("--speed fast", "'fast' is neither max"),
-        ("--nodes x", "--nodes: 'x' is neither a number nor a mix"),
+        ("--speed 0", 'invalid value "0" for --speed: must be max or a positive number'),
+        ("--speed fast", 'invalid value "fast" for --speed: must be max'),
+        ("--nodes x", 'invalid value "x" for --nodes: must be a number or a list'),
         ("--controllers nonsense", "--controllers"),
     ],
 )

@@ -15,11 +15,14 @@ ETCD = "etcd://127.0.0.1:2379"
 @pytest.mark.parametrize(
     ("durations", "complaint"),
     [
-        ((10.0, 10.0, 2.0), "--leader-elect-lease-duration: 10s is not longer than --leader-elect-renew-deadline 10s"),
-        ((15.0, 2.4, 2.0), "--leader-elect-renew-deadline: 2.4s is not longer than 1.2 times"),
-        ((15.0, 10.0, 0.0), "--leader-elect-renew-deadline: 10s is not longer than 1.2 times"),
-        ((0.5, 0.4, 0.1), "--leader-elect-lease-duration: 0.5s is no whole number of seconds"),
-        ((2.5, 2.0, 0.1), "--leader-elect-lease-duration: 2.5s is no whole number of seconds"),
+        (
+            (10.0, 10.0, 2.0),
+            '"10s" for --leader-elect-lease-duration: must be longer than --leader-elect-renew-deadline',
+        ),
+        ((15.0, 2.4, 2.0), 'invalid value "2.4s" for --leader-elect-renew-deadline: must be longer than 1.2 times'),
+        ((15.0, 10.0, 0.0), 'invalid value "0s" for --leader-elect-retry-period: must be positive'),
+        ((0.5, 0.4, 0.1), 'invalid value "0.5s" for --leader-elect-lease-duration: must be a whole number of seconds'),
+        ((2.5, 2.0, 0.1), 'invalid value "2.5s" for --leader-elect-lease-duration: must be a whole number of seconds'),
     ],
 )
 def test_durations_that_cannot_be(durations: tuple[float, float, float], complaint: str) -> None:
@@ -31,9 +34,9 @@ def test_durations_that_cannot_be(durations: tuple[float, float, float], complai
 @pytest.mark.parametrize(
     ("values", "complaint"),
     [
-        ({"election": Election(leader_elect=True)}, "--leader-elect: with --store memory there is no other replica"),
-        ({"store": ETCD, "clock": "virtual"}, "--clock: replicas on one etcd have no virtual clock in common"),
-        ({"store": ETCD, "seed": 1}, "--seed: replicas on one etcd would all make the same names"),
+        ({"election": Election(leader_elect=True)}, "--leader-elect requires --store etcd://HOST:PORT, not memory"),
+        ({"store": ETCD, "clock": "virtual"}, "--clock virtual cannot be shared by etcd replicas"),
+        ({"store": ETCD, "seed": 1}, "--seed cannot be used with etcd"),
     ],
 )
 def test_refused_by_name(values: dict[str, Any], complaint: str) -> None:

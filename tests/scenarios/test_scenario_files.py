@@ -215,10 +215,10 @@ def test_what_is_wrong_is_named_by_its_path(steps: list[Any], told: str, tmp_pat
     [
         ({"node": 3}, r"spec.cluster.node: there is no such field; did you mean nodes\?"),
         ({"store": "memory"}, "spec.cluster.store: there is no such field"),
-        ({"nodes": -1}, "spec.cluster: --nodes: -1 is less than 0"),
+        ({"nodes": -1}, 'spec.cluster: invalid value "-1" for --nodes: must be between 0 and 32768'),
         ({"nodes": []}, "spec.cluster.nodes: a number or a text is expected, not"),
         ({"evictionTimeout": "soon"}, "spec.cluster.evictionTimeout: "),
-        ({"schedulerProfile": "none"}, "spec.cluster: --scheduler-profile"),
+        ({"schedulerProfile": "none"}, 'spec.cluster: invalid value "none" for --scheduler-profile'),
     ],
 )
 def test_wrong_options_of_the_cluster_are_named(cluster: dict[str, Any], told: str, tmp_path: Path) -> None:

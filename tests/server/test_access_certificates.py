@@ -236,7 +236,7 @@ async def test_authorities_that_cannot_be_used_are_named(tmp_path: Path, text: s
 
 
 def test_certificates_need_tls(tmp_path: Path) -> None:
-    with pytest.raises(OptionError, match="--client-ca-file: needs TLS"):
+    with pytest.raises(OptionError, match="--client-ca-file requires TLS"):
         ServeOptions(client_ca_file=tmp_path / "ca.pem")
 
 

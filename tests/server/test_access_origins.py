@@ -232,7 +232,7 @@ def test_what_is_no_name_is_refused(host: str) -> None:
 
 @pytest.mark.parametrize("host", ["", "  "])
 def test_no_address_is_not_every_address(host: str) -> None:
-    with pytest.raises(OptionError, match="--host: no address"):
+    with pytest.raises(OptionError, match="--host: must not be empty"):
         ServeOptions(host=host, allow_anonymous=True)
 
 

@@ -49,9 +49,9 @@ async def test_etcd_and_its_callers_know_each_other_by_certificates(tmp_path: Pa
 
 def test_options_that_do_not_go_together() -> None:
     file = Path("x.pem")
-    with pytest.raises(ValueError, match="--etcd-certfile and --etcd-keyfile: give both or neither"):
+    with pytest.raises(ValueError, match="--etcd-certfile and --etcd-keyfile must be used together"):
         EtcdAccess(etcd_cafile=file, etcd_certfile=file)
-    with pytest.raises(ValueError, match="--etcd-certfile: needs --etcd-cafile"):
+    with pytest.raises(ValueError, match="--etcd-certfile requires --etcd-cafile"):
         EtcdAccess(etcd_certfile=file, etcd_keyfile=file)
-    with pytest.raises(OptionError, match="--etcd-cafile: --store memory is no etcd; say etcd://HOST:PORT"):
+    with pytest.raises(OptionError, match="--etcd-cafile requires --store etcd://HOST:PORT, not memory"):
         ServeOptions(etcd=EtcdAccess(etcd_cafile=file))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import textwrap
 from collections.abc import Iterator
 from typing import Any
 
@@ -12,9 +13,10 @@ from kube32_sim.arguments import COMMANDS, PROGRAM, build_parser
 from tests.support.servers import CLONE
 
 PAGE = CLONE / "docs/commands.md"
-HEAD = """# All commands and all types of the simulator's own
+HEAD = """# Commands and simulator API types
 
-This page is made from the code; [reference.md](reference.md) explains. `kube32-sim COMMAND --help` says the same.
+This page is generated from the code and matches `kube32-sim COMMAND --help`.
+See the [reference](reference.md) for details.
 
 """
 
@@ -34,7 +36,7 @@ def _commands() -> Iterator[str]:
 
 def _command(title: str, parser: argparse.ArgumentParser, heading: str) -> Iterator[str]:
     """A command, its positional arguments and options, and its actions."""
-    yield from (f"{heading} `{title}`", "", _cell(parser.description or ""), "")
+    yield from (f"{heading} `{title}`", "", str(parser.description) % {"prog": title}, "")
     actions = [one for one in parser._actions if isinstance(one, argparse._SubParsersAction)]
     if not actions:
         yield from ("```text", " ".join(parser.format_usage().split()).removeprefix("usage: "), "```", "")
@@ -42,6 +44,8 @@ def _command(title: str, parser: argparse.ArgumentParser, heading: str) -> Itera
     rows = [_row(one) for one in parser._actions if not isinstance(one, others)]
     if rows:
         yield from ("| argument | default | what it does |", "| --- | --- | --- |", *rows, "")
+    examples = str(parser.epilog).removeprefix("examples:\n") % {"prog": title}
+    yield from ("```sh", textwrap.dedent(examples), "```", "")
     for action in actions:
         for name, one in action.choices.items():
             yield from _command(f"{title} {name}", one, heading + "#")

@@ -221,7 +221,7 @@ def test_failures_say_what_was_seen_and_why(suite: Suite) -> None:
         "TimeoutError: pod/led in default: condition=Ready is not met within 1m0s (virtual time, ",
         "kube32: there is no option node; did you mean nodes?",
         "kube32: kubeconfig cannot be chosen: the fixture writes one of its own",
-        "--nodes: -1 is less than 0",
+        'invalid value "-1" for --nodes: must be between 0 and 32768',
         "takes options by name, such as kube32(nodes=3)",
         "@pytest.mark.kube32 is of the fixture kube32; kube32_session has the options of the settings",
         "threads at the end: ['MainThread']",
