@@ -40,7 +40,7 @@ SCORE = f"""
 ## Recorded answers
 
 Requests and watches were recorded from Kubernetes 1.36 without controllers, commands with kubectl 1.{RELEASE}; they are
-played against `serve --controllers none` ([tests/conformance](../tests/conformance)). A step is one answer, watch or
+played against `serve --controllers none` (`tests/conformance`). A step is one answer, watch or
 command, compared in full: status, content type, warnings and body; exit code and output. A case passes when all its
 steps agree.
 """
