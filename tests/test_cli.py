@@ -141,8 +141,8 @@ def test_help_of_a_command_tells_defaults_and_examples(command: str, capsys: pyt
             "1m30s, or a number of seconds",
         ),
         (
-            "serve --eviction-timeout -1s",
-            'argument --eviction-timeout: expected one argument (use OPTION=VALUE if the value starts with "-")',
+            "serve --controllers -job",
+            'argument --controllers: expected one argument (use OPTION=VALUE if the value starts with "-")',
         ),
         (
             "serve --eviction-timeout=-1s",

@@ -110,10 +110,10 @@ def test_a_real_clock_is_shown_and_not_advanced(full_server: Server, clock: Call
     [
         ("", "the following arguments are required: ACTION (show, advance)"),
         ("stop", 'invalid value "stop" for ACTION'),
-        ("advance", "the following arguments are required: DURATION (must not be negative)"),
+        ("advance", "the following arguments are required: DURATION"),
         ("advance soon", 'invalid value "soon" for DURATION: must be a non-negative duration'),
         ("advance -5", 'invalid value "-5" for DURATION: must be a non-negative duration'),
-        ("advance -5s", "the following arguments are required: DURATION (must not be negative)"),
+        ("advance -5s", 'invalid value "-5s" for DURATION: must be a non-negative duration'),
         ("show 5s", "unrecognized arguments: 5s"),
         ("show -o wide", 'invalid value "wide" for --output'),
         ("show --server x --kubeconfig y", "not allowed with argument --server"),

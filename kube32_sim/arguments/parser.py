@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import difflib
 import os
+import re
 import textwrap
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias
@@ -25,12 +26,15 @@ _SYNONYMS = {"run": "serve", "start": "serve", "status": "show", "get": "show", 
 class Parser(argparse.ArgumentParser):
     """Argument parser whose errors name the option, the invalid value and the valid values."""
 
+    def __init__(self, **settings: Any) -> None:
+        super().__init__(**settings)
+        # Treat "-5s" as a value rather than an option, as Python 3.14 does.
+        self._negative_number_matcher = re.compile(r"-\.?\d")
+
     def error(self, message: str) -> NoReturn:
         # argparse treats a value that starts with "-" as an option, and then reports the value as missing.
         if message.endswith("expected one argument"):
             message += ' (use OPTION=VALUE if the value starts with "-")'
-        elif message.endswith("required: DURATION"):
-            message += " (must not be negative)"
         elif message.endswith("required: ACTION"):
             message += f" ({', '.join(self._subcommands())})"
         super().error(printable(message))
