@@ -37,6 +37,8 @@ PROGRAM = "KUBE32_SIM_PROGRAM"
 def main(arguments: list[str]) -> None:
     if sys.version_info < (3, 11):  # noqa: UP036 - users may start this script with any Python
         run_with_newer_python()
+    # Container images often set this. Every process, and the tests start hundreds, would compile all modules again.
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     if arguments[:1] == ["test"]:
         run_tests(arguments[1:])
     os.environ[PROGRAM] = "python3 run.py"
@@ -187,9 +189,8 @@ def can_import(module: str, python: str = sys.executable) -> bool:
 
 
 def install(pip: list[str], arguments: list[str]) -> None:
-    options = ["--quiet", "--disable-pip-version-check", "--no-input", "--no-deps"]
-    if not sys.dont_write_bytecode:
-        options.append("--no-compile")  # Python compiles modules on first import, and most are never imported.
+    # Python compiles modules on first import, and most of the installed ones are never imported.
+    options = ["--quiet", "--disable-pip-version-check", "--no-input", "--no-deps", "--no-compile"]
     environment = {**os.environ, "PIP_REQUIRE_VIRTUALENV": "0", "PIP_USER": "0"}
     if subprocess.call([*pip, "install", *options, *arguments], env=environment) != 0:
         sys.exit("run.py: installation failed; see pip's output above")
