@@ -12,3 +12,4 @@ compile() {
 
 compile --extra dev --output-file requirements/dev.txt "$@"
 compile --constraint requirements/dev.txt --output-file requirements/runtime.txt
+compile --extra docs --constraint requirements/dev.txt --output-file requirements/docs.txt "$@"

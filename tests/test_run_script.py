@@ -114,7 +114,7 @@ def locked_versions(group: str) -> set[tuple[str, str]]:
     return set(re.findall(r"^([\w-]+)==(\S+) .*\n +--hash=sha256:", text, re.M))
 
 
-@pytest.mark.parametrize("group", ["runtime", "dev"])
+@pytest.mark.parametrize("group", ["runtime", "dev", "docs"])
 def test_lock_file_satisfies_pyproject(group: str) -> None:
     pyproject = tomllib.loads((CLONE / "pyproject.toml").read_text())
     project = pyproject["project"]
@@ -131,7 +131,12 @@ def test_tests_run_with_the_versions_that_users_get() -> None:
     assert locked_versions("runtime") < locked_versions("dev")
 
 
-@pytest.mark.parametrize("group", ["runtime", "dev"])
+def test_docs_lock_file_agrees_with_dev_on_shared_packages() -> None:
+    dev = locked_versions("dev")
+    assert {name for name, _ in locked_versions("docs") - dev} & {name for name, _ in dev} == set()
+
+
+@pytest.mark.parametrize("group", ["runtime", "dev", "docs"])
 def test_lock_file_contains_no_url_or_absolute_path(group: str) -> None:
     assert re.findall(r"\S*://\S*|\s/\S+", Path(run.lock_file(group)).read_text()) == []
 
@@ -164,6 +169,7 @@ def test_arguments_are_passed_on(
         raise SystemExit
 
     monkeypatch.setenv(run.PROGRAM, "")
+    monkeypatch.setenv("PYTHONDONTWRITEBYTECODE", "1")
     monkeypatch.setattr(run, "prepare", prepared.append)
     monkeypatch.setattr(run, "execute", stop)
     monkeypatch.setattr("subprocess.call", lambda command: prepared.append("programs") or 0)
@@ -171,6 +177,7 @@ def test_arguments_are_passed_on(
     with pytest.raises(SystemExit):
         run.main(arguments)
     assert (prepared, executed) == ([group, "programs"] if group == "dev" else [group], [command])
+    assert "PYTHONDONTWRITEBYTECODE" not in os.environ
     assert os.environ[run.PROGRAM] == ("" if group == "dev" else "python3 run.py")
 
 
