@@ -17,6 +17,7 @@ ROOT = Path(__file__).resolve().parent.parent
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="CPU clocks of other processes are Linux's")
+@pytest.mark.slow
 def test_quick_benchmarks_print_a_table(tmp_path: Path) -> None:
     found = tmp_path / "figures.json"
     command = [

@@ -20,6 +20,7 @@ from kube32_sim.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from kube32_sim.registry import computed
 from tests.support.objects import ENDPOINTS, SLICES, pod, service
+from tests.support.seeds import seeds
 
 JsonObject = dict[str, Any]
 
@@ -177,7 +178,7 @@ async def test_other_namespaces_do_not_matter(cluster: Cluster) -> None:
     assert await endpoints(cluster, "s") == (["10.0.0.1"], [])
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", seeds(range(8)))
 async def test_whatever_happens_they_are_what_follows_from_the_present(
     cluster: Cluster, watching: Any, seed: int
 ) -> None:
@@ -409,6 +410,7 @@ async def test_a_pod_costs_its_own_services_only(cluster: Cluster, monkeypatch: 
     assert counting.taken()["endpoints_of"] == 2
 
 
+@pytest.mark.slow
 async def test_a_thousand_pods_behind_one_watched_service(
     cluster: Cluster, watching: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -67,6 +67,7 @@ def server(start_server: Callable[..., AbstractContextManager[Server]]):
         yield server
 
 
+@pytest.mark.slow
 async def test_every_watcher_sees_every_change_once_and_in_order(server: Server) -> None:
     truth = Truth()
     connector = aiohttp.TCPConnector(limit=0)

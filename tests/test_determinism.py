@@ -36,6 +36,7 @@ def assert_same(one: Sequence[str], other: Sequence[str]) -> None:
 
 
 @pytest.mark.parametrize("manner", scenario.MANNERS)
+@pytest.mark.slow
 async def test_the_same_seed_tells_the_same_story_in_every_process(manner: str) -> None:
     here = await scenario.run(manner, 0)
     assert len(here) > 500

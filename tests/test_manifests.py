@@ -45,6 +45,7 @@ def events_of(kubectl: Kubectl, name: str) -> list[dict[str, Any]]:
     return items
 
 
+@pytest.mark.slow
 def test_applied_as_a_whole_everything_else_runs_or_is_done(kubectl: Kubectl) -> None:
     kubectl("apply", "-f", str(MANIFESTS))
     expected = {

@@ -20,6 +20,7 @@ from kube32_sim.clock import VirtualClock
 from kube32_sim.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.objects import ENDPOINTS, MAPS, config_map, pod, pod_spec, service
+from tests.support.seeds import seeds
 
 JsonObject = dict[str, Any]
 EXPECTED = (404, 409, 403, 422, 429)
@@ -111,7 +112,7 @@ async def settle_down(cluster: Cluster) -> None:
     await cluster.clock.advance(120)
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", seeds(range(4)))
 async def test_a_crowd_and_all_loops(seed: int, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.WARNING)
     async with Cluster(ServeOptions(port=0, nodes=2, clock="virtual", seed=seed)) as cluster:
@@ -162,7 +163,7 @@ def owner_of(obj: JsonObject) -> str:
     return next((o["uid"] for o in obj["metadata"].get("ownerReferences", ()) if o.get("controller")), "")
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", seeds(range(3)))
 async def test_a_namespace_that_goes_takes_everything_though_others_go_on_creating(seed: int) -> None:
     rng = random.Random(seed)
     async with Cluster(ServeOptions(port=0, nodes=1, clock="virtual", seed=seed)) as cluster:

@@ -4,7 +4,11 @@ import ast
 from collections.abc import Iterator
 from pathlib import Path
 
+import pytest
+
 from tests.support.servers import CLONE
+
+pytestmark = pytest.mark.slow
 
 FILE_LINES = {"kube32_sim": 400, "controllers": 400, "benchmarks": 400, "tests": 500}
 FUNCTION_LINES = 60

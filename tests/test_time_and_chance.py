@@ -115,6 +115,7 @@ def product() -> list[Path]:
     return sorted(path for source in ("kube32_sim", "controllers") for path in (CLONE / source).rglob("*.py"))
 
 
+@pytest.mark.slow
 def test_time_and_chance_come_from_where_they_should() -> None:
     found = {path.relative_to(CLONE).as_posix(): set(uses(path.read_text(encoding="utf-8"))) for path in product()}
     assert len(found) > 200

@@ -11,7 +11,7 @@ from tests.support.kubectl import Kubectl
 from tests.support.servers import Server
 
 VERSIONS = [
-    pytest.param(minor, id=f"1.{minor}", marks=() if program is programs.DEFAULT_KUBECTL else pytest.mark.soak)
+    pytest.param(minor, id=f"1.{minor}", marks=() if program is programs.DEFAULT_KUBECTL else pytest.mark.slow)
     for minor, program in programs.KUBECTL.items()
 ]
 

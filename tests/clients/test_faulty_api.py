@@ -48,6 +48,7 @@ def hits(http: Http) -> dict[str, int]:
 
 
 @pytest.mark.parametrize("effect", [{"status": 429, "retryAfter": 1}, {"status": 503, "retryAfter": 1}])
+@pytest.mark.slow
 def test_kubectl_waits_as_it_is_told_and_asks_again(
     server: Server, http: Http, tmp_path: Path, effect: JsonObject
 ) -> None:
@@ -107,6 +108,7 @@ def test_an_informer_goes_on_after_its_watch_was_cut(server: Server, http: Http,
     assert hits(http)["cut"] > 1
 
 
+@pytest.mark.slow
 async def test_an_operator_of_kopf_handles_everything_all_the_same() -> None:
     """Its watches are cut, its patches are lost, it is throttled: every object is handled in the end, and told so."""
     async with Cluster(nodes=0, controllers="none") as cluster:

@@ -19,7 +19,7 @@ TOO_LARGE = "--set=memory=64Mi"
 """What no board has room for: the pods of such an upgrade stay Pending."""
 
 
-@pytest.fixture(params=[pytest.param(3, id="helm3", marks=pytest.mark.soak), pytest.param(4, id="helm4")])
+@pytest.fixture(params=[pytest.param(3, id="helm3", marks=pytest.mark.slow), pytest.param(4, id="helm4")])
 def helm(request: pytest.FixtureRequest, full_server: Server, namespace: str, tmp_path: Path) -> Helm:
     home = tmp_path / "home"
     home.mkdir()
@@ -76,6 +76,7 @@ def test_a_release_from_installation_to_removal(helm, kubectl):
     assert helm.json("list", "--all" if helm.major < 4 else "--uninstalled") == []
 
 
+@pytest.mark.slow
 def test_kinds_that_are_only_stored(helm, kubectl):
     done = helm.run("upgrade", "--install", "lamp", CHART, "--set=storedOnly=true")
     assert done.returncode == 0, done.stderr
@@ -90,6 +91,7 @@ def test_kinds_that_are_only_stored(helm, kubectl):
     helm.quietly("uninstall", "lamp", *PATIENT)
 
 
+@pytest.mark.slow
 def test_an_upgrade_that_fails(helm, kubectl):
     helm.quietly("install", "lamp", CHART, *waiting(helm, *PATIENT))
     briefly = waiting(helm, "--wait", "--timeout=2s")

@@ -6,9 +6,13 @@ import json
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+import pytest
+
 from tests.support.kubectl import Kubectl
 from tests.support.text import rows
 from tests.support.waiting import PATIENCE, until
+
+pytestmark = pytest.mark.slow
 
 
 def start_web(kubectl: Kubectl, replicas: int = 2) -> None:

@@ -14,6 +14,8 @@ from tests.support.manifests import start_pod
 from tests.support.text import rows, section
 from tests.support.waiting import PATIENCE, Stopwatch
 
+pytestmark = pytest.mark.slow
+
 
 def test_version_and_discovery(kubectl, full_server):
     done = kubectl.run("version", "-o", "json")

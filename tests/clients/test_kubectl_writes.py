@@ -5,7 +5,11 @@ from __future__ import annotations
 import json
 import re
 
+import pytest
+
 from tests.support.manifests import MISTAKEN, SETTINGS, WEB
+
+pytestmark = pytest.mark.slow
 
 
 def test_generators(kubectl, namespace):

@@ -6,8 +6,12 @@ import json
 import subprocess
 from pathlib import Path
 
+import pytest
+
 from tests.support import programs
 from tests.support.waiting import PATIENCE
+
+pytestmark = pytest.mark.slow
 
 STEPS = ["version", "list", "patch", "apply", "objects of any kind", "watch", "informer", "delete"]
 

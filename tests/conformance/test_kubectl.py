@@ -12,6 +12,8 @@ from tests.conformance.kubectl_player import RELEASE, alike, load_commands, play
 from tests.support import programs
 from tests.support.servers import Server, running_server
 
+pytestmark = pytest.mark.slow
+
 CASES = load_commands()
 
 

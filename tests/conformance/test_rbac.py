@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
+import pytest
+
 from kube32_sim.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.conformance.kubectl_player import RELEASE, load_commands, play_commands
@@ -23,6 +25,7 @@ async def test_an_account_without_bindings_may_do_nothing() -> None:
     assert result.differing == {}
 
 
+@pytest.mark.slow
 async def test_a_stranger_may_do_nothing() -> None:
     case = load_commands()["kubectl/discovery"]
     async with Cluster(options()) as cluster:

@@ -86,6 +86,7 @@ def test_while_very_many_pods_wait_for_a_node_more_come_slowly():
     assert room(waiting, NOW) == (BURST, None)
 
 
+@pytest.mark.slow
 async def test_burst_by_burst_all_pods_come_and_all_go():
     number = 2 * BURST + 7
     async with control_plane() as plane:

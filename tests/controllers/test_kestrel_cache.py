@@ -12,6 +12,7 @@ from kube32_controllers.kestrel_pods import read_pod
 
 from tests.kestrel.sequences import FLAVOURS, Writer
 from tests.preview.translated import node_object, pod_object
+from tests.support.seeds import seeds
 
 JsonObject = dict[str, Any]
 
@@ -98,7 +99,7 @@ class Churn:
         return pod_object("probe", spec, uid="probe", generation=1)
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", seeds(range(20)))
 def test_the_picture_is_as_read_anew(seed: int) -> None:
     churn = Churn(seed)
     for number in range(150):

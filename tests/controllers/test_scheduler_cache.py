@@ -12,6 +12,7 @@ from kube32_sim.kestrel import choosing, ranking
 from kube32_sim.kestrel.filters import evaluate, no_fit
 from kube32_sim.kestrel.profiles import KUBE32
 from kube32_sim.kestrel.score import rank
+from tests.support.seeds import seeds
 
 ROOM = {"memory": "100Ki", "esp32.io/gpio": "10"}
 
@@ -99,7 +100,7 @@ WAYS = {"one by one": (99, 10**9), "ranked": (0, 10**9), "all at once": (0, 0)}
 
 
 @pytest.mark.parametrize("way", WAYS)
-@pytest.mark.parametrize("seed", range(25))
+@pytest.mark.parametrize("seed", seeds(range(25)))
 def test_decisions_agree_with_the_plain_rule_after_every_change(seed, way, monkeypatch):
     few, patience = WAYS[way]
     monkeypatch.setattr(choosing, "FEW", few)

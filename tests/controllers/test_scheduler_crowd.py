@@ -3,6 +3,7 @@
 import asyncio
 from collections import Counter
 
+import pytest
 from control_plane import control_plane
 from kube32_controllers import scheduler
 from kube32_controllers.scheduler import REFUSALS, STRIDE, unschedulable
@@ -63,6 +64,7 @@ async def messages(plane):
     return Counter(one["message"] for found in pods for one in found["status"].get("conditions", ()))
 
 
+@pytest.mark.slow
 async def test_five_thousand_pods_that_fit_nowhere_leave_others_their_turn(monkeypatch):
     async with control_plane() as plane:
         await add_node(plane, "small", "100Ki")

@@ -30,6 +30,8 @@ from tests.support.scenario import template, workload
 from tests.support.servers import doomed_server, running_server
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.slow
+
 JsonObject = dict[str, Any]
 FAST = ("--reconcile-interval", "50ms", "--lease-check-interval", "100ms", "--nodes", "linux=3")
 SMALL = {"kubernetes.io/os": "linux"}
@@ -227,7 +229,6 @@ async def test_everything_ends_as_wanted(tmp_path: Path) -> None:
     assert wanted.acts > 20
 
 
-@pytest.mark.soak
 async def test_everything_ends_as_wanted_after_many_crashes(tmp_path: Path) -> None:
     wanted = await crash_again_and_again(tmp_path, 25)
     assert len(wanted.lives) > 100

@@ -23,6 +23,8 @@ from tests.support.crashing import Truth, Writer, everything, read, watch
 from tests.support.servers import doomed_server, put_away, running_server, start_command
 from tests.support.waiting import PATIENCE
 
+pytestmark = pytest.mark.slow
+
 BARE = ("--controllers", "none", "--nodes", "0")
 WRITERS = 8
 
@@ -96,7 +98,6 @@ async def test_nothing_acknowledged_is_lost(tmp_path: Path) -> None:
     assert truth.acknowledged > 200
 
 
-@pytest.mark.soak
 async def test_nothing_acknowledged_is_lost_in_fifty_rounds(tmp_path: Path) -> None:
     truth = await crash_again_and_again(tmp_path, 50)
     assert truth.acknowledged > 5000

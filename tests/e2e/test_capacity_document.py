@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from tests.support.documents import commands, run, timeless, user_environment
 from tests.support.servers import CLONE
+
+pytestmark = pytest.mark.slow
 
 
 def test_the_page(tmp_path: Path) -> None:

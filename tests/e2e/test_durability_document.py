@@ -16,6 +16,8 @@ from kube32_sim.cli import run as run_command
 from tests.support.documents import commands, run, timeless, user_environment
 from tests.support.servers import CLONE, Server, doomed_server, running_server
 
+pytestmark = pytest.mark.slow
+
 DOCUMENT = (CLONE / "docs/durability.md").read_text(encoding="utf-8")
 KILLED = "Now end it"
 BARE = ("--controllers", "none", "--nodes", "0")

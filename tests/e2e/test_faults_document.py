@@ -12,6 +12,8 @@ from kube32_sim.api.fault_scenarios import decoded, read
 from tests.support.documents import blocks, commands, run, timeless, user_environment
 from tests.support.servers import CLONE, Server
 
+pytestmark = pytest.mark.slow
+
 PAGE = (CLONE / "docs/faults.md").read_text(encoding="utf-8")
 EXAMPLES = CLONE / "docs/examples"
 

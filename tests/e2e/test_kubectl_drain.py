@@ -15,6 +15,8 @@ from tests.support.kubectl import Kubectl
 from tests.support.servers import Server, running_server
 from tests.support.waiting import NEVER, until
 
+pytestmark = pytest.mark.slow
+
 QUICK = (
     "--reconcile-interval", "100ms", "--lease-check-interval", "50ms",
     "--node-lease-duration-seconds", str(NEVER), "--eviction-timeout", "500ms", "--default-toleration-seconds", "2",

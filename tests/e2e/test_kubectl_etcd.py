@@ -23,6 +23,7 @@ def own_etcd(tmp_path: Path) -> Iterator[Etcd]:
         yield running
 
 
+@pytest.mark.slow
 def test_a_cluster_on_etcd_outlives_its_server_and_waits_for_etcd(own_etcd: Etcd, tmp_path: Path) -> None:
     options = ("--store", f"{own_etcd.url}/team/a", *FAST)
     home = tmp_path / "home"

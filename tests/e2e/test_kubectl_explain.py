@@ -15,6 +15,7 @@ OLD_FORM = ("--output", "plaintext-openapiv2")
 KINDS = sorted((row.plural, row.api_version, row.kind) for row in builtin_table())
 
 
+@pytest.mark.slow
 def test_every_kind_with_all_its_fields(kubectl: Kubectl) -> None:
     def explained(kind: tuple[str, str, str]) -> str:
         plural, version, _ = kind
@@ -28,6 +29,7 @@ def test_every_kind_with_all_its_fields(kubectl: Kubectl) -> None:
             assert "  apiVersion\t<string>" in text
 
 
+@pytest.mark.slow
 def test_a_kind_of_every_group_in_the_old_form(kubectl: Kubectl) -> None:
     table = builtin_table()
     for group, versions in groups_in_order(table).items():

@@ -47,6 +47,7 @@ def test_drain_moves_the_pods_of_deployments_elsewhere(kubectl, node):
 
 
 @pytest.mark.parametrize("least", [2, 3])
+@pytest.mark.slow
 def test_drain_with_a_disruption_budget_ends_and_never_takes_more_than_it_allows(kubectl, node, least):
     kubectl("create", "-f", "-", stdin=deployment(4))
     kubectl("create", "pdb", "web", "--selector=app=web", f"--min-available={least}")

@@ -42,6 +42,7 @@ REFUSED = "attach is not supported: pod p is simulated, nothing runs in it"
 
 
 @pytest.mark.parametrize("restart", ["Never", "OnFailure", "Always"])
+@pytest.mark.slow
 def test_run_with_input_ends_with_the_refusal(kubectl, restart):
     done = kubectl.run("run", "p", "--rm", "-i", "--image=i", f"--restart={restart}", "--", "echo", "hi")
     assert done.returncode == 0

@@ -12,8 +12,12 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
+import pytest
+
 from tests.support.documents import Command, commands, run, timeless, user_environment
 from tests.support.servers import CLONE, running_server
+
+pytestmark = pytest.mark.slow
 
 PAGE = CLONE / "docs/node-failure.md"
 

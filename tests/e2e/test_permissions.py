@@ -6,9 +6,13 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from pathlib import Path
 
+import pytest
+
 from tests.support.documents import commands, run, timeless, user_environment
 from tests.support.kubectl import Kubectl
 from tests.support.servers import CLONE, Server
+
+pytestmark = pytest.mark.slow
 
 ROLES = """
 apiVersion: rbac.authorization.k8s.io/v1

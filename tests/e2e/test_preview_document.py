@@ -10,11 +10,14 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from pathlib import Path
 
+import pytest
 import yaml
 
 from tests.support.documents import blocks, commands, run, timeless, user_environment
 from tests.support.kubectl import Kubectl
 from tests.support.servers import CLONE, Server, command_environment
+
+pytestmark = pytest.mark.slow
 
 DOCUMENT = (CLONE / "docs/preview.md").read_text(encoding="utf-8")
 

@@ -9,6 +9,8 @@ from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from tests.support.documents import blocks, commands, run, timeless, user_environment
 from tests.support.servers import CLONE, Server, command_environment
 from tests.support.waiting import PATIENCE
@@ -16,6 +18,7 @@ from tests.support.waiting import PATIENCE
 README = (CLONE / "README.md").read_text(encoding="utf-8")
 
 
+@pytest.mark.slow
 def test_the_tour(start_server: Callable[..., AbstractContextManager[Server]], tmp_path: Path) -> None:
     """On a server as `serve` starts it, but one that is quicker to give up a board."""
     with start_server("--node-lease-duration-seconds", "4") as server:

@@ -10,9 +10,13 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from pathlib import Path
 
+import pytest
+
 from tests.support.documents import Command, commands, run, timeless, user_environment
 from tests.support.servers import CLONE, Server
 from tests.support.waiting import until
+
+pytestmark = pytest.mark.slow
 
 
 def test_replay_document(start_server: Callable[..., AbstractContextManager[Server]], tmp_path: Path) -> None:

@@ -19,6 +19,8 @@ from tests.support.replicas import STABLE, expire_lease
 from tests.support.servers import CLONE, put_away, ready_line, start_command
 from tests.support.waiting import PATIENCE, until
 
+pytestmark = pytest.mark.slow
+
 DOCUMENT = (CLONE / "docs/scaling.md").read_text(encoding="utf-8")
 EXAMPLE = DOCUMENT.split("## Three replicas")[1].split("## Measured")[0]
 COUNT = 3

@@ -14,6 +14,8 @@ import pytest
 from tests.support.documents import Command, blocks, commands, run, user_environment
 from tests.support.servers import CLONE, Server
 
+pytestmark = pytest.mark.slow
+
 DOCUMENT = (CLONE / "docs/security.md").read_text(encoding="utf-8")
 TEAM, CERTIFICATES = DOCUMENT.split("## In a team")[1].split("### Certificates")
 

@@ -7,8 +7,12 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from pathlib import Path
 
+import pytest
+
 from tests.support.documents import commands, run, timeless, user_environment
 from tests.support.servers import CLONE, Server
+
+pytestmark = pytest.mark.slow
 
 
 def test_the_tour(start_server: Callable[..., AbstractContextManager[Server]], tmp_path: Path) -> None:

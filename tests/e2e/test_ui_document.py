@@ -9,8 +9,12 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from pathlib import Path
 
+import pytest
+
 from tests.support.documents import blocks, commands, run, timeless, user_environment
 from tests.support.servers import CLONE, Server
+
+pytestmark = pytest.mark.slow
 
 DOCUMENT = (CLONE / "docs/ui.md").read_text(encoding="utf-8")
 

@@ -8,8 +8,12 @@ from __future__ import annotations
 import tempfile
 from pathlib import Path
 
+import pytest
+
 from tests.e2e.test_node_failure import parts, played, transcript
 from tests.support.servers import CLONE
+
+pytestmark = pytest.mark.slow
 
 PAGE = CLONE / "docs/why.md"
 

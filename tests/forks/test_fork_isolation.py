@@ -20,6 +20,7 @@ from kube32_sim.storage.branching import branched
 from tests.support.definitions import CRDS, custom, definition, object_schema, served, version
 from tests.support.objects import MAPS, config_map, pod
 from tests.support.scenario import template, workload
+from tests.support.seeds import seeds
 
 JsonObject = dict[str, Any]
 OWN_PLACE = {("", "services"), ("", "endpoints"), ("discovery.k8s.io", "endpointslices")}
@@ -54,7 +55,7 @@ async def churn(cluster: Cluster, chance: random.Random, steps: int, side: str) 
     await cluster.settle()
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", seeds(range(4)))
 async def test_churn_on_both_sides_stays_on_its_side(seed: int) -> None:
     chance = random.Random(seed)
     async with Cluster(nodes=2, clock="virtual") as cluster:

@@ -8,8 +8,12 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from pathlib import Path
 
+import pytest
+
 from tests.support.documents import commands, run, user_environment
 from tests.support.servers import CLONE, Server
+
+pytestmark = pytest.mark.slow
 
 
 def plain(output: str, home: Path) -> str:

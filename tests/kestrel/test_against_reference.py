@@ -11,6 +11,7 @@ from tests.kestrel import reference
 from tests.kestrel.golden import first_difference
 from tests.kestrel.sequences import FLAVOURS, sequence, shrunk
 from tests.kestrel.watched import watch
+from tests.support.seeds import seeds
 
 SLICE = dict.fromkeys(FLAVOURS, 130) | {"rows": 25, "wide-rows": 50}
 SOAK = dict.fromkeys(FLAVOURS, 1750) | {"rows": 300, "wide-rows": 500}
@@ -35,12 +36,13 @@ def judge(flavour: str, seed: int) -> None:
 
 
 @pytest.mark.parametrize("flavour", FLAVOURS)
-def test_sequences(flavour):
-    for seed in range(SLICE[flavour]):
+@pytest.mark.parametrize("offset", seeds(range(5)))
+def test_sequences(flavour, offset):
+    for seed in range(offset, SLICE[flavour], 5):
         judge(flavour, seed)
 
 
-@pytest.mark.soak
+@pytest.mark.slow
 @pytest.mark.parametrize("flavour", FLAVOURS)
 def test_many_sequences(flavour):
     for seed in range(SOAK_FROM, SOAK_FROM + SOAK[flavour]):
@@ -66,6 +68,7 @@ REACHED = {
 
 
 @pytest.mark.parametrize("flavour", FLAVOURS)
+@pytest.mark.slow
 def test_sequences_get_to_what_they_are_for(flavour):
     """In at least two of five: measured shares are about half or more."""
     seen = [watch(sequence(flavour, seed)).keys() for seed in range(20)]

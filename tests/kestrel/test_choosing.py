@@ -12,6 +12,7 @@ from kube32_sim.kestrel.models import Check, Node, Request, Taint, Toleration
 from kube32_sim.kestrel.nodes import NodeTable
 from kube32_sim.kestrel.profiles import KESTREL, KUBE32
 from kube32_sim.kestrel.score import rank
+from tests.support.seeds import seeds
 
 ONE_BY_ONE, RANKED, ALL_AT_ONCE = (10**9, 10**9), (0, 10**9), (0, 0)
 WAYS = pytest.mark.parametrize("way", [ONE_BY_ONE, RANKED, ALL_AT_ONCE], ids=["one by one", "ranked", "all at once"])
@@ -86,7 +87,7 @@ class Nodes:
 
 @WAYS
 @pytest.mark.parametrize("profile", [KESTREL, KUBE32], ids=lambda profile: profile.name)
-@pytest.mark.parametrize("seed", range(15))
+@pytest.mark.parametrize("seed", seeds(range(15)))
 def test_whatever_the_way_the_answer_is_the_plain_one(seed, profile, way, go):
     go(way)
     nodes = Nodes(seed, profile)

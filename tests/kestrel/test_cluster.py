@@ -11,6 +11,7 @@ from kube32_sim.kestrel.generator import node_params, nodes, pod_params, pods
 from kube32_sim.kestrel.models import Node, PodSpec, Term, fit
 from kube32_sim.kestrel.profiles import KESTREL
 from tests.kestrel.reference import run as plain
+from tests.support.seeds import seeds
 
 OWN = (("app", "web"),)
 
@@ -50,7 +51,7 @@ def check(cluster):
         assert label_set.hosts.total == sum(n for places in hosts.get(labels, {}).values() for n in places.values())
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", seeds(range(6)))
 def test_what_is_kept_is_true_after_every_pod(seed):
     rng = random.Random(seed)
     cluster = cluster_of(rng.choice((5, 20)), cpu=2500)
@@ -156,7 +157,7 @@ def test_nor_where_one_node_has_very_many_pods(judged, monkeypatch):
 # the bounds, made so small that they are reached
 
 
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("seed", seeds(range(40)))
 def test_bounds_that_are_reached_change_nothing(seed, monkeypatch):
     rng = random.Random(seed)
     for module, name, values in (
@@ -184,7 +185,7 @@ def test_bounds_that_are_reached_change_nothing(seed, monkeypatch):
     assert run(operations) == plain(operations)
 
 
-@pytest.mark.parametrize("seed", range(25))
+@pytest.mark.parametrize("seed", seeds(range(25)))
 def test_nodes_may_come_at_any_time(seed, monkeypatch):
     rng = random.Random(seed)
     monkeypatch.setattr(choosing, "FEW", 0)

@@ -49,7 +49,7 @@ def test_reference_on_case(name):
     judge(golden.load("cases", name), reference.run)
 
 
-@pytest.mark.soak
+@pytest.mark.slow
 @pytest.mark.parametrize("name", golden.names("bulk"))
 def test_reference_on_bulk(name):
     judge(golden.load("bulk", name), reference.run)

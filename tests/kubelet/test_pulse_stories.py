@@ -23,6 +23,7 @@ from kube32_sim.storage.interface import Compacted
 from kube32_sim.storage.objects import StoredObject
 from kube32_sim.storage.watching import Selection
 from tests.support.objects import node, pod, pod_spec
+from tests.support.seeds import seeds
 
 JsonObject = dict[str, Any]
 
@@ -212,7 +213,7 @@ async def told(seed: int) -> list[str]:
         return [REVISION.sub("", its_port.sub("6443", line)) for line in story.told]
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", seeds(range(4)))
 async def test_with_pulses_and_without_them_everything_is_the_same(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """But for resourceVersions: of two boards that report at the same instant either may come first."""
     quick = await told(seed)

@@ -10,6 +10,8 @@ import pytest
 from tests.openapi.asking import ask_everything
 from tests.support.servers import Server
 
+pytestmark = pytest.mark.slow
+
 StartServer = Callable[..., AbstractContextManager[Server]]
 BARE = ("--controllers", "none", "--nodes", "0")
 
@@ -21,7 +23,6 @@ def test_hundreds_of_requests(start_server: StartServer) -> None:
     assert report.statuses[200] > 10, str(report)
 
 
-@pytest.mark.soak
 @pytest.mark.parametrize("half", [0, 1])
 def test_ten_thousand_requests(half: int, start_server: StartServer) -> None:
     """Five thousand of every other document, so that two processors share them."""

@@ -14,6 +14,8 @@ from tests.support.operators import OPERATORS, SERVING, kopf, kubeconfig_of, run
 from tests.support.servers import running_server
 from tests.support.waiting import PATIENCE, until
 
+pytestmark = pytest.mark.slow
+
 BLINKY = OPERATORS / "blinky"
 TIMEOUT = f"--timeout={PATIENCE:.0f}s"
 DEFINITION = "customresourcedefinition/blinkies.example.com"
@@ -112,7 +114,6 @@ def test_a_verb_that_is_missing(admin: Kubectl, kubeconfig: Path) -> None:
         wait_for(admin, "blinky/refused", ".status.lit", 1)
 
 
-@pytest.mark.soak
 def test_of_two_peers_the_more_important_one_works(admin: Kubectl, kubeconfig: Path) -> None:
     admin("apply", "-f", str(BLINKY / "peering-crd.yaml"))
     admin("apply", "-f", str(BLINKY / "peering.yaml"))
@@ -128,7 +129,6 @@ def test_of_two_peers_the_more_important_one_works(admin: Kubectl, kubeconfig: P
         low.says("Resuming operations after the pause")
 
 
-@pytest.mark.soak
 def test_a_definition_that_changes_goes_and_comes_back(admin: Kubectl, kubeconfig: Path) -> None:
     """Its objects go first, each by its finalizer; and the operator finds the type again when it is there again."""
     with running_operator(kubeconfig, *kopf("blinky/blinky.py")):
@@ -146,7 +146,6 @@ def test_a_definition_that_changes_goes_and_comes_back(admin: Kubectl, kubeconfi
         wait_for(admin, "blinky/lamp", ".status.lit", 1)
 
 
-@pytest.mark.soak
 def test_boards_that_are_lost_in_virtual_time(tmp_path: Path) -> None:
     """The cluster's hour passes at once; the operator sees what comes of it in its own time."""
     with running_server(tmp_path, *SERVING, "--clock", "virtual") as server:

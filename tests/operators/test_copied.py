@@ -33,13 +33,13 @@ def copied(directory: Path) -> tuple[int, str]:
     return done.returncode, done.stdout
 
 
-@pytest.mark.soak
+@pytest.mark.slow
 def test_it_runs_by_itself(tmp_path: Path) -> None:
     code, told = copied(tmp_path)
     assert (code, "1 passed" in told) == (0, True), told
 
 
-@pytest.mark.soak
+@pytest.mark.slow
 def test_a_server_that_does_not_start_says_why(tmp_path: Path) -> None:
     (tmp_path / "kube32_sim.py").write_text("raise SystemExit('out of order today')\n")
     code, told = copied(tmp_path)

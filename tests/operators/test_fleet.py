@@ -43,6 +43,7 @@ def time_of(text: str) -> datetime:
     return datetime.fromisoformat(text)
 
 
+@pytest.mark.slow
 def test_two_replicas_of_which_one_leads(admin: Kubectl, kubeconfig: Path) -> None:
     """The leader is killed; the other takes over when the lease has run out, and takes up the work."""
     with ExitStack() as running:

@@ -56,6 +56,7 @@ def test_webhooks_of_its_own(admin: Kubectl, guarded: Kubectl, kubeconfig: Path)
         assert "connection refused" in refused
 
 
+@pytest.mark.slow
 def test_webhooks_of_kopf(admin: Kubectl, kubeconfig: Path) -> None:
     with running_operator(kubeconfig, *kopf("guard/kopf_guard.py")) as operator:
         until(lambda: written(admin) == ["slow_down", "not_too_many"], "kopf writes its configurations")
@@ -82,6 +83,7 @@ def written(admin: Kubectl) -> list[str]:
     return [url.rpartition("/")[2] for url in urls]
 
 
+@pytest.mark.slow
 def test_a_guard_that_may_not_register(admin: Kubectl, kubeconfig: Path) -> None:
     rules = admin.json("get", "clusterrole", "guard")["rules"]
     rules[0]["verbs"] = ["create"]

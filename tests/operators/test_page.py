@@ -51,7 +51,7 @@ def played(page: str, home: Path) -> Iterator[tuple[Command, str]]:
                     yield command, run(command.text, environment)
 
 
-@pytest.mark.soak
+@pytest.mark.slow
 def test_the_page_of_operators(tmp_path: Path) -> None:
     found = list(played(PAGE.read_text(encoding="utf-8"), tmp_path))
     assert len(found) > 20

@@ -21,6 +21,7 @@ from kube32_sim.preview.printing import document
 from kube32_sim.preview.state import read_cluster
 from kube32_sim.preview.workloads import wanted_pods
 from tests.support.rbac import binding, rule
+from tests.support.seeds import seeds
 from tests.support.wire import Answer, connected
 
 JsonObject = dict[str, Any]
@@ -91,7 +92,7 @@ async def commanded(cluster: Cluster, pods: list[JsonObject], profile: str, limi
     return document(place_all(placer, wanted, details=True, limit=limit), profile)["status"]
 
 
-@pytest.mark.parametrize("seed", range(25))
+@pytest.mark.parametrize("seed", seeds(range(25)))
 async def test_api_command_and_creates_agree(seed: int) -> None:
     async with Cluster(ONLY_SCHEDULER) as cluster:
         world = World(cluster, seed)
@@ -110,7 +111,7 @@ async def test_api_command_and_creates_agree(seed: int) -> None:
                 assert refusal(made) == placement["message"]
 
 
-@pytest.mark.parametrize("seed", range(25, 45))
+@pytest.mark.parametrize("seed", seeds(range(25, 45)))
 async def test_what_is_there_is_replaced_as_the_command_has_it(seed: int) -> None:
     """Of pods that run their board's report is relieved; that, too, is undone."""
     async with Cluster(ONLY_SCHEDULER) as cluster:
@@ -131,7 +132,7 @@ def warned(status: JsonObject) -> JsonObject:
     return {"warnings": status["warnings"]} if "warnings" in status else {}
 
 
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", seeds(range(10)))
 async def test_the_other_profile_agrees_with_the_command(seed: int) -> None:
     async with Cluster(ONLY_SCHEDULER) as cluster:
         world = World(cluster, seed)
@@ -155,7 +156,7 @@ async def test_a_server_that_schedules_by_kestrels_rules_previews_by_both() -> N
             assert profile == "kestrel" or placed(answer) == {"one": "a", "two": None}
 
 
-@pytest.mark.parametrize("seed", range(10, 16))
+@pytest.mark.parametrize("seed", seeds(range(10, 16)))
 async def test_what_kestrel_remembers_follows_every_change(seed: int) -> None:
     """Pods come, run and go, boards report: each answer is the one that somebody who knows nothing comes to."""
     async with Cluster(ONLY_SCHEDULER) as cluster:

@@ -48,6 +48,7 @@ def test_every_change_that_is_told_makes_the_pod_fit(profile: str) -> None:
 
 
 @pytest.mark.parametrize("profile", PROFILES)
+@pytest.mark.slow
 def test_of_a_resource_one_unit_less_would_not_do(profile: str) -> None:
     looked_at = 0
     for seed in range(250):

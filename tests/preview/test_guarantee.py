@@ -17,6 +17,7 @@ from kube32_sim.preview.manifests import Manifest
 from kube32_sim.preview.placements import Placement
 from kube32_sim.preview.state import read_cluster
 from kube32_sim.preview.workloads import wanted_pods
+from tests.support.seeds import seeds
 
 JsonObject = dict[str, Any]
 
@@ -27,7 +28,7 @@ async def previewed(cluster: Cluster, manifests: list[Manifest]) -> tuple[list[P
     return [placer.place(pod, details=False) for pod in wanted], state
 
 
-@pytest.mark.parametrize("seed", range(30))
+@pytest.mark.parametrize("seed", seeds(range(30)))
 async def test_pods_land_where_the_preview_says(seed: int) -> None:
     async with Cluster(ONLY_SCHEDULER) as cluster:
         world = World(cluster, seed)
@@ -124,7 +125,7 @@ def mix(rng: random.Random) -> list[Manifest]:
 RESOURCES = {"Pod": PODS, "Deployment": DEPLOYMENTS, "DaemonSet": DAEMONSETS, "Job": JOBS}
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", seeds(range(12)))
 async def test_workloads_of_all_kinds_go_where_the_preview_says(seed: int) -> None:
     manifests = mix(random.Random(seed))
     async with Cluster(ServeOptions(port=0, nodes=4, clock="virtual")) as cluster:

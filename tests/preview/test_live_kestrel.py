@@ -16,6 +16,7 @@ from kube32_sim.preview.placements import ClusterState, Placement, WantedPod
 from kube32_sim.preview.placing import place_all
 from tests.kestrel.sequences import FLAVOURS, Writer
 from tests.preview.translated import node_object, pod_object
+from tests.support.seeds import seeds
 
 JsonObject = dict[str, Any]
 
@@ -84,7 +85,7 @@ async def finish(cluster: Cluster, names: set[str]) -> None:
 
 
 @pytest.mark.parametrize("flavour", ["mixed", "preemption", "repelled"])
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", seeds(range(3)))
 async def test_each_pod_goes_where_it_would_at_this_moment(flavour: str, seed: int) -> None:
     nodes, pods = world(flavour, 100 + seed, many=24)
     options = {"nodes": 0, "clock": "virtual", "controllers": "scheduler", "scheduler_profile": "kestrel"}
@@ -129,7 +130,7 @@ async def check_room(cluster: Cluster) -> list[JsonObject]:
     return pods
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", seeds(range(4)))
 async def test_a_crowd_never_takes_more_than_there_is_and_comes_to_rest(seed: int) -> None:
     rng = random.Random(seed)
     options = {"nodes": 3, "board": "linux", "clock": "virtual", "scheduler_profile": "kestrel", "seed": seed}

@@ -85,6 +85,7 @@ def test_a_smaller_number_may_not_survive_where_a_larger_one_does(profile: str, 
 
 @pytest.mark.parametrize("of", ["node", "zone"])
 @pytest.mark.parametrize("profile", PROFILES)
+@pytest.mark.slow
 def test_the_largest_number_that_survives_every_loss(profile: str, of: str) -> None:
     numbers = set()
     for seed in range(40):

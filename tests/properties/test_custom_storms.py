@@ -226,7 +226,7 @@ async def test_a_storm_leaves_nothing_behind_and_is_the_same_again() -> None:
     assert one.log == other.log
 
 
-@pytest.mark.soak
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(2, 42))
 async def test_many_storms(seed: int) -> None:
     await storm_of(seed, 400)

@@ -17,7 +17,7 @@ from tests.support.waiting import PATIENCE, WORKLOAD_TIMEOUT
 RUNS = int(os.environ.get("FUZZ_RUNS", "10000"))
 
 
-@pytest.mark.soak
+@pytest.mark.slow
 @pytest.mark.skipif(importlib.util.find_spec("atheris") is None, reason="needs the package atheris")
 @pytest.mark.parametrize("name", sorted(DECODERS))
 def test_nothing_else_happens(name: str, tmp_path: Path) -> None:

@@ -68,7 +68,7 @@ def test_failover_timeout_leaves_time_to_renew_the_default_lease() -> None:
     assert 2 * lease / RENEWALS + servers.PATIENCE < lease
 
 
-@pytest.mark.soak
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGSTOP])
 def test_boards_fail_over_without_restarting_pods(tmp_path: Path, etcd: Etcd, number: signal.Signals) -> None:
     with running_replicas(tmp_path, etcd.url + fresh_prefix(), 2, *STABLE, "--nodes", "0") as replicas:

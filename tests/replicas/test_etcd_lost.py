@@ -38,13 +38,11 @@ def answers(etcd: Etcd) -> bool:
         return False
 
 
-LONG = pytest.mark.soak
-
-
 @pytest.mark.parametrize(
     ("manner", "seconds"),
-    [("stopped", 1.0), pytest.param("stopped", 30.0, marks=LONG), pytest.param("silent", 30.0, marks=LONG)],
+    [("stopped", 1.0), ("stopped", 30.0), ("silent", 30.0)],
 )
+@pytest.mark.slow
 def test_it_comes_back(tmp_path: Path, manner: str, seconds: float) -> None:
     options = (*STABLE, "--leader-elect-renew-deadline", "1500ms", "--nodes", "1")  # An early expiry is harmless.
     with running_etcd(tmp_path) as etcd, running_replicas(tmp_path, etcd.url, 2, *options) as replicas:

@@ -7,6 +7,8 @@ import socket
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from tests.support.etcd import Etcd
 from tests.support.http import Http
 from tests.support.replicas import (
@@ -51,6 +53,7 @@ def images(client: Http, app: str = "web") -> list[str]:
     return [pod["spec"]["containers"][0]["image"] for pod in ready]
 
 
+@pytest.mark.slow
 def test_killed_during_a_rollout_and_a_job(tmp_path: Path, etcd: Etcd) -> None:
     with running_replicas(tmp_path, f"{etcd.url}/killed", 3, *STABLE, "--nodes", "4") as replicas:
         first = replicas.leader()

@@ -22,7 +22,9 @@ MakeWorld = Callable[..., Awaitable[World]]
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if "make_world" in metafunc.fixturenames and metafunc.definition.get_closest_marker("everywhere"):
-        metafunc.parametrize("make_world", ["virtual", "processes"], indirect=True)
+        metafunc.parametrize(
+            "make_world", ["virtual", pytest.param("processes", marks=pytest.mark.slow)], indirect=True
+        )
 
 
 @pytest.fixture(scope="session")

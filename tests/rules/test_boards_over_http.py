@@ -93,6 +93,7 @@ async def test_a_killed_board_loses_its_pods_and_is_ready_when_it_is_started_aga
 
 
 @in_processes
+@pytest.mark.slow
 async def test_a_board_that_hung_leaves_a_pod_alone_that_was_moved_meanwhile(world: ProcessWorld) -> None:
     node = (await run(world, "a"))["spec"]["nodeName"]
     await world.until(lambda: reports(world, node, "256Ki"), "the pod is in the report", 1)
@@ -127,6 +128,7 @@ async def test_a_board_that_is_asked_to_end_leaves_its_node_and_finds_its_pods_a
     assert (after["spec"], after["status"]) == (before["spec"], before["status"])
 
 
+@pytest.mark.slow
 async def test_boards_register_again_with_a_server_that_takes_the_place_of_theirs(tmp_path: Path) -> None:
     port = reserve_port()
     url, uids = f"http://127.0.0.1:{port}", set()

@@ -286,6 +286,7 @@ async def test_d9_there_are_no_replica_sets(world: World) -> None:
 
 
 @pytest.mark.rule("D1")
+@pytest.mark.slow
 async def test_d1_huge_numbers_of_replicas_come_in_bursts_and_go_when_they_are_not_wanted(world: World) -> None:
     await create(world, deployment(2_147_483_647, resources=TOO_LARGE))
     await world.wait(1)

@@ -378,6 +378,7 @@ async def layout(world: World) -> dict[str, str]:
 
 
 @pytest.mark.rule("E4")
+@pytest.mark.slow
 async def test_e4_under_a_thousand_pods_each_stays_in_its_slice_as_others_come_and_go(alone: World) -> None:
     rng = random.Random(1)
     await serve(alone)
@@ -402,6 +403,7 @@ async def test_e4_under_a_thousand_pods_each_stays_in_its_slice_as_others_come_a
 
 
 @pytest.mark.rule("E1", "E4")
+@pytest.mark.slow
 async def test_e4_of_a_thousand_pods_one_that_changes_is_told_with_its_slice_alone(alone: World) -> None:
     await serve(alone)
     for number in range(1000):

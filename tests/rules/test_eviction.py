@@ -268,6 +268,7 @@ async def test_n15_taints_set_by_hand_evict_nobody(world: World) -> None:
 
 
 @pytest.mark.rule("N16", "N20")
+@pytest.mark.slow
 async def test_n16_200_pods_whose_time_is_over_at_once_leave_in_the_order_of_their_names(make_world: MakeWorld) -> None:
     world = await make_world(nodes=3, board="esp32-s3-psram8")
     assert isinstance(world, VirtualWorld)

@@ -148,11 +148,12 @@ async def fuzz(seed: int, count: int, controllers: str, caplog: Any) -> None:
 
 
 @pytest.mark.parametrize(("seed", "controllers"), [(1, "none"), (3, "*")])
+@pytest.mark.slow
 async def test_spoiled_requests_are_answered(seed: int, controllers: str, caplog: Any) -> None:
     await fuzz(seed, 1800, controllers, caplog)
 
 
-@pytest.mark.soak
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(100, 110))
 async def test_many_spoiled_requests_are_answered(seed: int, caplog: Any) -> None:
     await fuzz(seed, 10_000, "none" if seed % 2 else "*", caplog)

@@ -152,11 +152,12 @@ async def fuzz(seeds: range, caplog: Any) -> None:
     assert not [record.getMessage() for record in caplog.records if record.levelno >= logging.ERROR]
 
 
+@pytest.mark.slow
 async def test_what_is_framed_wrongly_leaves_nothing_behind(caplog: Any) -> None:
     await fuzz(range(400), caplog)
 
 
-@pytest.mark.soak
+@pytest.mark.slow
 @pytest.mark.parametrize("start", range(1000, 21_000, 5000))
 async def test_much_that_is_framed_wrongly_leaves_nothing_behind(start: int, caplog: Any) -> None:
     await fuzz(range(start, start + 5000), caplog)

@@ -22,6 +22,8 @@ from tests.support.churn import Round
 from tests.support.servers import CLONE, command_environment
 from tests.support.waiting import WORKLOAD_TIMEOUT
 
+pytestmark = pytest.mark.slow
+
 WEEK = 7 * 24 * 3600.0
 WARM_UP = 10
 """Rounds after which the process has all that it is going to have."""
@@ -79,7 +81,6 @@ async def week(store: str, folder: Path) -> None:
         print(json.dumps([grown(before, await at_rest(one)), memory, [*in_use(), resident()]]))
 
 
-@pytest.mark.soak
 @pytest.mark.parametrize("store", STORES)
 def test_a_week_of_churn_ends_with_the_memory_it_began_with(store: str, tmp_path: Path) -> None:
     """In a process that does nothing else, on the event loop of `serve`."""

@@ -112,7 +112,7 @@ async def overload(server: Server, port: int) -> None:
                 await swallow(wire)
 
 
-@pytest.mark.soak
+@pytest.mark.slow
 @pytest.mark.usefixtures("many_files")
 @pytest.mark.parametrize("store", ["memory", "sqlite"])
 async def test_a_crowd_of_all_kinds(tmp_path: Path, store: str) -> None:
@@ -124,7 +124,7 @@ async def test_a_crowd_of_all_kinds(tmp_path: Path, store: str) -> None:
         await eventually(lambda: len(os.listdir(f"/proc/{server.pid}/fd")) < 100, "all connections closed")
 
 
-@pytest.mark.soak
+@pytest.mark.slow
 @pytest.mark.usefixtures("many_files")
 async def test_sigterm_stops_a_server_with_many_open_connections(tmp_path: Path) -> None:
     log = tmp_path / "log"
@@ -152,7 +152,7 @@ async def test_sigterm_stops_a_server_with_many_open_connections(tmp_path: Path)
         put_away(process)
 
 
-@pytest.mark.soak
+@pytest.mark.slow
 @pytest.mark.usefixtures("many_files")
 async def test_out_of_file_descriptors_it_goes_on_serving(tmp_path: Path) -> None:
     """Who comes then is turned away, or waits; who is there is served; and it does not run hot."""

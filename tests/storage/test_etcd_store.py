@@ -17,6 +17,7 @@ from kube32_sim.storage.fencing import Deposed, leading, taking
 from kube32_sim.storage.interface import Compacted, KeyExists, KeyMissing, Outrun, Remove, StoreError, Unavailable
 from tests.storage.test_store_model import MAPS, PODS, Model, step
 from tests.support.etcd import Etcd, Stores, stores_on
+from tests.support.seeds import seeds
 from tests.support.waiting import eventually
 
 Json = dict
@@ -44,7 +45,7 @@ def history(store, storage, since: int) -> list[tuple]:
     ]
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", seeds(range(4)))
 async def test_it_agrees_with_a_plain_model_and_so_does_another_that_follows(stores: Stores, seed: int) -> None:
     rng, model = random.Random(seed), Model()
     store, other = await stores.open(), await stores.open()

@@ -18,6 +18,7 @@ from kube32_sim.storage.interface import StoreError
 from kube32_sim.storage.sqlite.header import FORMAT, MARK
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.storage.test_store_model import Model, step
+from tests.support.seeds import seeds
 from tests.support.servers import command_environment
 from tests.support.stores import picture
 
@@ -133,7 +134,7 @@ async def test_one_store_at_a_time(tmp_path: Path) -> None:
     await opened(path).close()
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", seeds(range(20)))
 async def test_damage_is_never_taken_for_the_truth(tmp_path: Path, seed: int) -> None:
     """Some bytes anywhere are others, or the end is missing: it is refused, or what it tells is what was written."""
     path, rng = tmp_path / "store", random.Random(seed)

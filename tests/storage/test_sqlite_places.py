@@ -35,6 +35,7 @@ def mounted(directory: Path, script: str) -> tuple[int, list[str]]:
 
 
 @pytest.mark.parametrize("size", ["8k", "96k", "240k"])
+@pytest.mark.slow
 def test_a_start_on_a_disk_that_is_full(tmp_path: Path, size: str) -> None:
     code, lines = mounted(tmp_path, f"{MOUNT.replace('SIZE', size)}; {SERVE}")
     assert code == 1
@@ -47,6 +48,7 @@ def test_a_start_on_a_disk_that_is_full(tmp_path: Path, size: str) -> None:
 
 
 @pytest.mark.parametrize("there", [True, False])
+@pytest.mark.slow
 async def test_a_start_on_a_disk_that_can_only_be_read(tmp_path: Path, there: bool) -> None:
     if there:
         async with Cluster(store=f"sqlite:{tmp_path / 'store'}", **BARE):

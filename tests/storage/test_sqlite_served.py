@@ -37,6 +37,7 @@ def events(server: Server, since: str) -> list[tuple[tuple[str, str], Any]]:
     return [((event["type"], event["object"]["metadata"]["name"]), event["object"]) for event in found]
 
 
+@pytest.mark.slow
 def test_a_full_disk_is_said_to_writers_and_over_when_there_is_room(start_server: StartServer, tmp_path: Path) -> None:
     path = tmp_path / "store"
     with start_server(*FAST, "--store", f"sqlite:{path}") as server, closing(server.http()) as http:
@@ -74,6 +75,7 @@ def renewals(http: Any) -> dict[str, str]:
     return {lease["metadata"]["name"]: lease["spec"]["renewTime"] for lease in leases}
 
 
+@pytest.mark.slow
 def test_a_disk_that_is_full_at_the_start(tmp_path: Path) -> None:
     path, log = tmp_path / "store", tmp_path / "log"
     with doomed_server(tmp_path, "--store", f"sqlite:{path}") as server, closing(server.http()) as http:

@@ -12,6 +12,7 @@ from kube32_sim.clock import VirtualClock
 from kube32_sim.storage.interface import Change, Compacted, Heartbeat, KeyExists, KeyMissing, Pulse, Remove
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.objects import ready
+from tests.support.seeds import seeds
 
 PODS, MAPS = ("", "pods"), ("", "configmaps")
 NAMESPACES = ("a", "a-b", "b")
@@ -135,7 +136,7 @@ def beat(rng: random.Random, store: MemoryStore, model: Model, storage, key: str
     return True
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", seeds(range(12)))
 async def test_store_agrees_with_a_plain_model(make_store, seed: int) -> None:
     rng = random.Random(seed)
     store, model = make_store(), Model()
@@ -162,7 +163,7 @@ async def test_store_agrees_with_a_plain_model(make_store, seed: int) -> None:
         assert {(s.storage, s.key) for s in store.by_owner(uid)} == wanted_keys
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", seeds(range(6)))
 async def test_a_list_is_the_fold_of_the_events_since_any_revision(make_store, seed: int) -> None:
     rng = random.Random(seed)
     store, model = make_store(), Model()

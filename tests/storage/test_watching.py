@@ -10,6 +10,7 @@ from kube32_sim.api.field_selectors import select_fields
 from kube32_sim.clock import VirtualClock
 from kube32_sim.registry.reading import select
 from kube32_sim.storage.watching import Hub, Selection
+from tests.support.seeds import seeds
 
 PODS = ("", "pods")
 
@@ -150,7 +151,7 @@ async def test_nothing_is_left_behind_by_members_that_left(rig: Rig) -> None:
     assert not rig.hub.watching(PODS)
 
 
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", seeds(range(10)))
 async def test_members_follow_random_histories_exactly(rig: Rig, seed: int) -> None:
     """Each member's fold of what it was told is at every rest what a list would say."""
     rng = random.Random(seed)

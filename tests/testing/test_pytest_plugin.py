@@ -135,6 +135,7 @@ def test_tests_that_await_with_marks(suite: Suite) -> None:
     suite.run("--asyncio-mode=strict").assert_outcomes(passed=2)
 
 
+@pytest.mark.slow
 def test_tests_that_await_without_marks_side_by_side(suite: Suite, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "10.0.0.1")
     suite.write(test_auto=AUTO, test_synchronous=SYNCHRONOUS)
@@ -253,6 +254,7 @@ def test_it_can_be_left_out(suite: Suite) -> None:
     done.stdout.fnmatch_lines(["*fixture 'kube32' not found*"])
 
 
+@pytest.mark.slow
 def test_settings_of_the_project(suite: Suite) -> None:
     suite.settings(
         f"{SETTINGS}kube32_nodes = esp32-c3=2,linux=1\nkube32_clock = real\nkube32_reconcile_interval = 100ms\n"

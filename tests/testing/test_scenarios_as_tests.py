@@ -44,6 +44,7 @@ def test_a_file_that_cannot_be_read_is_told(suite: Suite) -> None:
     assert "spec.steps[0].advanc: there is no such field; did you mean advance?" in done.stdout.str()
 
 
+@pytest.mark.slow
 def test_the_commands_of_the_page_do_what_it_says(tmp_path: Path) -> None:
     environment = user_environment(tmp_path, tmp_path / "none")
     told = [each for each in commands(DOCUMENT) if not each.text.startswith("pytest")]

@@ -12,6 +12,8 @@ from tests.support.documents import blocks
 from tests.support.plugin import Suite
 from tests.support.servers import CLONE
 
+pytestmark = pytest.mark.slow
+
 pytest_plugins = ["pytester"]
 
 DOCUMENT = (CLONE / "docs/testing.md").read_text(encoding="utf-8")

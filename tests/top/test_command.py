@@ -169,6 +169,7 @@ def test_a_terminal_that_can_do_nothing_gets_one_table(standing: Server) -> None
         assert "HEAP-FREE" in shown.seen
 
 
+@pytest.mark.slow
 def test_a_server_that_goes_is_told_of_and_the_next_one_shown(tmp_path: Path) -> None:
     (tmp_path / "second").mkdir()
     with doomed_server(tmp_path, "--nodes", "1") as first:

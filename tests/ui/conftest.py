@@ -27,9 +27,9 @@ MANUAL_TIMERS = """{
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Mark every test that needs the browser as `soak`."""
+    """Mark every test that needs the browser as `slow`."""
     if "window" in getattr(item, "fixturenames", ()):
-        item.add_marker(pytest.mark.soak)
+        item.add_marker(pytest.mark.slow)
 
 
 @pytest.fixture(scope="session")

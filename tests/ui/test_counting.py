@@ -20,6 +20,8 @@ from kube32_sim.kestrel.profiles import KUBE32
 from kube32_sim.server import pages
 from tests.support import programs
 
+pytestmark = pytest.mark.slow
+
 SHOWN = ("memory", "esp32.io/psram", "esp32.io/gpio")
 PLACES = [KUBE32.fitted.index(name) for name in SHOWN]
 NO_FIXTURE = settings(
