@@ -18,13 +18,13 @@ from kube32_controllers.daemonset import HASH_LABEL as DAEMON_HASH
 from kube32_controllers.deployment_controller import HASH_LABEL as DEPLOYMENT_HASH
 from kube32_controllers.pod_control import controlling, template_hash
 
+from kube32_sim.api.node_state import reports_free, simulated
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.api.rollouts import ROLLED_OUT
 from kube32_sim.api.steering import FAULT, RUNS_AS
 from kube32_sim.importing.judging import Judged
 from kube32_sim.kubelet.node_keeper import is_ready
 from kube32_sim.kubelet.played import description
-from kube32_sim.translation.reports import reports_free, simulated
 
 JsonObject = dict[str, Any]
 

@@ -14,13 +14,13 @@ from typing import Any
 import orjson
 
 from kube32_sim.api import quantity
+from kube32_sim.api.node_state import reports_free
 from kube32_sim.api.pod_state import finished, is_unsettled
 from kube32_sim.api.requests import Amounts
 from kube32_sim.api.steering import RUNS_AS
 from kube32_sim.kubelet.boards import Profile, profiles
 from kube32_sim.kubelet.claims import IGNORED, pod_requests, usage
 from kube32_sim.kubelet.node_object import kind_of
-from kube32_sim.translation.reports import reports_free
 
 JsonObject = dict[str, Any]
 

@@ -15,6 +15,7 @@ from kube32_controllers.scheduler_cache import waits_for_node
 from kube32_controllers.scheduler_figures import pod_request
 
 from kube32_sim.api import quantity
+from kube32_sim.api.node_state import reports_free
 from kube32_sim.kestrel.filters import evaluate, percentages
 from kube32_sim.kestrel.models import Node, Request
 from kube32_sim.kestrel.nodes import NodeTable
@@ -23,7 +24,6 @@ from kube32_sim.preview.boards import Firewalls, at_rest, cache_of
 from kube32_sim.preview.details import about_waiting, detail
 from kube32_sim.preview.placements import ClusterState, Placement, Verdict, WantedPod, shared
 from kube32_sim.preview.savepoint import Savepoint
-from kube32_sim.translation.reports import reports_free
 
 JsonObject = dict[str, Any]
 

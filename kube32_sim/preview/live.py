@@ -10,6 +10,7 @@ from kube32_controllers.scheduler import Scheduler
 from kube32_controllers.scheduler_cache import key_of
 from kube32_controllers.scheduler_figures import node_figures
 
+from kube32_sim.api.node_state import reports_free
 from kube32_sim.kestrel.models import Amounts
 from kube32_sim.preview.boards import Firewalls, reported_by_node, reporting_anew
 from kube32_sim.preview.kube32 import Picture, warnings_about
@@ -19,7 +20,6 @@ from kube32_sim.preview.placements import ClusterState, JsonObject, PreviewError
 from kube32_sim.preview.savepoint import Savepoint
 from kube32_sim.storage.interface import Storage, Store
 from kube32_sim.storage.objects import StoredObject
-from kube32_sim.translation.reports import reports_free
 
 NODES, PODS, REPLICA_SETS = ("", "nodes"), ("", "pods"), ("apps", "replicasets")
 PRIORITY_CLASSES, LIMIT_RANGES = ("scheduling.k8s.io", "priorityclasses"), ("", "limitranges")

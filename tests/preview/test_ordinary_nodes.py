@@ -9,10 +9,10 @@ from kube32_controllers.kestrel_cache import KestrelCache
 from kube32_controllers.scheduler_cache import SchedulerCache
 
 from kube32_sim import Cluster, cli
+from kube32_sim.api.node_state import reports_free
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.kubelet.resuming import running_nodes
 from kube32_sim.top.picture import Picture
-from kube32_sim.translation.reports import reports_free
 from tests.snapshot.loads import load_files
 
 PREVIEWS = Resource("sim.kube32.io", "v1alpha1", "schedulingpreviews")

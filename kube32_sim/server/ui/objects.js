@@ -27,7 +27,7 @@ export function nodeRecord(node) {
   };
 }
 
-/** Whether the node is a kube32 board. Keep in sync with `reports_free` in translation/reports.py. */
+/** Whether the node is a kube32 board. Keep in sync with `reports_free` in api/node_state.py. */
 function reportsFree(labels, status) {
   if ("kube32.io/board" in labels || "esp32.io/board" in labels || labels["kubernetes.io/arch"] === "xtensa") return true;
   const resources = Object.keys({ ...status.allocatable, ...status.capacity });
