@@ -31,6 +31,10 @@ class Parser(argparse.ArgumentParser):
         # Treat "-5s" as a value rather than an option, as Python 3.14 does.
         self._negative_number_matcher = re.compile(r"-\.?\d")
 
+    def print_help(self, file: Any = None) -> None:
+        # argparse ignores write errors, so the exit code for a closed pipe would depend on the length of the help.
+        print(self.format_help(), end="", file=file)
+
     def error(self, message: str) -> NoReturn:
         # argparse treats a value that starts with "-" as an option, and then reports the value as missing.
         if message.endswith("expected one argument"):
