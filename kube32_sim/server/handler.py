@@ -89,6 +89,8 @@ class Handler:
             try:
                 response = await self._answer(request, accept, about)
             except ApiError as error:
+                if request.writer.output_size:
+                    raise
                 response = self._failure(error, accept)
             except web.HTTPRequestEntityTooLarge:
                 response = self._failure(body_too_large(self._largest), accept)
@@ -98,6 +100,9 @@ class Handler:
             raise
         except Exception:
             tell_accident(log, request)
+            if request.writer.output_size and request.transport is not None:
+                # The response has started, so only a closed connection can show the client that it is incomplete.
+                request.transport.abort()
             message = "the simulator failed on this request; its log says where"
             response = self._failure(ApiError(503, "ServiceUnavailable", message), "")
         self._traffic.note(about.info, request.method, response.status, stopwatch() - begun)

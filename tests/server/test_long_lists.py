@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import gzip
 import json
+from collections.abc import Iterator
 from itertools import pairwise
 from typing import Any
 
 import pytest
 import yaml
 
-from kube32_sim.api import protobuf
+from kube32_sim.api import errors, protobuf
 from kube32_sim.client import Resource
 from kube32_sim.cluster import Cluster
 from kube32_sim.server.long_lists import LONG, PIECE, pieces, size
@@ -138,3 +139,28 @@ async def test_a_long_list_over_http_1_0(bare: Cluster, wire: Wire) -> None:
     begun = await wire.begin()
     assert begun.header("Transfer-Encoding") == ""
     assert len(read("yaml", await wire.rest())["items"]) == 230
+
+
+@pytest.mark.parametrize("error", [RuntimeError("broken"), errors.bad_request("broken")])
+@pytest.mark.parametrize("sent", [0, 1])
+async def test_failure_in_a_streamed_list_closes_the_connection(
+    bare: Cluster,
+    wire: Wire,
+    monkeypatch: pytest.MonkeyPatch,
+    caplog: pytest.LogCaptureFixture,
+    error: Exception,
+    sent: int,
+) -> None:
+    def fail(*_: object) -> Iterator[bytes]:
+        yield from [b" " * PIECE] * sent
+        raise error
+
+    monkeypatch.setattr("kube32_sim.server.long_lists.LONG", 0)
+    monkeypatch.setattr("kube32_sim.server.encodings.pieces", fail)
+    await wire.ask("GET", f"{LIST}?pretty=true", Connection="close")
+    assert (await wire.begin()).status == 200
+    body = await wire.rest()
+    assert b"HTTP/1.1" not in body
+    assert not body.endswith(b"0\r\n\r\n")
+    assert [record.message for record in caplog.records if record.exc_info] == [f"GET {LIST} failed"]
+    caplog.clear()
