@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import math
+import shutil
 import ssl
 import sys
 import tempfile
@@ -87,10 +88,19 @@ class ExecPlugin:
         from kubernetes.config.kube_config import ConfigNode
 
         name = f'credential plugin "{self.config["command"]}"'
-        if self.config.get("interactiveMode") == "Always" and not (sys.stdin and sys.stdin.isatty()):
+        mode = self.config.get("interactiveMode")
+        interactive = mode != "Never" and sys.stdin is not None and sys.stdin.isatty()
+        if mode == "Always" and not interactive:
             raise ExecPluginError(f"{name} has interactiveMode Always, but standard input is not a terminal")
         try:
             provider = ExecProvider(ConfigNode("exec", self.config), None, ConfigNode("cluster", self._cluster))
+            if (
+                not interactive
+                and shutil.which("/bin/sh")
+                and shutil.which(provider.args[0], path=provider.env.get("PATH"))
+            ):
+                # The provider always passes on standard input, which may hold the manifests of `preview -f -`.
+                provider.args[:0] = ["/bin/sh", "-c", 'exec "$@" </dev/null', "sh"]
             credential = self._cached = _parse_status(provider.run())
         except FileNotFoundError:
             hint = self.config.get("installHint") or "install it, or correct exec.command in the kubeconfig"
@@ -115,6 +125,8 @@ def _parse_status(status: object) -> Credential:
         if not isinstance(status.get(name), str | None):
             raise ValueError(f"status.{name} must be a string")
     token, certificate, key, expiry = (status.get(name) or "" for name in fields)
+    if not token.isprintable():
+        raise ValueError("status.token must not contain newlines or other control characters")
     if certificate or key:
         try:
             load_client_certificate(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), certificate.encode(), key.encode())

@@ -256,6 +256,8 @@ def _read_exec_config(config: object, directory: Path, where: str) -> JsonObject
     for name in ("command", "apiVersion"):
         if not config.get(name) or not isinstance(config[name], str):
             raise KubeconfigError(f"{prefix}.{name} must be a non-empty string")
+    if config.get("interactiveMode") not in (None, "", "Never", "IfAvailable", "Always"):
+        raise KubeconfigError(f"{prefix}.interactiveMode must be one of Never, IfAvailable, Always")
     args, env = config.get("args") or [], config.get("env") or []
     if not isinstance(args, list) or not all(isinstance(arg, str) for arg in args):
         raise KubeconfigError(f"{prefix}.args must be a list of strings")

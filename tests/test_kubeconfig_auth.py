@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import subprocess
 import sys
 import threading
 from collections.abc import AsyncIterator
@@ -124,6 +125,8 @@ async def test_refresh_runs_off_the_loop_and_survives_a_cancelled_caller(monkeyp
         ({"args": "x"}, {}, "exec.args must be"),
         ({"env": [{}]}, {}, "exec.env must be"),
         ({"interactiveMode": "Always"}, {}, "not a terminal"),
+        ({"interactiveMode": "never"}, {}, "exec.interactiveMode must be"),
+        ({}, {"token": "t\n"}, "status.token must not contain newlines"),
         ({}, {}, "neither a token nor a client certificate"),
         ({}, {"token": 1}, "status.token must be a string"),
         ({}, {"clientCertificateData": "x"}, "matching PEM pair"),
@@ -143,6 +146,13 @@ def test_plugin_failure_on_a_terminal_is_reported(plugin: FakePlugin, monkeypatc
     monkeypatch.setattr(sys, "stdin", None)
     with pytest.raises(ExecPluginError, match='"false" failed'):
         read_access([plugin.write_config(command="false")])
+
+
+def test_plugin_does_not_consume_piped_input(plugin: FakePlugin) -> None:
+    plugin.set_status(token="t")
+    config = plugin.write_config(command="sh", args=["-c", 'cat >/dev/null; cat "$DIR/response"'])
+    code = f"from kube32_sim.kubeconfig import find_access; find_access(kubeconfig={str(config)!r}); print(input())"
+    assert subprocess.check_output([sys.executable, "-c", code], input=b"manifest\n") == b"manifest\n"
 
 
 def test_plugin_receives_cluster_info(plugin: FakePlugin) -> None:
