@@ -72,18 +72,19 @@ def pod_request(spec: JsonObject, node_name: str = "") -> Request:
 
     node_name: the only node wanted, if any (spec.nodeName itself is where a pod is, and no wish).
     """
-    lists = [[one.get("resources") for one in spec.get(key) or ()] for key in ("containers", "initContainers")]
-    return _request(orjson.dumps([*lists, spec.get("nodeSelector")]), node_name)
+    relevant: JsonObject = {key: spec[key] for key in ("nodeSelector", "resources", "overhead") if key in spec}
+    for key in ("containers", "initContainers"):
+        relevant[key] = [
+            {"resources": one.get("resources"), "restartPolicy": one.get("restartPolicy")}
+            for one in spec.get(key) or ()
+        ]
+    return _request(orjson.dumps(relevant), node_name)
 
 
 @lru_cache(maxsize=4096)
 def _request(asked: bytes, node_name: str) -> Request:
     """Of the encoded resources and node selector: pods are many, what they ask for is mostly the same."""
-    containers, initial, wanted = orjson.loads(asked)
-    spec = {
-        "containers": [{"resources": resources} for resources in containers],
-        "initContainers": [{"resources": resources} for resources in initial],
-    }
+    spec = orjson.loads(asked)
     totals = pod_totals(spec, _declared, KUBE32.defaults)
     words = _words(spec["containers"] + spec["initContainers"])
     taken = [0] * len(KUBE32.fitted)
@@ -93,7 +94,7 @@ def _request(asked: bytes, node_name: str) -> Request:
         if totals[name] > 0:
             taken[place] += 1 if named else totals[name]
             checks.append(Check(place, taken[place], f"Insufficient {words.get(name, name)}"))
-    selector = tuple(sorted((wanted or {}).items()))
+    selector = tuple(sorted((spec.get("nodeSelector") or {}).items()))
     return _shared(Request(tuple(taken), tuple(checks), selector, node_name=node_name))
 
 

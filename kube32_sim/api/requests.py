@@ -23,16 +23,30 @@ def declared(container: JsonObject) -> Mapping[str, Any]:
 def pod_totals(
     spec: JsonObject, amounts_of: Callable[[JsonObject], Amounts], defaults: Mapping[str, int] | None = None
 ) -> Amounts:
-    """Per resource the larger of the sum over the containers and the largest init container.
+    """Return a pod's effective requests, including sidecars, pod-level resources and overhead.
 
-    amounts_of: what one container asks for, as numbers.  defaults: of resources that no container declares; None: of
-    memory alone.
+    Args:
+        spec: The pod spec.
+        amounts_of: Converts the resources of one container to numbers.
+        defaults: Amounts for resources that the pod does not declare. If None, only memory has a default.
     """
     totals: Amounts = {}
+    init_peak: Amounts = {}
+    for container in spec.get("initContainers") or ():
+        for name, value in amounts_of(container).items():
+            with_sidecars = totals.get(name, 0) + value
+            init_peak[name] = max(init_peak.get(name, 0), with_sidecars)
+            if container.get("restartPolicy") == "Always":
+                totals[name] = with_sidecars
     for container in spec.get("containers") or ():
         for name, value in amounts_of(container).items():
             totals[name] = totals.get(name, 0) + value
-    for container in spec.get("initContainers") or ():
-        for name, value in amounts_of(container).items():
-            totals[name] = max(totals.get(name, 0), value)
-    return {"memory": DEFAULT_MEMORY, **totals} if defaults is None else {**defaults, **totals}
+    for name, value in init_peak.items():
+        totals[name] = max(totals.get(name, 0), value)
+    if resources := spec.get("resources"):  # A pod-level limit counts only if nothing requests the resource.
+        totals = amounts_of(spec) | totals | amounts_of({"resources": {"requests": resources.get("requests")}})
+    totals = {"memory": DEFAULT_MEMORY, **totals} if defaults is None else {**defaults, **totals}
+    if overhead := spec.get("overhead"):
+        for name, value in amounts_of({"resources": {"requests": overhead}}).items():
+            totals[name] = totals.get(name, 0) + value
+    return totals

@@ -139,3 +139,30 @@ async def test_external_board_does_not_subtract_pods_twice_after_import_or_fork(
         node = await cluster.client.patch(NODES, "", "board", {"metadata": {"annotations": None}})
         assert node["status"]["allocatable"]["memory"] == "180Ki"
         assert dict(running_nodes(cluster.store, cluster.clock.now()))["board"].allocatable()["memory"] == 280 << 10
+
+
+INIT = {"name": "init", "image": "i", "resources": {"requests": {"memory": "6Gi"}}}
+SIDECAR = {"name": "sidecar", "image": "i", "resources": {"requests": {"memory": "2Gi"}}, "restartPolicy": "Always"}
+
+
+@pytest.mark.parametrize(
+    ("spec", "used_gib"),
+    [
+        ({"initContainers": [SIDECAR]}, 3),
+        ({"initContainers": [SIDECAR, INIT]}, 8),
+        ({"initContainers": [INIT, SIDECAR]}, 6),
+        ({"resources": {"requests": {"memory": "9Gi"}}}, 9),
+        ({"resources": {"limits": {"memory": "9Gi"}}}, 1),
+        ({"resources": {"limits": {"memory": "9Gi"}}, "containers": [{"name": "c", "image": "i"}]}, 9),
+        ({"overhead": {"memory": "3Gi"}}, 4),
+    ],
+)
+def test_preview_counts_sidecars_pod_level_resources_and_overhead(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], spec: dict[str, Any], used_gib: int
+) -> None:
+    resident = make_pod("resident", "1Gi", "linux-0")
+    resident["spec"] |= spec
+    nodes = write(tmp_path / "nodes.yaml", make_node(), resident)
+    manifest = write(tmp_path / "pod.yaml", make_pod("new", "1Gi"))
+    assert cli.run(["preview", "-f", manifest, "--nodes", nodes, "--how-many"]) == 0
+    assert f"pod/new    {15 - used_gib}\n" in capsys.readouterr().out

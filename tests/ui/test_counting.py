@@ -79,8 +79,12 @@ resources = st.dictionaries(
     max_size=3,
 )
 declared = st.fixed_dictionaries({}, optional={"requests": resources, "limits": resources})
-containers = st.lists(st.fixed_dictionaries({}, optional={"resources": declared}), max_size=3)
-specs = st.fixed_dictionaries({"containers": containers}, optional={"initContainers": containers})
+containers = st.lists(
+    st.fixed_dictionaries({}, optional={"resources": declared, "restartPolicy": st.just("Always")}), max_size=3
+)
+specs = st.fixed_dictionaries(
+    {"containers": containers}, optional={"initContainers": containers, "resources": declared, "overhead": resources}
+)
 
 
 @NO_FIXTURE

@@ -49,19 +49,25 @@ export function amounts(map, fallback) {
   return SHOWN.map(({ name }) => (name in named ? amount(named[name]) : null));
 }
 
-/** What a pod's spec asks for of the shown resources: the sum of its containers, or its largest init container. */
+/** Return a pod's effective requests for the shown resources. Keep in sync with `pod_totals` in `api/requests.py`. */
 export function requestOf(spec) {
-  const totals = {};
-  for (const container of spec?.containers ?? []) {
-    for (const [name, value] of Object.entries(declared(container))) totals[name] = (totals[name] ?? 0) + amount(value);
-  }
-  for (const container of spec?.initContainers ?? []) {
-    for (const [name, value] of Object.entries(declared(container))) {
-      totals[name] = Math.max(totals[name] ?? 0, amount(value));
-    }
-  }
-  totals.memory ??= DEFAULT_MEMORY;
-  return SHOWN.map(({ name }) => totals[name] ?? 0);
+  const [requests, limits, overhead] = [spec?.resources?.requests, spec?.resources?.limits, spec?.overhead].map(properly);
+  const containers = (spec?.containers ?? []).map(declared);
+  return SHOWN.map(({ name }) => {
+    let running = 0;
+    let peak = null;
+    const start = (resources, keepsRunning) => {
+      if (!(name in resources)) return;
+      const total = running + amount(resources[name]);
+      peak = Math.max(peak ?? 0, total);
+      if (keepsRunning) running = total;
+    };
+    for (const init of spec?.initContainers ?? []) start(declared(init), init.restartPolicy === "Always");
+    for (const resources of containers) start(resources, true);
+    const fallback = name === "memory" ? DEFAULT_MEMORY : 0;
+    const request = name in requests ? amount(requests[name]) : (peak ?? amount(limits[name] ?? fallback));
+    return request + (name in overhead ? amount(overhead[name]) : 0);
+  });
 }
 
 /** A container's requests, or its limits where it has no request. */
