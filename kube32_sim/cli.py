@@ -27,6 +27,8 @@ def main(arguments: Sequence[str] | None = None) -> NoReturn:
         code: str | int | None = run(arguments)
     except SystemExit as stop:  # argparse's, which has printed a help perhaps
         code = stop.code
+    except BrokenPipeError:  # The help was longer than the output buffer.
+        code = _nobody_reads()
     sys.exit(_all_said(code))
 
 
