@@ -11,7 +11,8 @@ JsonObject = dict[str, Any]
 
 _BOARD_LABELS = ("kube32.io/board", "esp32.io/board")
 _BOARD_RESOURCES = ("esp32.io/", "esp.io/", "hardware.kube32.io/")
-_MICROCONTROLLER_MEMORY = range(16 << 10, 1 << 20)
+_MICROCONTROLLER_MEMORY = range(16 << 10, 33 << 20)
+"""Bytes. The largest ESP32 modules have 32Mi of PSRAM and less than 1Mi of internal memory."""
 
 
 def simulated(node: JsonObject) -> str:
@@ -29,8 +30,9 @@ def reports_free(node: JsonObject) -> bool:
     if any(label in labels for label in _BOARD_LABELS) or labels.get("kubernetes.io/arch") == "xtensa":
         return True
     resources = {**(status.get("allocatable") or {}), **(status.get("capacity") or {})}
-    # A Linux node can advertise attached ESP32 hardware as extended resources.
-    if labels.get("kubernetes.io/os") != "linux" and any(name.startswith(_BOARD_RESOURCES) for name in resources):
+    if labels.get("kubernetes.io/os") == "linux":  # It may advertise attached ESP32 hardware as extended resources.
+        return False
+    if any(name.startswith(_BOARD_RESOURCES) for name in resources):
         return True
     try:  # A script that acts as a board may report nothing but memory.
         return quantity.value(str(resources.get("memory", 0))) in _MICROCONTROLLER_MEMORY

@@ -55,6 +55,9 @@ RESIDENT = make_pod("resident", "10Gi", "linux-0")
         ({}, {"esp.io/psram": "8Mi"}, True),
         ({}, {"esp32.io/gpio": "0"}, True),
         ({}, {"memory": "300Ki"}, True),
+        ({}, {"memory": "1716Ki"}, True),
+        ({"kubernetes.io/os": "linux"}, {"memory": "1716Ki"}, False),
+        ({}, {"memory": "64Mi"}, False),
     ],
 )
 def test_boards_are_recognized(labels: dict[str, str], resources: dict[str, str], expected: bool) -> None:

@@ -33,7 +33,7 @@ function reportsFree(labels, status) {
   const resources = Object.keys({ ...status.allocatable, ...status.capacity });
   const hardware = resources.some((name) => /^(esp32|esp|hardware\.kube32)\.io\//.test(name));
   const [memory] = amounts(status.capacity, status.allocatable);
-  return (hardware && labels["kubernetes.io/os"] !== "linux") || (memory >= 16 << 10 && memory < 1 << 20);
+  return labels["kubernetes.io/os"] !== "linux" && (hardware || (memory >= 16 << 10 && memory < 33 << 20));
 }
 
 export function podRecord(pod) {
