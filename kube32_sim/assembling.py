@@ -24,6 +24,8 @@ from kube32_sim.registry.computed import COMPUTED
 from kube32_sim.registry.fault_scenarios import FaultScenarios
 from kube32_sim.registry.hooks import WriteHooks
 from kube32_sim.registry.registry import Registry
+from kube32_sim.server.call import Call
+from kube32_sim.server.inflight import Work
 from kube32_sim.storage.interface import JsonObject
 
 if TYPE_CHECKING:
@@ -108,6 +110,36 @@ def made_faults(options: ServeOptions, clock: Clock) -> FaultScenarios:
         except ApiError as error:
             raise OptionError(f"--faults {options.faults}: {problem(error)}") from error
     return faults
+
+
+def with_faults(faults: FaultScenarios, work: Work) -> Work:
+    """Wrap a request handler so that it injects the faults of the active scenario, if any."""
+
+    # Not a coroutine function, so that requests pay for no extra coroutine while no scenario is active.
+    def handle(call: Call, accept: str) -> Awaitable[Any]:
+        if faults.running is None:
+            return work(call, accept)
+        from kube32_sim.server.faults import under_faults
+
+        return under_faults(faults.running, call, lambda: work(call, accept))
+
+    return handle
+
+
+class RecordingSink:
+    """An `AuditSink` that adds write requests to the active recordings."""
+
+    def __init__(self, tape: Tape, registry: Registry) -> None:
+        self._tape, self._registry = tape, registry
+
+    @property
+    def enabled(self) -> bool:
+        return self._tape.on
+
+    async def record(self, call: Call, code: int, response: object) -> None:
+        from kube32_sim.server.recording import record
+
+        await record(self._tape, call, code, response, self._registry.clock.now(), self._registry.store.revision)
 
 
 def serve_own_types(parts: Parts) -> Sequence[Stoppable]:

@@ -14,6 +14,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import timedelta
+from functools import partial
 from inspect import isawaitable
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -28,11 +29,13 @@ from kube32_sim.api.users import service_account
 from kube32_sim.assembling import (
     Forking,
     Parts,
+    RecordingSink,
     Stoppable,
     admission_config,
     made_faults,
     placing_options,
     serve_own_types,
+    with_faults,
 )
 from kube32_sim.bootstrap import API_SERVER, bootstrap, make_endpoints, make_roles, relocate, rules_writer
 from kube32_sim.durations import format_duration, seconds_of
@@ -215,8 +218,18 @@ class Cluster:
         tokens = Tokens(self._known, self.clock.now, self.registry.lookup, self.registry.signing_key)
         certificates = ClientCertificates() if options.client_ca_file is not None else None
         authenticator = Authenticator(tokens, certificates, origins_of(options))
-        seen = refusals, traffic, inflight, self._tape, self.faults
-        handler = Handler(self.registry, hub, authenticator, documents, options.limits, *seen)
+        handler = Handler(
+            self.registry,
+            hub,
+            authenticator,
+            documents,
+            options.limits,
+            refusals,
+            traffic,
+            inflight,
+            middleware=[partial(with_faults, self.faults)],
+            audit=RecordingSink(self._tape, self.registry),
+        )
         self._streams = handler.streams
         self._customs = CustomTypes(self.registry, self._streams.end_of)
         self.hooks.after(DEFINITIONS, self._customs.follow)

@@ -13,7 +13,7 @@ import sys
 from collections.abc import Callable
 from email.utils import formatdate
 from functools import lru_cache
-from typing import Any
+from typing import Any, Protocol
 
 from aiohttp import web
 
@@ -21,15 +21,27 @@ from kube32_sim.clock import Clock
 from kube32_sim.limits import DEFAULTS, Limits
 from kube32_sim.server.browsers import harden
 from kube32_sim.server.connections import MOST_HEADERS, Connection, Connections, probe
-from kube32_sim.server.handler import Handler
+from kube32_sim.server.refusals import Refusals
+from kube32_sim.server.streaming import Streams
 from kube32_sim.server.tls_site import TlsSite
-from kube32_sim.server.waking import Waking
 
 SHUTDOWN_SECONDS = 1.0
 BACKLOG = 4096
 """Connections that the kernel keeps until they are accepted."""
 # What is no HTTP at all is answered with a 400; a traceback for each is no help.
 logging.getLogger("aiohttp.server").setLevel(logging.CRITICAL)
+
+
+class RequestHandler(Protocol):
+    """Handles the requests that an `ApiServer` accepts."""
+
+    refusals: Refusals
+
+    @property
+    def streams(self) -> Streams | None:
+        """The open watches and log streams, which the server closes when it stops."""
+
+    async def __call__(self, request: web.BaseRequest) -> web.StreamResponse: ...
 
 
 @lru_cache(maxsize=4)
@@ -61,7 +73,7 @@ def request_factory(clock: Clock, largest: int) -> Callable[..., web.BaseRequest
 class _Server(web.Server):
     """aiohttp's, with connections that know their bounds."""
 
-    def __init__(self, handler: Handler | Waking, clock: Clock, limits: Limits) -> None:
+    def __init__(self, handler: RequestHandler, clock: Clock, limits: Limits) -> None:
         super().__init__(
             handler,
             request_factory=request_factory(clock, limits.max_request_body_bytes),
@@ -83,7 +95,7 @@ class _Server(web.Server):
 
 
 class ApiServer:
-    def __init__(self, handler: Handler | Waking, clock: Clock, limits: Limits = DEFAULTS) -> None:
+    def __init__(self, handler: RequestHandler, clock: Clock, limits: Limits = DEFAULTS) -> None:
         self._handler = handler
         self._clock = clock
         self._limits = limits

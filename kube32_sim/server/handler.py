@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Callable, Sequence
+from typing import Protocol
 
 from aiohttp import web
 
@@ -18,8 +20,6 @@ from kube32_sim.limits import DEFAULTS, Limits
 from kube32_sim.metrics.meters import stopwatch
 from kube32_sim.metrics.traffic import Traffic
 from kube32_sim.option_fields import flag
-from kube32_sim.recording.tape import Tape
-from kube32_sim.registry.fault_scenarios import FaultScenarios, Running
 from kube32_sim.registry.registry import Registry
 from kube32_sim.server import impersonation, openid
 from kube32_sim.server.accidents import tell_accident
@@ -29,7 +29,7 @@ from kube32_sim.server.authentication import Authenticator
 from kube32_sim.server.authorization import attributes_of, demand, demand_creation
 from kube32_sim.server.call import Call
 from kube32_sim.server.documents import Documents, has_route
-from kube32_sim.server.inflight import Inflight
+from kube32_sim.server.inflight import Inflight, Work
 from kube32_sim.server.pages import is_page, page
 from kube32_sim.server.refusals import Refusals
 from kube32_sim.server.streaming import Streams
@@ -38,6 +38,20 @@ from kube32_sim.storage.interface import Unavailable
 from kube32_sim.storage.watching import Hub
 
 log = logging.getLogger(__name__)
+
+Middleware = Callable[[Work], Work]
+"""Wraps the handling of authorized resource requests. Runs before the in-flight limits and the request timeout."""
+
+
+class AuditSink(Protocol):
+    """Observes the outcome of resource requests, before middleware can delay or replace the response."""
+
+    @property
+    def enabled(self) -> bool:
+        """Whether to call `record`. Checked when a request completes, so that requests in flight are not missed."""
+
+    async def record(self, call: Call, code: int, response: object) -> None:
+        """Handle a completed request. `response` is None if the request was rejected."""
 
 
 class _About:
@@ -67,10 +81,11 @@ class Handler:
         refusals: Refusals | None = None,
         traffic: Traffic | None = None,
         inflight: Inflight | None = None,
-        tape: Tape | None = None,
-        faults: FaultScenarios | None = None,
+        *,
+        middleware: Sequence[Middleware] = (),
+        audit: AuditSink | None = None,
     ) -> None:
-        """tape: what writes are recorded on while somebody wants that."""
+        """Build the handler chain. The first item of `middleware` is the outermost."""
         self._registry = registry
         self._authenticator = authenticator
         self._documents = documents
@@ -79,9 +94,11 @@ class Handler:
         self._verbs = Verbs(registry, hub, self.streams, authenticator.tokens)
         self.inflight = inflight or Inflight(limits)
         self._traffic = traffic or Traffic()
-        self._tape = tape
+        self._audit = audit
         self._largest = limits.max_request_body_bytes
-        self._faults = faults or FaultScenarios(registry.clock)
+        self._chain: Work = lambda call, accept: self.inflight.run(call, accept, self._work)
+        for wrap in reversed(middleware):
+            self._chain = wrap(self._chain)
 
     async def __call__(self, request: web.BaseRequest) -> web.StreamResponse:
         accept, about, begun = request.headers.get("Accept", ""), _About(), stopwatch()
@@ -143,47 +160,32 @@ class Handler:
             call.stream_headers.add(*warning(text))
         try:
             demand_creation(self._registry, call)
-            if self._faults.running is None:
-                response = await self.inflight.run(call, accept, self._work)
-            else:
-                response = await self._faulty(self._faults.running, call, accept)
+            response = await self._chain(call, accept)
         except ApiError as error:
             if call.info.verb not in READING and not isinstance(error, Unavailable):
                 await self._registry.store.kept(self._registry.store.revision)
             error.headers = (*error.headers, *map(warning, dict.fromkeys((*told, *call.warnings, *error.warnings))))
             raise
-        if not response.prepared:
+        if (told or call.stale) and not response.prepared:
             for text in filter(None, (*told, call.stale)):
                 response.headers.add(*warning(text))
         return response
 
-    async def _record(self, call: Call, code: int, response: web.StreamResponse | None = None) -> None:
-        from kube32_sim.server.recording import record
-
-        registry = self._registry
-        if self._tape is not None:
-            await record(self._tape, call, code, response, registry.clock.now(), registry.store.revision)
-
     async def _work(self, call: Call, accept: str) -> web.StreamResponse:
-        """It is recorded as it went, whatever a fault lets its client know of it."""
+        """Run the verb and wait until its result is durable. Repeat a read that saw a rolled-back write."""
         while True:
             try:
                 response = await self._verbs(call, accept)
             except ApiError as error:
                 if await self._verbs.refusal_kept(call, error):
-                    if self._tape is not None and self._tape.on:
-                        await self._record(call, error.code)
+                    if self._audit is not None and self._audit.enabled:
+                        await self._audit.record(call, error.code, None)
                     raise
                 continue
             if await self._verbs.kept(call, response):
-                if self._tape is not None and self._tape.on:
-                    await self._record(call, response.status, response)
+                if self._audit is not None and self._audit.enabled:
+                    await self._audit.record(call, response.status, response)
                 return response
-
-    async def _faulty(self, running: Running, call: Call, accept: str) -> web.StreamResponse:
-        from kube32_sim.server.faults import under_faults
-
-        return await under_faults(running, call, lambda: self.inflight.run(call, accept, self._work))
 
     # what is not about resources
 
