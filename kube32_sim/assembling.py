@@ -23,6 +23,7 @@ from kube32_sim.registry.clocks import Clocks
 from kube32_sim.registry.computed import COMPUTED
 from kube32_sim.registry.fault_scenarios import FaultScenarios
 from kube32_sim.registry.hooks import WriteHooks
+from kube32_sim.registry.journal import Journal
 from kube32_sim.registry.registry import Registry
 from kube32_sim.server.call import Call
 from kube32_sim.server.inflight import Work
@@ -63,6 +64,7 @@ class Parts:
     tape: Tape
     forking: Forking
     faults: FaultScenarios
+    journal: Journal
 
 
 def admission_config(options: ServeOptions) -> AdmissionConfig:
@@ -246,7 +248,7 @@ class _Explaining:
         from kube32_sim.explaining.answering import Explaining
 
         parts = self._parts
-        return Explaining(parts.registry, parts.hooks.journal, parts.scheduler).answer(asked, obj)
+        return Explaining(parts.registry, parts.journal, parts.scheduler).answer(asked, obj)
 
 
 class _Previewing:

@@ -131,7 +131,7 @@ class Cluster:
         allocators = Allocators(self.ids, str(options.service_network), (low, high))
         announce = self._announce if scheduler is not None else None
         self.journal = Journal(self.clock, was_undone=self.store.was_undone) if ground is None else ground.journal
-        hooks = WriteHooks(allocators, binder, announce, self.ids, self.journal, charges_quotas=not options.loops)
+        hooks = WriteHooks(allocators, binder, announce, self.ids, [self.journal], charges_quotas=not options.loops)
         self.hooks = hooks
         computed = None
         if "endpoints" in options.loops:
@@ -154,7 +154,7 @@ class Cluster:
         self._tape = Tape(self.store, self.clock, self.registry.authorizer, lambda: placing_options(options))
         self.faults = made_faults(options, self.clock)
         about = options, self.registry, hooks, scheduler
-        own = serve_own_types(Parts(*about, self._alone, self._tape, self._forking, self.faults))
+        own = serve_own_types(Parts(*about, self._alone, self._tape, self._forking, self.faults, self.journal))
         hooks.follow(self.store, self.clock)
         self._ask_others(table)
         self.client = LocalClient(self.registry, self.hub)

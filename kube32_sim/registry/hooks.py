@@ -1,6 +1,4 @@
-"""What takes part in writes beyond admission: addresses of Services, binding inside the create request, what is used of
-quotas where no loop counts it, and the journal of what mattered to pods.
-"""
+"""Write steps beyond admission: Service addresses, binding on create, quota usage and write observers."""
 
 from __future__ import annotations
 
@@ -16,7 +14,6 @@ from kube32_sim.api.strategies.base import Context
 from kube32_sim.clock import Clock
 from kube32_sim.ids import Ids
 from kube32_sim.registry.asked import Asked
-from kube32_sim.registry.journal import Journal
 from kube32_sim.registry.service_addresses import ADDRESSES, SERVICES, Addresses, held_by, is_ours
 from kube32_sim.storage.interface import Change, KeyMissing, Store
 from kube32_sim.storage.objects import Event, StoredObject
@@ -37,6 +34,19 @@ class Binder(Protocol):
         """Why a pod does not fit on a node now; "" where it does."""
 
 
+class WriteObserver(Protocol):
+    """Notified synchronously of registry writes, before they are durable.
+
+    Unlike a store subscriber, an observer sees the request that caused the write.
+    """
+
+    def created(self, asked: Asked, stored: StoredObject) -> None:
+        """Handle the creation of an object."""
+
+    def changed(self, asked: Asked, done: Change, *, removed: bool) -> None:
+        """Handle an update or deletion. `removed` is true if the object is no longer stored."""
+
+
 class WriteHooks:
     """binder: None where the scheduler does not run.  announce: called with each pod it placed or refused."""
 
@@ -46,14 +56,14 @@ class WriteHooks:
         binder: Binder | None,
         announce: Callable[[JsonObject], None] | None,
         ids: Ids,
-        journal: Journal,
+        observers: Sequence[WriteObserver],
         *,
         charges_quotas: bool = False,
     ) -> None:
         """ids: for the IPAddress objects of Services.  charges_quotas: what is new is added to what the status of its
         namespace's quotas says is used.
         """
-        self.journal = journal
+        self._observers = observers
         self._allocators = allocators
         self._binder = binder
         self._announce = announce
@@ -140,14 +150,16 @@ class WriteHooks:
 
     async def created(self, asked: Asked, stored: StoredObject) -> None:
         row = asked.row
-        self.journal.created(asked, stored)
+        for observer in self._observers:
+            observer.created(asked, stored)
         if self._announce is not None and row.storage == PODS:
             self._announce(stored.object())
         if self._charges_quotas and row.namespaced and self._store is not None:
             await _charge(self._store, row, stored)
 
     def changed(self, asked: Asked, done: Change, *, removed: bool) -> None:
-        self.journal.changed(asked, done, removed=removed)
+        for observer in self._observers:
+            observer.changed(asked, done, removed=removed)
 
     async def settled(self, row: ResourceType, stored: StoredObject) -> None:
         follow = self._followers.get(row.storage)

@@ -47,7 +47,7 @@ class ControlPlane:
         hub = Hub(self.store, self.clock.gauge)
         self.journal = Journal(self.clock)
         addresses = Allocators(ids, "10.96.0.0/16", (30000, 32767))
-        hooks = WriteHooks(addresses, self.scheduler if binds else None, self._announce, ids, self.journal)
+        hooks = WriteHooks(addresses, self.scheduler if binds else None, self._announce, ids, [self.journal])
         config = AdmissionConfig(default_toleration_seconds=300, taint_new_nodes=False, service_accounts=False)
         registry = Registry(table, self.store, self.clock, ids, config, hooks)
         self.client = Client(registry, hub)
