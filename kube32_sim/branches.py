@@ -7,26 +7,58 @@ that is read from the store begin then.  Its clock is virtual and stands still, 
 from __future__ import annotations
 
 import asyncio
+import ssl
 from collections.abc import Callable
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from typing import Generic, Protocol, TypeVar
 
 from kube32_sim.api import errors
+from kube32_sim.api.account_tokens import SigningKey
 from kube32_sim.api.builtin import builtin_table
+from kube32_sim.api.resources import ResourceTable
+from kube32_sim.api.users import User
 from kube32_sim.clock import Clock, VirtualClock
 from kube32_sim.election import DEFAULTS as ELECTION
 from kube32_sim.etcd_access import PLAIN
-from kube32_sim.greeting import reachable
-from kube32_sim.ground import Credentials, Ground
 from kube32_sim.ids import Ids
+from kube32_sim.interfaces import reachable
 from kube32_sim.options import ServeOptions
 from kube32_sim.registry.forks import Room
 from kube32_sim.registry.journal import Journal
 from kube32_sim.server.app import ApiServer
 from kube32_sim.server.waking import Waking
-from kube32_sim.storage.branching import branched
+from kube32_sim.storage.branching import BranchedStore, branched
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.memory import MemoryStore
+
+
+@dataclass(frozen=True, slots=True)
+class Credentials:
+    """known, token: as `Cluster` has them.  context, ca: of TLS, None without."""
+
+    known: dict[bytes, User] | None
+    token: str = field(repr=False)
+    key: SigningKey = field(repr=False)
+    context: ssl.SSLContext | None
+    ca: bytes | None
+
+
+@dataclass(frozen=True, slots=True)
+class Ground:
+    """Of a fork.  table: without the custom types of the store, which are added when it begins.
+
+    server: listens already, and hands its requests to `door`, which waits for the handler.  room: for forks of it.
+    """
+
+    table: ResourceTable
+    store: BranchedStore
+    clock: VirtualClock
+    ids: Ids
+    journal: Journal
+    credentials: Credentials
+    server: ApiServer
+    door: Waking
+    room: Room
 
 
 class Living(Protocol):

@@ -39,9 +39,9 @@ from kube32_sim.assembling import (
 )
 from kube32_sim.bootstrap import API_SERVER, bootstrap, make_endpoints, make_roles, relocate, rules_writer
 from kube32_sim.durations import format_duration, seconds_of
-from kube32_sim.greeting import reachable
-from kube32_sim.ground import Credentials, Ground, stand, tls_of
+from kube32_sim.ground import fork_dependencies, stand, tls_of
 from kube32_sim.hosts import bracketed
+from kube32_sim.interfaces import reachable
 from kube32_sim.kept import signing_key
 from kube32_sim.kubeconfig import Access, write_kubeconfig
 from kube32_sim.leading import Candidate, Dormant, LocalBoards
@@ -79,7 +79,7 @@ from kube32_sim.webhooks.dispatching import Dispatcher
 
 if TYPE_CHECKING:
     from kube32_sim.blocking import BlockingCluster
-    from kube32_sim.branches import Fork
+    from kube32_sim.branches import Fork, Ground
 
 log = logging.getLogger(__name__)
 
@@ -118,7 +118,7 @@ class Cluster:
 
     async def _build(self) -> None:
         options, ground = self.options, self._ground
-        stands = await stand(options) if ground is None else ground.standing()
+        stands = await stand(options) if ground is None else fork_dependencies(ground)
         self._stack += stands.ends
         self.clock, self.store, self.ids, table = stands.clock, stands.store, stands.ids, stands.table
         self._known, self._token = stands.known, stands.token
@@ -313,11 +313,11 @@ class Cluster:
 
     async def _fork(self, port: int) -> Fork[Cluster]:
         """A branch that has not begun."""
-        from kube32_sim import branches
+        from kube32_sim.branches import Credentials, fork
 
         credentials = Credentials(self._known, self._token, self.registry.signing_key, self._context, self.access.ca)
         parts = self.options, self.store, self.clock, self.ids, self.journal, credentials, self._forking.room, port
-        return await branches.fork(*parts, lambda options, ground: Cluster(options, ground=ground))
+        return await fork(*parts, lambda options, ground: Cluster(options, ground=ground))
 
     @asynccontextmanager
     async def fork(self, name: str = "", port: int = 0) -> AsyncIterator[Cluster]:

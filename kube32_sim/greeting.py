@@ -7,23 +7,10 @@ from pathlib import Path
 
 from kube32_sim.arguments import PROGRAM
 from kube32_sim.hosts import address_of, bracketed
-from kube32_sim.interfaces import is_every_address, own_addresses, own_name
+from kube32_sim.interfaces import is_every_address, own_addresses, reachable
 from kube32_sim.options import ServeOptions
 
 MOST_SHOWN = 3
-
-
-def served_hosts(options: ServeOptions) -> list[str]:
-    """Names and addresses for which the made certificate is good: as said, and with `0.0.0.0` all of the machine."""
-    machine = [own_name(), *own_addresses()] if is_every_address(options.host) else []
-    return [options.host, *options.allowed_hosts, *filter(None, machine)]
-
-
-def reachable(host: str) -> str:
-    """Where this machine itself reaches a server that listens there, as a URL has it."""
-    if is_every_address(host):
-        host = "::1" if ":" in host else "127.0.0.1"
-    return bracketed(host)
 
 
 def greeting(options: ServeOptions, url: str, port: int, kubeconfig: Path) -> list[str]:

@@ -8,17 +8,16 @@ from __future__ import annotations
 import logging
 import ssl
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from kube32_sim.api.account_tokens import SigningKey
 from kube32_sim.api.builtin import builtin_table
 from kube32_sim.api.resources import ResourceTable
 from kube32_sim.api.users import ADMIN, User
 from kube32_sim.assembling import Stoppable
 from kube32_sim.clock import Clock, RealClock, VirtualClock
-from kube32_sim.greeting import served_hosts
 from kube32_sim.ids import Ids
+from kube32_sim.interfaces import served_hosts
 from kube32_sim.kept import administrator_token, own_authority, reached
 from kube32_sim.options import ServeOptions
 from kube32_sim.server.authentication import read_tokens, token_to_show
@@ -28,11 +27,7 @@ from kube32_sim.storage.interface import Store, Unavailable
 from kube32_sim.storage.opening import open_store
 
 if TYPE_CHECKING:
-    from kube32_sim.registry.forks import Room
-    from kube32_sim.registry.journal import Journal
-    from kube32_sim.server.app import ApiServer
-    from kube32_sim.server.waking import Waking
-    from kube32_sim.storage.branching import BranchedStore
+    from kube32_sim.branches import Ground
 
 log = logging.getLogger(__name__)
 
@@ -86,6 +81,11 @@ async def stand(options: ServeOptions) -> Standing:
         raise
 
 
+def fork_dependencies(state: Ground) -> Standing:
+    """Return the dependencies of a fork, which were copied from its parent cluster."""
+    return Standing(state.clock, state.store, state.ids, state.table, state.credentials.known, state.credentials.token)
+
+
 async def _tokens(options: ServeOptions, store: Store) -> tuple[dict[bytes, User] | None, str]:
     if options.token_file is not None:
         tokens = read_tokens(options.token_file)
@@ -94,17 +94,6 @@ async def _tokens(options: ServeOptions, store: Store) -> tuple[dict[bytes, User
         token = await administrator_token(store)
         return {token.encode(): ADMIN}, token
     return None, ""
-
-
-@dataclass(frozen=True, slots=True)
-class Credentials:
-    """known, token: as `Cluster` has them.  context, ca: of TLS, None without."""
-
-    known: dict[bytes, User] | None
-    token: str = field(repr=False)
-    key: SigningKey = field(repr=False)
-    context: ssl.SSLContext | None
-    ca: bytes | None
 
 
 async def tls_of(options: ServeOptions, store: Store) -> tuple[ssl.SSLContext | None, bytes | None]:
@@ -116,31 +105,9 @@ async def tls_of(options: ServeOptions, store: Store) -> tuple[ssl.SSLContext | 
         # the other side looks at its own clock, whatever time it is in here
         now = RealClock().now()
         authority = await own_authority(store, now)
-        context, ca = tls.self_signed_context(served_hosts(options), now, authority)
+        context, ca = tls.self_signed_context(served_hosts(options.host, options.allowed_hosts), now, authority)
     elif options.tls_cert is not None and options.tls_key is not None:
         context, ca = tls.context_from_files(options.tls_cert, options.tls_key)
     if context is not None:
         prepare(context, options.client_ca_file)
     return context, ca
-
-
-@dataclass(frozen=True, slots=True)
-class Ground:
-    """Of a fork.  table: without the custom types of the store, which are added when it begins.
-
-    server: listens already, and hands its requests to `door`, which waits for the handler.  room: for forks of it.
-    """
-
-    table: ResourceTable
-    store: BranchedStore
-    clock: VirtualClock
-    ids: Ids
-    journal: Journal
-    credentials: Credentials
-    server: ApiServer
-    door: Waking
-    room: Room
-
-    def standing(self) -> Standing:
-        known, token = self.credentials.known, self.credentials.token
-        return Standing(self.clock, self.store, self.ids, self.table, known, token)

@@ -9,10 +9,10 @@ from __future__ import annotations
 import socket
 import struct
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
-from kube32_sim.hosts import address_of, spelled
+from kube32_sim.hosts import address_of, bracketed, spelled
 
 _OUTSIDE = ((socket.AF_INET, "192.0.2.1"), (socket.AF_INET6, "2001:db8::1"))
 """Addresses of examples, which are nobody's (RFC 5737, RFC 3849): the way to them is the way to everybody."""
@@ -58,3 +58,16 @@ def _of_interfaces() -> Iterator[str]:
             request = struct.pack("256s", name.encode()[:_IFNAMSIZ])
             with suppress(OSError):  # it has none
                 yield socket.inet_ntoa(fcntl.ioctl(asked, _SIOCGIFADDR, request)[20:24])
+
+
+def served_hosts(host: str, allowed_hosts: Sequence[str]) -> list[str]:
+    """Return the names and addresses for the self-signed certificate of a server that listens on `host`."""
+    machine = [own_name(), *own_addresses()] if is_every_address(host) else []
+    return [host, *allowed_hosts, *filter(None, machine)]
+
+
+def reachable(host: str) -> str:
+    """Return the URL host at which local clients reach a server that listens on `host`."""
+    if is_every_address(host):
+        host = "::1" if ":" in host else "127.0.0.1"
+    return bracketed(host)

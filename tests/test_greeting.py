@@ -25,7 +25,6 @@ KUBECONFIG = Path("/k")
 def machine(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv(PROGRAM, raising=False)
     monkeypatch.setattr(greeting, "own_addresses", lambda: ["192.0.2.7", "2001:db8::7"])
-    monkeypatch.setattr(greeting, "own_name", lambda: "bench")
 
 
 def greeted(**options: Any) -> list[str]:
@@ -78,6 +77,8 @@ def test_what_somebody_elses_certificate_is_good_for_he_knows(monkeypatch: pytes
 
 
 async def test_a_server_on_every_address_is_known_by_each(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(interfaces, "own_addresses", lambda: ["192.0.2.7", "2001:db8::7"])
+    monkeypatch.setattr(interfaces, "own_name", lambda: "bench")
     chains: list[bytes] = []
     make = tls.self_signed_context
 
