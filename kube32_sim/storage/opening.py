@@ -25,9 +25,12 @@ async def open_store(place: StorePlace, table: ResourceTable, clock: Clock, limi
     if place.kind == "memory":
         return MemoryStore(table, clock, **history)
     if place.kind == "etcd":
+        from kube32_sim.storage.etcd.connection import TlsConfig
         from kube32_sim.storage.etcd.store import EtcdStore  # with gRPC, which nobody else needs
 
-        return await EtcdStore.open(table, clock, place.endpoints, place.prefix, access=place.access, **history)
+        access = place.access
+        tls = TlsConfig(access.etcd_cafile, access.etcd_certfile, access.etcd_keyfile) if access.etcd_cafile else None
+        return await EtcdStore.open(table, clock, place.endpoints, place.prefix, tls=tls, **history)
     if place.kind == "sqlite":
         from kube32_sim.storage.sqlite.store import SqliteStore
 

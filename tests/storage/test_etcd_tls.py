@@ -10,8 +10,8 @@ from kube32_sim.api.builtin import builtin_table
 from kube32_sim.clock import RealClock
 from kube32_sim.etcd_access import EtcdAccess
 from kube32_sim.options import OptionError, ServeOptions
-from kube32_sim.storage.etcd.store import EtcdStore
-from kube32_sim.storage.interface import StoreError
+from kube32_sim.storage.interface import Store, StoreError
+from kube32_sim.storage.opening import open_store
 from tests.server.test_access_certificates import Maker
 from tests.storage.test_etcd_store import config_map
 from tests.storage.test_store_model import MAPS
@@ -28,8 +28,10 @@ async def test_etcd_and_its_callers_know_each_other_by_certificates(tmp_path: Pa
     options = ("--cert-file", tmp_path / "certificate", "--key-file", tmp_path / "key")
     wanted = ("--client-cert-auth", "--trusted-ca-file", callers.file)
 
-    async def opened(access: EtcdAccess) -> EtcdStore:
-        return await EtcdStore.open(builtin_table(), RealClock(), [etcd.endpoint], "/x", access=access)
+    async def opened(access: EtcdAccess) -> Store:
+        host, port = etcd.endpoint
+        place = ServeOptions(store=f"etcd://{host}:{port}/x", etcd=access).store_place
+        return await open_store(place, builtin_table(), RealClock())
 
     good = EtcdAccess(etcd_cafile=tmp_path / "authority", etcd_certfile=ours, etcd_keyfile=ours)
     with running_etcd(tmp_path, [str(word) for word in (*options, *wanted)]) as etcd:

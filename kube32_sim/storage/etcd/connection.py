@@ -8,13 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import grpc
 from aetcd import rpc
 
 from kube32_sim.api import errors
-from kube32_sim.etcd_access import PLAIN, EtcdAccess
 from kube32_sim.storage.etcd.requests import OPTIONS, Message
 from kube32_sim.storage.interface import StoreError, Unavailable
 
@@ -59,22 +58,30 @@ class _Member:
         self.watches = rpc.WatchStub(self.channel)
 
 
+class TlsConfig(NamedTuple):
+    """PEM files for a TLS connection to etcd. The client certificate and its key are optional."""
+
+    ca_file: Path
+    cert_file: Path | None = None
+    key_file: Path | None = None
+
+
 class Connection:
     """endpoints: (host, port) of each member.  patience: seconds that one call may take."""
 
     def __init__(
-        self, endpoints: Sequence[tuple[str, int]], access: EtcdAccess = PLAIN, patience: float = PATIENCE
+        self, endpoints: Sequence[tuple[str, int]], tls: TlsConfig | None = None, patience: float = PATIENCE
     ) -> None:
         self.patience = patience
         self._targets = [f"{_host(host)}:{port}" for host, port in endpoints]
-        self._access = access
+        self._tls = tls
         self._members: list[_Member] = []
         self._current = 0
         self.name = ", ".join(self._targets)
 
     def open(self) -> None:
         """Make the channels; whether anybody answers there shows with the first call.  Raises StoreError."""
-        credentials = _credentials(self._access) if self._access.given else None
+        credentials = _credentials(self._tls) if self._tls is not None else None
         self._members = [_Member(target, credentials) for target in self._targets]
 
     async def close(self) -> None:
@@ -147,11 +154,11 @@ def _host(host: str) -> str:
     return f"[{host}]" if ":" in host else host
 
 
-def _credentials(access: EtcdAccess) -> Any:
+def _credentials(tls: TlsConfig) -> Any:
     return grpc.ssl_channel_credentials(
-        _read("--etcd-cafile", access.etcd_cafile),
-        _read("--etcd-keyfile", access.etcd_keyfile),
-        _read("--etcd-certfile", access.etcd_certfile),
+        _read("--etcd-cafile", tls.ca_file),
+        _read("--etcd-keyfile", tls.key_file),
+        _read("--etcd-certfile", tls.cert_file),
     )
 
 

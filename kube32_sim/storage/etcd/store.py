@@ -21,11 +21,10 @@ import orjson
 
 from kube32_sim.api.resources import ResourceTable
 from kube32_sim.clock import Clock, VirtualClock
-from kube32_sim.etcd_access import PLAIN, EtcdAccess
 from kube32_sim.ids import Ids
 from kube32_sim.storage.etcd import requests, waiting
 from kube32_sim.storage.etcd.caching import Cache, Pending, Written
-from kube32_sim.storage.etcd.connection import Connection
+from kube32_sim.storage.etcd.connection import Connection, TlsConfig
 from kube32_sim.storage.etcd.following import Following
 from kube32_sim.storage.etcd.guards import Block, block
 from kube32_sim.storage.etcd.keys import FORMAT, ORIGIN, Keys
@@ -80,7 +79,7 @@ class EtcdStore(Cache):
         endpoints: Sequence[tuple[str, int]],
         prefix: str,
         *,
-        access: EtcdAccess = PLAIN,
+        tls: TlsConfig | None = None,
         compaction: float = COMPACTION,
         **history: Any,
     ) -> EtcdStore:
@@ -88,7 +87,7 @@ class EtcdStore(Cache):
 
         Raises StoreError.
         """
-        connection = Connection(endpoints, access)
+        connection = Connection(endpoints, tls)
         store = cls(table, clock, connection, prefix, **history)
         try:
             connection.open()
