@@ -49,14 +49,13 @@ def _of_text(text: str | Path) -> Iterator[JsonObject]:
 
 
 def _of_path(path: str | Path) -> Iterator[JsonObject]:
-    from kube32_sim.preview.manifests import read_manifests
-    from kube32_sim.preview.placements import PreviewError
+    from kube32_sim.preview.manifests import ManifestError, read_manifests
 
     if str(path) == "-":
         raise ValueError("nothing is read from standard input: give the text itself, or a path")
     try:
         found = read_manifests([str(path)])
-    except PreviewError as error:
+    except ManifestError as error:
         raise ValueError(str(error)) from None
     for manifest in found:
         yield manifest.obj

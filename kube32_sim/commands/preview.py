@@ -27,7 +27,7 @@ DEFAULT_NAMESPACE = "default"
 def run(parsed: argparse.Namespace) -> int:
     """The exit code: 0 answered, 1 with `--verify` where a cluster does otherwise.
 
-    PreviewError and KubeconfigError where there is no answer, OptionError where options do not go together.
+    Raises ManifestError, PreviewError or KubeconfigError for unusable input, and OptionError for conflicting options.
     """
     if preview_questions.asked(parsed):
         preview_questions.check_options(parsed)

@@ -20,7 +20,7 @@ from kube32_sim.clock import RealClock
 from kube32_sim.preview.kestrel import KestrelPlacer
 from kube32_sim.preview.kube32 import Kube32Placer
 from kube32_sim.preview.live import picture_to_change, state_about, state_of, whole_state
-from kube32_sim.preview.manifests import Manifest, manifests_of
+from kube32_sim.preview.manifests import Manifest, ManifestError, manifests_of
 from kube32_sim.preview.placements import ClusterState, JsonObject, Placer, PreviewError, WantedPod
 from kube32_sim.preview.placing import MOST_VERDICTS, made_by_nobody, place_all
 from kube32_sim.preview.printing import document
@@ -150,7 +150,7 @@ def _read(name: str, spec: JsonObject) -> _Request:
     values += [(obj, f"spec.objects[{index}]") for index, obj in enumerate(objects)]
     try:
         return _Request(profile, limit, manifests_of(values))
-    except PreviewError as error:
+    except ManifestError as error:
         found = list(_causes(error, _Request(profile, limit, ())))
         raise errors.invalid(GROUP, KIND, name, found[:MOST_CAUSES]) from None
 
@@ -167,7 +167,7 @@ def _wrong(pod: JsonObject, field: str) -> Iterator[FieldError]:
 # what is wrong, by field
 
 
-def _causes(error: PreviewError, request: _Request) -> Iterator[FieldError]:
+def _causes(error: PreviewError | ManifestError, request: _Request) -> Iterator[FieldError]:
     """A line of a preview's error begins with what it is about: the title of a manifest, or its source alone.
 
     Else it is about the cluster, which a profile may not be able to express.

@@ -12,8 +12,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, BinaryIO
 
+from kube32_sim.options import CommandError
 from kube32_sim.preview.documents import documents
-from kube32_sim.preview.placements import JsonObject, PreviewError
+
+JsonObject = dict[str, Any]
 
 EXTENSIONS = (".json", ".yaml", ".yml")
 """Of the files of a directory; a file named itself may be called anything."""
@@ -21,6 +23,10 @@ EXTENSIONS = (".json", ".yaml", ".yml")
 _STDIN = "-"
 _STDIN_CALLED = "standard input"
 _KUSTOMIZATION = "Kustomization"
+
+
+class ManifestError(CommandError):
+    """Manifests cannot be read. The message has one line per problem."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,13 +75,13 @@ def read_manifests(
     """The objects of files, in order; lists are taken apart, and documents without content left out.
 
     paths: files, directories (their *.json, *.yaml and *.yml by name, not those further down) and `-` for stdin.
-    stdin: read in place of the process's own.  Raises PreviewError with a line for everything that is wrong.
+    stdin: read in place of the process's own.  Raises ManifestError with a line for everything that is wrong.
     """
     reading = _Reading(default_namespace, stdin)
     for path in paths:
         reading.take_path(path)
     if reading.problems:
-        raise PreviewError("\n".join(reading.problems))
+        raise ManifestError("\n".join(reading.problems))
     return reading.found
 
 
@@ -85,23 +91,23 @@ def manifests_of(values: Iterable[tuple[Any, str]], default_namespace: str = "de
     for value, source in values:
         reading.take_value(value, source)
     if reading.problems:
-        raise PreviewError("\n".join(reading.problems))
+        raise ManifestError("\n".join(reading.problems))
     return reading.found
 
 
 def _files(path: str) -> list[str]:
     """The files that a path stands for."""
     if path.startswith(("http://", "https://")):
-        raise PreviewError(f"{path}: nothing is fetched; try curl -sSL {path} | kube32-sim preview -f -")
+        raise ManifestError(f"{path}: nothing is fetched; try curl -sSL {path} | kube32-sim preview -f -")
     if path == _STDIN or not os.path.isdir(path):
         return [path]
     try:
         with os.scandir(path) as entries:
             names = sorted(entry.name for entry in entries if entry.name.endswith(EXTENSIONS) and entry.is_file())
     except OSError as error:
-        raise PreviewError(f"{path}: {error.strerror}") from None
+        raise ManifestError(f"{path}: {error.strerror}") from None
     if not names:
-        raise PreviewError(f"{path}: no manifests in this directory, none that end in {', '.join(EXTENSIONS)}")
+        raise ManifestError(f"{path}: no manifests in this directory, none that end in {', '.join(EXTENSIONS)}")
     return [os.path.join(path, name) for name in names]
 
 
@@ -118,7 +124,7 @@ class _Reading:
     def take_path(self, path: str) -> None:
         try:
             files = _files(path)
-        except PreviewError as error:
+        except ManifestError as error:
             self.problems.append(str(error))
             return
         for file in files:
@@ -138,7 +144,7 @@ class _Reading:
             raise ValueError("can be read only once")
         self.stdin_read = True
         if self.stdin is None and sys.stdin is None:
-            raise PreviewError("standard input is closed")
+            raise ManifestError("standard input is closed")
         return (self.stdin or sys.stdin.buffer).read()
 
     def _take(self, called: str, data: bytes) -> None:

@@ -58,7 +58,7 @@ async def _read_if_allowed(client: HttpClient, resource: Resource) -> tuple[list
 def read_file(path: str) -> ClusterState:
     """Nodes, and the pods they have already, of a file such as `kubectl get nodes,pods -A -o yaml` writes.
 
-    Raises PreviewError with a line for everything that is wrong; fields that are not known are warned of.
+    Raises ManifestError or PreviewError with one line per problem. Unknown fields produce warnings.
     """
     from kube32_sim.preview.manifests import read_manifests
 

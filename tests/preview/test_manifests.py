@@ -5,8 +5,7 @@ import json
 
 import pytest
 
-from kube32_sim.preview.manifests import read_manifests
-from kube32_sim.preview.placements import PreviewError
+from kube32_sim.preview.manifests import ManifestError, read_manifests
 
 POD = "apiVersion: v1\nkind: Pod\nmetadata:\n  name: {}\n"
 
@@ -18,7 +17,7 @@ def write(directory, name, text):
 
 
 def problems(*paths, **how):
-    with pytest.raises(PreviewError) as caught:
+    with pytest.raises(ManifestError) as caught:
         read_manifests(paths, **how)
     return str(caught.value).splitlines()
 
