@@ -10,6 +10,7 @@ from typing import Any
 
 from kube32_sim.api.own import API_VERSION
 from kube32_sim.clock import RealClock
+from kube32_sim.cluster import Cluster
 from kube32_sim.commands.answering import as_document, say
 from kube32_sim.durations import format_duration
 from kube32_sim.options import CommandError, OptionError
@@ -45,7 +46,7 @@ def run(parsed: argparse.Namespace) -> int:
     real = RealClock()
     begun = real.steady()
     with progress_bar(len(recording.entries), "requests") as progress:
-        played = asyncio.run(play(recording, options, speed=parsed.speed, progress=progress))
+        played = asyncio.run(play(recording, Cluster(options), speed=parsed.speed, progress=progress))
     took = real.steady() - begun
     for note in played.notes:
         tell(f"kube32-sim: {note}")

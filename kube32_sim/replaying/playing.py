@@ -3,24 +3,28 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Protocol, TypeVar
 from urllib.parse import parse_qsl, quote, unquote
 
 from kube32_sim.api.errors import ApiError
 from kube32_sim.api.paths import RequestInfo
 from kube32_sim.api.steering import RUNS_AS
-from kube32_sim.clock import RealClock
-from kube32_sim.cluster import Cluster
+from kube32_sim.clock import Clock, RealClock
 from kube32_sim.http_client import HttpClient
+from kube32_sim.ids import Ids
+from kube32_sim.kubeconfig import Access
 from kube32_sim.kubelet.played import description
 from kube32_sim.options import OptionError, ServeOptions
 from kube32_sim.recording.audit import METHODS, Entry
 from kube32_sim.recording.history import Placements, Step
 from kube32_sim.recording.tape import creation
+from kube32_sim.registry.journal import Journal
 from kube32_sim.replaying.files import Recording
 from kube32_sim.replaying.reasons import Taken, explained
 from kube32_sim.snapshot import loading
+from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
 
 JsonObject = dict[str, Any]
@@ -34,6 +38,23 @@ _OURS = "(kube32-sim)"
 """What the user agents of our own programs end with."""
 _TOLD_ANEW = ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields", "selfLink")
 """Metadata that is of the recorded cluster alone."""
+
+
+class ReplayTarget(Protocol):
+    """The parts of a running cluster that a replay uses."""
+
+    access: Access
+    clock: Clock
+    ids: Ids
+    journal: Journal
+    store: Store
+
+    async def settle(self) -> None: ...
+
+    async def advance(self, duration: float) -> None: ...
+
+
+C = TypeVar("C", bound=ReplayTarget)
 
 
 @dataclass(slots=True)
@@ -66,20 +87,26 @@ def _value(kind: str, text: str) -> Any:
 
 async def play(
     recording: Recording,
-    options: ServeOptions,
+    target: AbstractAsyncContextManager[C],
     *,
     speed: float = 0.0,
     progress: Callable[[int], object] = int,
-    look: Callable[[Cluster], object] = id,
+    look: Callable[[C], object] = id,
 ) -> Played:
-    """speed: how many times as fast as it was recorded; 0: as fast as can be.  progress: called after each request.
+    """Replay a recording in a new cluster.
 
-    look: called with the cluster as it is in the end.
+    Args:
+        recording: The initial state and the requests to send.
+        target: A cluster that is configured by `options_of` and not yet started. It is stopped after the replay.
+        speed: Multiple of the recorded speed, or 0 to replay without delays.
+        progress: Called after each request.
+        look: Called with the cluster in its final state.
 
-    Raises CommandError where the state cannot be loaded.
+    Raises:
+        CommandError: The initial state cannot be loaded.
     """
     played, real = Played(), RealClock()
-    async with Cluster(options) as cluster, HttpClient(cluster.access, timeout=None, program=PROGRAM) as client:
+    async with target as cluster, HttpClient(cluster.access, timeout=None, program=PROGRAM) as client:
         if recording.state.lines:
             loaded = await loading.load(client, "replay", recording.state, loading.Options("Replace"), lambda _: None)
             played.notes += [note for note in loaded.notes if not note.endswith(_EXPECTED)]
@@ -113,7 +140,7 @@ async def play(
 class _Follower:
     """Follows the pods of a cluster from now on."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ReplayTarget) -> None:
         self._cluster = cluster
         self.placements = Placements(cluster.clock.now())
         self.taken: list[Taken] = []

@@ -60,7 +60,7 @@ def written(path: Path, data: bytes) -> None:
 
 async def replayed(path: Path, **options: Any) -> tuple[files.Recording, Played]:
     recording = files.read(str(path))
-    return recording, await play(recording, options_of(recording, **options))
+    return recording, await play(recording, Cluster(options_of(recording, **options)))
 
 
 @pytest.fixture
@@ -141,7 +141,9 @@ async def test_every_way_of_writing_is_played(path: Path) -> None:
         wanted = (await client.get(MAPS, "default", name))["data"]
     recording = files.read(str(path))
     seen: list[dict[str, Any]] = []
-    played = await play(recording, options_of(recording), look=lambda cluster: seen.append(_data(cluster, "made-")))
+    played = await play(
+        recording, Cluster(options_of(recording)), look=lambda cluster: seen.append(_data(cluster, "made-"))
+    )
     assert played.refused == []
     assert compare(recording.steps, played.steps) == []
     assert seen == [wanted] == [{"b": "2", "c": "3"}]

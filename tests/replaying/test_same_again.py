@@ -76,7 +76,7 @@ async def test_a_json_patch_that_names_a_state_is_played_without_it(path: Path) 
     recording = files.read(str(path))
     recording.state.lines, recording.state.sources = [], []  # so that revisions are others
     seen: list[Any] = []
-    played = await play(recording, options_of(recording), look=lambda cluster: seen.append(_map(cluster)))
+    played = await play(recording, Cluster(options_of(recording)), look=lambda cluster: seen.append(_map(cluster)))
     assert played.refused == []
     assert seen == [{"a": "b"}]
 
