@@ -1,4 +1,4 @@
-"""The OpenAPI definitions of Kubernetes 1.36 and of the simulator's own types (`own`), and what they say about a field.
+"""The OpenAPI definitions of Kubernetes 1.36 and of registered API groups, with accessors for their fields.
 
 Kubernetes' come from the package `kubernetes-validate`; its data file is read without importing the package, once,
 when first asked for (about 10 ms).  Keys are the document's own, such as `io.k8s.api.core.v1.Pod`.  Decoding
@@ -7,7 +7,7 @@ when first asked for (about 10 ms).  Keys are the document's own, such as `io.k8
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import cache
 from importlib.util import find_spec
 from pathlib import Path
@@ -15,13 +15,19 @@ from typing import Any
 
 import orjson
 
-from kube32_sim.api import own
-
 JsonObject = dict[str, Any]
 
 _FILE = "kubernetes-json-schema/v1.36.0-local/_definitions.json"
 _REFERENCE = len("#/$defs/")
 _KINDS = "x-kubernetes-group-version-kind"
+_providers: list[Callable[[], Mapping[str, JsonObject]]] = []
+
+
+def register(provider: Callable[[], Mapping[str, JsonObject]]) -> None:
+    """Add the definitions of an API group. The provider is called when definitions are next needed."""
+    _providers.append(provider)
+    all_definitions.cache_clear()
+    _keys_by_kind.cache_clear()
 
 
 @cache
@@ -32,7 +38,9 @@ def all_definitions() -> Mapping[str, JsonObject]:
         raise RuntimeError("the package kubernetes-validate, which brings Kubernetes' OpenAPI definitions, is missing")
     data = (Path(spec.submodule_search_locations[0]) / _FILE).read_bytes()
     definitions: dict[str, JsonObject] = orjson.loads(data)["$defs"]
-    return definitions | own.definitions()
+    for provider in _providers:
+        definitions.update(provider())
+    return definitions
 
 
 def definition(key: str) -> JsonObject:

@@ -6,6 +6,7 @@ from both.  What answers for them is put together in `assembling.py`.
 
 from __future__ import annotations
 
+from kube32_sim.api import schema
 from kube32_sim.api.own import clocks, explanations, faults, forks, previews, recordings, snapshots
 from kube32_sim.api.own.parts import API_VERSION, GROUP, PREFIX, VERSION, JsonObject
 
@@ -17,3 +18,6 @@ _TYPES = (clocks, explanations, faults, forks, previews, recordings, snapshots)
 def definitions() -> dict[str, JsonObject]:
     """By key, in the form of `schema.all_definitions`."""
     return {f"{PREFIX}.{name}": entry for one in _TYPES for name, entry in one.definitions().items()}
+
+
+schema.register(definitions)
