@@ -193,7 +193,7 @@ def _unknown_version(body: _Body, row: ResourceType) -> list[str]:
     """What the version of a body does not know, as upstream tells beside its refusal; an unknown one knows nothing."""
     if row.custom is None or not body.kind or body.api_version in ("", row.api_version):
         return []
-    other = row.custom.type.versions.get(body.api_version)
+    other = row.custom.sibling(body.api_version)
     if other is None:
         return [strictness.unknown_field(name) for name in sorted(body.value) if name != "metadata"]
     try:

@@ -10,7 +10,6 @@ from __future__ import annotations
 import base64
 import hashlib
 import platform
-import re
 from collections.abc import Collection, Iterable
 from typing import Any, NamedTuple
 
@@ -20,14 +19,12 @@ from kube32_sim.api.builtin import GROUP_ORDER
 from kube32_sim.api.errors import method_not_allowed, path_not_found
 from kube32_sim.api.media import Accepted
 from kube32_sim.api.paths import RequestInfo
-from kube32_sim.api.resources import ResourceTable, ResourceType, Subresource
+from kube32_sim.api.resources import ResourceTable, ResourceType, Subresource, version_rank
 from kube32_sim.version import GIT_VERSION
 
 JsonObject = dict[str, Any]
 
 READ = ("get", "list", "watch")
-_VERSION = re.compile(r"v([0-9]+)(?:(alpha|beta)([0-9]+))?").fullmatch
-_STAGES = {None: 2, "beta": 1, "alpha": 0}
 
 
 def version_document() -> JsonObject:
@@ -49,14 +46,6 @@ def version_document() -> JsonObject:
         "compiler": "gc",
         "platform": f"{platform.system().lower()}/{machine}",
     }
-
-
-def version_rank(version: str) -> tuple[int, int, int, str]:
-    """Sort key for API versions by priority: v2, v1, v1beta2, v1alpha1, then other names alphabetically."""
-    match = _VERSION(version)
-    if match is None:
-        return (1, 0, 0, version)
-    return (-_STAGES[match[2]], -int(match[1]), -int(match[3] or 0), version)
 
 
 def groups_in_order(table: ResourceTable) -> dict[str, list[str]]:

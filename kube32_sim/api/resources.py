@@ -6,18 +6,31 @@ adding a type is adding a row (built-in rows are in `builtin.py`; a CustomResour
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, Protocol
 
 if TYPE_CHECKING:
-    from kube32_sim.api.customs.version import CustomVersion
+    from kube32_sim.api.managed.shapes import Shape
     from kube32_sim.api.strategies.base import Strategy
     from kube32_sim.api.tables import Columns
+
+JsonObject = dict[str, Any]
 
 MOST_GONE = 256
 """Of how many types that have gone the names are remembered, for requests that began before."""
 ALL_VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "update", "watch")
+_VERSION = re.compile(r"v([0-9]+)(?:(alpha|beta)([0-9]+))?").fullmatch
+_STAGES = {None: 2, "beta": 1, "alpha": 0}
+
+
+def version_rank(version: str) -> tuple[int, int, int, str]:
+    """Sort key for API versions by priority: v2, v1, v1beta2, v1alpha1, then other names alphabetically."""
+    match = _VERSION(version)
+    if match is None:
+        return (1, 0, 0, version)
+    return (-_STAGES[match[2]], -int(match[1]), -int(match[3] or 0), version)
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,6 +42,44 @@ class Subresource:
     kind: str
     group: str = ""
     version: str = ""
+
+
+class CustomSchema(Protocol):
+    """The behavior that one version of a CustomResourceDefinition gives to its resource type.
+
+    Attributes:
+        as_stored: Whether stored objects can be served in this version without conversion.
+        deprecation: The warning to return to clients if this version is deprecated.
+    """
+
+    as_stored: bool
+    deprecation: str | None
+
+    @property
+    def declared(self) -> JsonObject:
+        """The version's `openAPIV3Schema`. Do not modify it."""
+
+    @property
+    def scale(self) -> tuple[tuple[str, ...], ...] | None:
+        """The paths of the spec replicas, status replicas and label selector, if there is a scale subresource."""
+
+    def shape(self) -> Shape:
+        """Return the structure by which field ownership is tracked."""
+
+    def sibling(self, api_version: str) -> CustomSchema | None:
+        """Return another version of the same definition, if it exists."""
+
+    def pruned(self, obj: JsonObject) -> tuple[JsonObject, list[str]]:
+        """Return the object without unknown fields, and the paths of those fields."""
+
+    def shown(self, stored: JsonObject) -> JsonObject:
+        """Convert an object from the storage version to this version."""
+
+    def to_store(self, obj: JsonObject) -> JsonObject:
+        """Convert an object from this version to the storage version."""
+
+    def reformed(self, obj: JsonObject) -> JsonObject:
+        """Prune and default an object that was stored under an earlier schema."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -62,7 +113,7 @@ class ResourceType:
     columns: Columns | None = None
     names_in_list: bool = False  # custom resources carry apiVersion and kind in list items
     list_kind: str = ""
-    custom: CustomVersion | None = None
+    custom: CustomSchema | None = None
     api_version: str = field(init=False)
 
     def __post_init__(self) -> None:

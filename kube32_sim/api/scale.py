@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from kube32_sim.api.customs.scaling import AccessError, number_at, text_at
+from kube32_sim.api.customs.scaling import AccessError, ScalePaths, number_at, text_at
 from kube32_sim.api.errors import (
     MODIFIED,
     NOT_NEGATIVE,
@@ -52,15 +52,19 @@ def _scale(metadata: JsonObject, replicas: int, status: JsonObject) -> JsonObjec
     }
 
 
+def _scale_paths(row: ResourceType) -> ScalePaths | None:
+    return ScalePaths(*row.custom.scale) if row.custom is not None and row.custom.scale is not None else None
+
+
 def replicas_path(row: ResourceType) -> tuple[str, ...]:
     """The names of the fields that lead to the replicas of an object."""
-    paths = row.custom.scale if row.custom is not None else None
+    paths = _scale_paths(row)
     return paths.replicas if paths is not None else ("spec", "replicas")
 
 
 def _custom_scale(row: ResourceType, obj: JsonObject, unset: int | None) -> JsonObject:
     """Of a custom object, by the paths that its definition gives; raises ApiError where that has no replicas."""
-    paths = row.custom.scale if row.custom is not None else None
+    paths = _scale_paths(row)
     if paths is None:
         raise path_not_found()
     try:

@@ -12,8 +12,9 @@ import orjson
 from kube32_sim.api.customs.naming import CustomType
 from kube32_sim.api.customs.paths import simple_path
 from kube32_sim.api.customs.scaling import ScalePaths, spec_faults, status_faults
-from kube32_sim.api.discovery import version_rank
 from kube32_sim.api.errors import FieldError, invalid_value, too_large
+from kube32_sim.api.managed.shapes import Shape
+from kube32_sim.api.resources import version_rank
 from kube32_sim.api.structural import StructuralSchema
 from kube32_sim.api.structural.defaulting import TooMuch
 
@@ -65,6 +66,12 @@ class CustomVersion:
         from kube32_sim.api.cel.rules import SchemaRules  # its library takes much memory, and few need it
 
         return SchemaRules(self._raw)
+
+    def shape(self) -> Shape:
+        return self.schema.shape()
+
+    def sibling(self, api_version: str) -> CustomVersion | None:
+        return self.type.versions.get(api_version)
 
     def pruned(self, obj: JsonObject) -> tuple[JsonObject, list[str]]:
         """An object without apiVersion and kind as decoding leaves it, and the paths of unknown fields."""

@@ -90,7 +90,7 @@ class TableVersions:
 
 def shape_of_row(row: ResourceType) -> Shape:
     if row.custom is not None:
-        return row.custom.schema.shape()
+        return row.custom.shape()
     return shape_of_definition(row.schema) if row.schema else custom_shape()
 
 
