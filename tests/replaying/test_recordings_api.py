@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from collections.abc import AsyncIterator
 from typing import Any
@@ -187,3 +188,24 @@ async def test_only_who_may_read_secrets_may_record() -> None:
         rules.append({"apiGroups": [""], "resources": ["secrets"], "verbs": ["list"]})
         await cluster.client.patch(ROLES, "", "taper", {"rules": rules})
         assert (await wire("POST", PATH, body, Impersonate_User="mary")).status == 201
+
+
+async def test_recording_includes_write_in_flight_when_it_starts(
+    cluster: Cluster, wire: Wire, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    blocked, resume = asyncio.Event(), asyncio.Event()
+    create = cluster.registry.create
+
+    async def delayed_create(*args: Any, **kwargs: Any) -> Any:
+        blocked.set()
+        await resume.wait()
+        return await create(*args, **kwargs)
+
+    monkeypatch.setattr(cluster.registry, "create", delayed_create)
+    async with connected(cluster.port) as other:
+        write = asyncio.create_task(other("POST", MAPS_PATH, config_map("late")))
+        await eventually(blocked.is_set, "the write is in flight")
+        assert await told(wire) == []
+        resume.set()
+        assert (await write).status == 201
+    assert [line["requestURI"] for line in await told(wire)] == [MAPS_PATH]
