@@ -12,7 +12,8 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 
 from kube32_sim.api.own import GROUP, VERSION
-from kube32_sim.storage.interface import Heartbeat, Pulse
+from kube32_sim.storage.interface import Pulse
+from kube32_sim.storage.objects import Heartbeat
 
 JsonObject = dict[str, Any]
 

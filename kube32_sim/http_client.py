@@ -26,7 +26,8 @@ from kube32_sim.api.own import VERSION as VERSION_OF_OWN
 from kube32_sim.client import PATCHES, JsonObject, ListResult, Resource, Unreachable, WatchEvent
 from kube32_sim.exec_credentials import Credential, ExecPluginError, load_client_certificate
 from kube32_sim.kubeconfig import Access
-from kube32_sim.storage.interface import Heartbeat, Pulse
+from kube32_sim.storage.interface import Pulse
+from kube32_sim.storage.objects import Heartbeat
 from kube32_sim.version import VERSION
 
 JSON = "application/json"

@@ -28,8 +28,8 @@ from kube32_sim.registry.deletion import success
 from kube32_sim.registry.reading import list_page, select
 from kube32_sim.registry.registry import Registry
 from kube32_sim.registry.tokens import Tokens
-from kube32_sim.storage.interface import Compacted, Heartbeat, Pulse
-from kube32_sim.storage.objects import StoredObject
+from kube32_sim.storage.interface import Compacted, Pulse
+from kube32_sim.storage.objects import Heartbeat, StoredObject
 from kube32_sim.storage.watching import Hub, Objects, Selection
 
 

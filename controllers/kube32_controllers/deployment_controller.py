@@ -10,7 +10,6 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from kube32_controllers.deployment_causes import why_cleared, why_created, why_deleted
 from kube32_controllers.deployment_status import (
     REPLICA_FAILURE,
     Observed,
@@ -41,6 +40,7 @@ from kube32_controllers.pod_control import (
 )
 from kube32_sim.api.pod_state import finished, ready, terminating
 from kube32_sim.api.rollouts import REVISION, ROLLED_OUT
+from kube32_sim.causes import Cause, ref
 from kube32_sim.client import DEPLOYMENTS, PODS, Resource
 from kube32_sim.runtime.actions import Action, Create, Delete, Emit, Patch, Plan, View, reference
 
@@ -338,3 +338,39 @@ class DeploymentController:
         if deployment is None or terminating_namespace(view, namespace):
             return Plan()
         return plan_deployment(deployment, view.owned(PODS, deployment["metadata"]["uid"]), now)
+
+
+def why_created(deployment: JsonObject, seen: Pods, *, grows: bool) -> Cause:
+    """Of pods that are missing.  grows: the Deployment was made or changed since it was last looked at, or is still
+    growing since.
+    """
+    name, wanted = deployment["metadata"]["name"], deployment["spec"].get("replicas", 1)
+    about, there = ref("Deployment", deployment), len(seen.active)
+    if seen.stale:
+        message = f"Deployment {name} replaces the pods of its older templates: {len(seen.stale)} of {there} are left"
+        return Cause(COMPONENT, "RolledOut", message, about)
+    ended = f", and {len(seen.ended)} that have ended" if seen.ended else ""
+    message = f"Deployment {name} wants {_pods(wanted)} and has {there}{ended}"
+    return Cause(COMPONENT, "ScaledUp" if grows else "Missing", message, about)
+
+
+def why_deleted(deployment: JsonObject, seen: Pods) -> Cause:
+    """Of the pods that are too many, or whose turn it is to be replaced."""
+    name, wanted = deployment["metadata"]["name"], deployment["spec"].get("replicas", 1)
+    about, there = ref("Deployment", deployment), len(seen.active)
+    if there > wanted:
+        message = f"Deployment {name} wants {_pods(wanted)} and has {there}"
+        return Cause(COMPONENT, "ScaledDown", message, about)
+    message = f"it is of an older template of Deployment {name}, and it is its turn to be replaced"
+    return Cause(COMPONENT, "OldTemplate", message, about)
+
+
+def why_cleared(deployment: JsonObject) -> Cause:
+    """Of finished pods that nobody needs to look at any more."""
+    name = deployment["metadata"]["name"]
+    message = f"it has ended, and Deployment {name} keeps only the last ended pods of its template"
+    return Cause(COMPONENT, "Cleared", message, ref("Deployment", deployment))
+
+
+def _pods(number: int) -> str:
+    return f"{number} pod" if number == 1 else f"{number} pods"

@@ -16,10 +16,10 @@ from kube32_controllers.kestrel_pods import KestrelRecord, read_pod, told
 from kube32_controllers.scheduler_cache import NODES, PODS, Decision, Event, SchedulerCache, StoredObject, key_of
 from kube32_sim.api.pod_state import finished
 from kube32_sim.kestrel.affinity import Barrier, barrier
-from kube32_sim.kestrel.bindings import Bindings
+from kube32_sim.kestrel.bindings import Bindings, Pod, eviction_order
 from kube32_sim.kestrel.choosing import Chooser
 from kube32_sim.kestrel.filters import evaluate, no_fit
-from kube32_sim.kestrel.models import NODE, ZONE, Node, Pod, PodSpec, Request, eviction_order
+from kube32_sim.kestrel.models import NODE, ZONE, Node, PodSpec, Request
 from kube32_sim.kestrel.preemption import Preemption
 from kube32_sim.kestrel.profiles import KESTREL
 from kube32_sim.translation.kubernetes import age

@@ -9,7 +9,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Mapping
 from datetime import timedelta
-from typing import Any, Protocol
+from typing import Any
 
 import orjson
 
@@ -23,15 +23,10 @@ from kube32_sim.blocking.manifests import Manifests, objects
 from kube32_sim.blocking.matching import differences, told
 from kube32_sim.blocking.references import DEFAULT_NAMESPACE, Reference, find_type, read_named, read_reference
 from kube32_sim.blocking.telling import moment, of_event, section
-from kube32_sim.blocking.waiting import Wait, in_real_time
+from kube32_sim.blocking.waiting import Running, Wait, in_real_time
 from kube32_sim.client import EVENTS, NODES
-from kube32_sim.clock import Clock
-from kube32_sim.kubeconfig import Access
 from kube32_sim.local_client import LocalClient
-from kube32_sim.options import ServeOptions
 from kube32_sim.registry.asked import Asked
-from kube32_sim.registry.registry import Registry
-from kube32_sim.storage.interface import Storage
 
 JsonObject = dict[str, Any]
 Objects = list[JsonObject]
@@ -39,28 +34,6 @@ MANAGER = "kube32-test"
 """The field manager of what is written here."""
 
 log = logging.getLogger("kube32_sim")
-
-
-class Running(Protocol):
-    """A `Cluster`, as far as it is used here."""
-
-    options: ServeOptions
-    clock: Clock
-    registry: Registry
-    client: LocalClient
-    access: Access
-    url: str
-    port: int
-
-    async def start(self) -> None: ...
-
-    async def stop(self) -> None: ...
-
-    async def settle(self) -> None: ...
-
-    async def advance(self, duration: str | float | timedelta) -> None: ...
-
-    def watchers(self, storage: Storage | None = None) -> int: ...
 
 
 class Acts:
@@ -225,7 +198,7 @@ class Acts:
         """
         await self._rested()
         found = read_reference(self.cluster.registry.table, reference, namespace)
-        return await Wait(self, found, condition, labels).done(timeout)
+        return await Wait(self.cluster, found, condition, labels).done(timeout)
 
     async def wait_for_watch(self, kind: str, timeout: float = 10.0) -> None:
         """Wait, in real time, until a program outside watches a type: an operator that has just been started.

@@ -13,8 +13,9 @@ from pathlib import Path
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from kube32_sim.api.errors import ApiError
-from kube32_sim.blocking.acting import Acts, Running
+from kube32_sim.blocking.acting import Acts
 from kube32_sim.blocking.loop import BackgroundLoop, lease, release
+from kube32_sim.blocking.waiting import Running
 from kube32_sim.kubeconfig import full_path, write_kubeconfig
 from kube32_sim.local_client import LocalClient
 from kube32_sim.options import ServeOptions

@@ -4,24 +4,48 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
 from kube32_sim.api.errors import ApiError
 from kube32_sim.blocking.conditions import read_condition
 from kube32_sim.blocking.references import Reference
 from kube32_sim.blocking.telling import of_conditions, of_event, of_pod, of_status, section
 from kube32_sim.client import EVENTS, PODS
-from kube32_sim.clock import GLANCE, RealClock, VirtualClock, rfc3339
+from kube32_sim.clock import GLANCE, Clock, RealClock, VirtualClock, rfc3339
 from kube32_sim.durations import format_duration, seconds_of
-
-if TYPE_CHECKING:
-    from kube32_sim.blocking.acting import Acts
+from kube32_sim.kubeconfig import Access
+from kube32_sim.local_client import LocalClient
+from kube32_sim.options import ServeOptions
+from kube32_sim.registry.registry import Registry
+from kube32_sim.storage.interface import Storage
 
 JsonObject = dict[str, Any]
 VIRTUAL_SECONDS, REAL_SECONDS = 600.0, 30.0
 """How long is waited unless told."""
 PACE = 20.0
 """Seconds of a virtual clock in each real one, while a program outside watches: it answers in some 50 ms."""
+
+
+class Running(Protocol):
+    """A `Cluster`, as far as it is used here."""
+
+    options: ServeOptions
+    clock: Clock
+    registry: Registry
+    client: LocalClient
+    access: Access
+    url: str
+    port: int
+
+    async def start(self) -> None: ...
+
+    async def stop(self) -> None: ...
+
+    async def settle(self) -> None: ...
+
+    async def advance(self, duration: str | float | timedelta) -> None: ...
+
+    def watchers(self, storage: Storage | None = None) -> int: ...
 
 
 async def in_real_time(condition: Callable[[], object], seconds: float) -> bool:
@@ -38,9 +62,9 @@ async def in_real_time(condition: Callable[[], object], seconds: float) -> bool:
 class Driver:
     """Lets time pass, and at a pace that programs outside can keep up with while there are any."""
 
-    def __init__(self, acts: Acts) -> None:
-        self._cluster = acts.cluster
-        self._clock = acts.cluster.clock
+    def __init__(self, cluster: Running) -> None:
+        self._cluster = cluster
+        self._clock = cluster.clock
         self._real = RealClock()
         self._since: tuple[float, float] | None = None
         """(the clock's time, the real one) at which the pace began."""
@@ -60,19 +84,19 @@ class Driver:
 
 class Wait:
     def __init__(
-        self, acts: Acts, what: Reference, condition: str | Callable[[JsonObject], object], labels: str = ""
+        self, cluster: Running, what: Reference, condition: str | Callable[[JsonObject], object], labels: str = ""
     ) -> None:
-        self._acts, self._what, self._labels = acts, what, labels
+        self._cluster, self._what, self._labels = cluster, what, labels
         self._condition = read_condition(condition)
-        self._client = acts.cluster.client
+        self._client = cluster.client
 
     async def done(self, timeout: str | float | timedelta | None) -> list[JsonObject]:
-        clock = self._acts.cluster.clock
+        clock = self._cluster.clock
         usual = VIRTUAL_SECONDS if clock.mode == VirtualClock.mode else REAL_SECONDS
         seconds = usual if timeout is None else seconds_of(timeout)
         until = clock.now() + seconds
-        await self._acts.cluster.settle()
-        driver = Driver(self._acts)
+        await self._cluster.settle()
+        driver = Driver(self._cluster)
         while True:
             found = await self._found()
             if self._met(found):
@@ -102,7 +126,7 @@ class Wait:
     # what is told
 
     async def _told(self, found: list[JsonObject], seconds: float) -> str:
-        clock = self._acts.cluster.clock
+        clock = self._cluster.clock
         virtual = clock.mode == VirtualClock.mode
         time = f"virtual time, now {rfc3339(clock.now())}" if virtual else "real time"
         lines = [
@@ -123,7 +147,7 @@ class Wait:
         names = ", ".join(obj["metadata"]["name"] for obj in listed.items[:10]) or "none"
         with_labels = f" with labels {self._labels}" if self._labels else ""
         lines = [f"  last seen: nothing{with_labels}; there are: {names}"]
-        if not self._acts.cluster.watchers():
+        if not self._cluster.watchers():
             lines.append("  nobody outside watches this cluster: an operator that has to make it does not run (yet)")
         return lines
 

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 from kube32_sim.api import conversion, errors, jsontext, strictness
 from kube32_sim.api.customs.decoding import decode_custom
-from kube32_sim.api.customs.naming import DEFINITIONS, CustomType
+from kube32_sim.api.customs.naming import DEFINITIONS
 from kube32_sim.api.decode import DecodeError, decode_value
 from kube32_sim.api.errors import FieldError
 from kube32_sim.api.meta import field_reader, object_key
@@ -198,6 +198,7 @@ class Judge:
 
     def _learn(self, crd: JsonObject) -> None:
         from kube32_sim.api.customs.rows import rows_of  # with all that knows schemas
+        from kube32_sim.api.customs.version import CustomType
 
         for row in rows_of(crd, CustomType(crd["metadata"]["name"])):
             self.custom[row.group, row.version, row.kind] = row

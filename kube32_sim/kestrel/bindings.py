@@ -6,10 +6,41 @@ counts and the pods of the node are kept true together.
 
 from __future__ import annotations
 
-from kube32_sim.kestrel.affinity import AffinityIndex
-from kube32_sim.kestrel.models import Node, Pod, cheapest_first
+from dataclasses import dataclass
+
+from kube32_sim.kestrel.affinity import AffinityIndex, Relations
+from kube32_sim.kestrel.models import Node, PodSpec
 from kube32_sim.kestrel.nodes import NodeTable
 from kube32_sim.kestrel.profiles import Profile
+
+
+@dataclass(slots=True, eq=False)
+class Pod:
+    """A pod that a cluster knows: bound where it has a node, else pending.
+
+    relations: what its labels and terms mean among the cluster's pods.  seq: order of first binds; 0 before the first.
+    """
+
+    name: str
+    spec: PodSpec
+    relations: Relations
+    seq: int = 0
+    node: Node | None = None
+
+
+def cheapest_first(pod: Pod) -> tuple[int, int]:
+    """Order in which preemption removes pods: lowest priority first, of those the newest."""
+    return pod.spec.priority, -pod.seq
+
+
+def dearest_first(pod: Pod) -> tuple[int, int]:
+    """Order in which pods get their place back or a new one: highest priority first, of those the oldest."""
+    return -pod.spec.priority, pod.seq
+
+
+def eviction_order(pod: Pod) -> tuple[int, int]:
+    """Order in which victims go: lowest priority first, of those the oldest."""
+    return pod.spec.priority, pod.seq
 
 
 class Bindings:

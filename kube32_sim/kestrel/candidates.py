@@ -14,9 +14,9 @@ import numpy as np
 from numpy.typing import NDArray
 
 from kube32_sim.kestrel.affinity import Barrier
-from kube32_sim.kestrel.bindings import Bindings
+from kube32_sim.kestrel.bindings import Bindings, Pod
 from kube32_sim.kestrel.columns import FEW, Columns, Mask, are_small
-from kube32_sim.kestrel.models import Cost, Pod
+from kube32_sim.kestrel.models import Cost
 
 Matrix = NDArray[np.int64]
 CELLS = 2**22

@@ -9,9 +9,9 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from kube32_sim.kestrel.affinity import barrier
-from kube32_sim.kestrel.bindings import Bindings
+from kube32_sim.kestrel.bindings import Bindings, Pod, dearest_first, eviction_order
 from kube32_sim.kestrel.choosing import Chooser
-from kube32_sim.kestrel.models import Node, Pod, PodSpec, dearest_first, eviction_order
+from kube32_sim.kestrel.models import Node, PodSpec
 from kube32_sim.kestrel.preemption import Preemption
 from kube32_sim.kestrel.profiles import KESTREL, Profile
 

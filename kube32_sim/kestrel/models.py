@@ -7,10 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, NamedTuple
-
-if TYPE_CHECKING:
-    from kube32_sim.kestrel.affinity import Relations
+from typing import NamedTuple
 
 Amounts = tuple[int, ...]
 """One number for each of a profile's fitted resources, in its order."""
@@ -100,38 +97,9 @@ class PodSpec:
     preempts: bool = True
 
 
-@dataclass(slots=True, eq=False)
-class Pod:
-    """A pod that a cluster knows: bound where it has a node, else pending.
-
-    relations: what its labels and terms mean among the cluster's pods.  seq: order of first binds; 0 before the first.
-    """
-
-    name: str
-    spec: PodSpec
-    relations: Relations
-    seq: int = 0
-    node: Node | None = None
-
-
 class Cost(NamedTuple):
     """Of preempting on a node; the smallest is the best.  priority: of the dearest victim.  victims: how many."""
 
     priority: int
     victims: int
     node: str
-
-
-def cheapest_first(pod: Pod) -> tuple[int, int]:
-    """Order in which preemption removes pods: lowest priority first, of those the newest."""
-    return pod.spec.priority, -pod.seq
-
-
-def dearest_first(pod: Pod) -> tuple[int, int]:
-    """Order in which pods get their place back or a new one: highest priority first, of those the oldest."""
-    return -pod.spec.priority, pod.seq
-
-
-def eviction_order(pod: Pod) -> tuple[int, int]:
-    """Order in which victims go: lowest priority first, of those the oldest."""
-    return pod.spec.priority, pod.seq

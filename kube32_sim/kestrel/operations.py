@@ -10,9 +10,9 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from kube32_sim.kestrel import generator
+from kube32_sim.kestrel.bindings import Pod
 from kube32_sim.kestrel.cluster import Cluster
 from kube32_sim.kestrel.generator import InvalidParams, fingerprint
-from kube32_sim.kestrel.models import Pod
 from kube32_sim.kestrel.specs import InvalidSpec, parse_node, parse_pod
 
 Progress = Callable[[int], None]

@@ -12,10 +12,10 @@ from heapq import heappop, heappush
 from typing import TYPE_CHECKING
 
 from kube32_sim.kestrel.affinity import Barrier, Relations, affinity_ok, barrier, swayed_by
-from kube32_sim.kestrel.bindings import Bindings
+from kube32_sim.kestrel.bindings import Bindings, Pod
 from kube32_sim.kestrel.choosing import Chooser
 from kube32_sim.kestrel.filters import static_ok
-from kube32_sim.kestrel.models import Amounts, Cost, Node, Pod, Request
+from kube32_sim.kestrel.models import Amounts, Cost, Node, Request
 
 if TYPE_CHECKING:
     from kube32_sim.kestrel.candidates import Candidates

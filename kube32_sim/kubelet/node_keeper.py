@@ -30,7 +30,8 @@ from kube32_sim.kubelet.node_object import (
 )
 from kube32_sim.runtime.actions import Emit, reference
 from kube32_sim.runtime.recorder import Recorder
-from kube32_sim.storage.interface import Heartbeat, Pulse
+from kube32_sim.storage.interface import Pulse
+from kube32_sim.storage.objects import Heartbeat
 
 JsonObject = dict[str, Any]
 

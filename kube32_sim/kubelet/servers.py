@@ -17,7 +17,8 @@ from typing import TYPE_CHECKING, Any, Self, TypeVar
 from kube32_sim.api.errors import ApiError
 from kube32_sim.client import JsonObject, ListResult, Resource, Unreachable, WatchEvent
 from kube32_sim.clock import Clock
-from kube32_sim.storage.interface import Heartbeat, Pulse
+from kube32_sim.storage.interface import Pulse
+from kube32_sim.storage.objects import Heartbeat
 
 if TYPE_CHECKING:
     from kube32_sim.http_client import HttpClient

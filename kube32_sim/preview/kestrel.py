@@ -10,9 +10,10 @@ from dataclasses import replace
 
 from kube32_sim.api import quantity
 from kube32_sim.kestrel.affinity import Barrier, barrier
+from kube32_sim.kestrel.bindings import Pod
 from kube32_sim.kestrel.cluster import Cluster
 from kube32_sim.kestrel.filters import evaluate, no_fit, percentages
-from kube32_sim.kestrel.models import Pod, Request
+from kube32_sim.kestrel.models import Request
 from kube32_sim.kestrel.nodes import NodeTable
 from kube32_sim.kestrel.profiles import KESTREL
 from kube32_sim.preview.boards import at_rest

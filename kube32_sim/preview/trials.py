@@ -14,10 +14,10 @@ from kube32_controllers.scheduler_figures import pod_request
 
 from kube32_sim.api.pod_state import finished
 from kube32_sim.kestrel.affinity import Barrier, barrier
-from kube32_sim.kestrel.bindings import Bindings
+from kube32_sim.kestrel.bindings import Bindings, Pod
 from kube32_sim.kestrel.choosing import Chooser
 from kube32_sim.kestrel.filters import evaluate, static_reason
-from kube32_sim.kestrel.models import Amounts, Pod, PodSpec, Request, Taint
+from kube32_sim.kestrel.models import Amounts, PodSpec, Request, Taint
 from kube32_sim.kestrel.nodes import NodeTable
 from kube32_sim.kestrel.preemption import Preemption
 from kube32_sim.kestrel.profiles import KESTREL, KUBE32, Profile

@@ -12,17 +12,21 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 import orjson
 
 from kube32_sim.api import errors
-from kube32_sim.api.customs.naming import DEFINITIONS, FINALIZER, CustomType, Taken, is_true, status_of, terminating
+from kube32_sim.api.customs.naming import DEFINITIONS, FINALIZER, Taken, is_true, status_of, terminating
 from kube32_sim.api.options import DeleteOptions
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.registry.asked import Asked
 from kube32_sim.registry.registry import Registry
 from kube32_sim.storage.interface import JsonObject, Storage
 from kube32_sim.storage.objects import Event, StoredObject
+
+if TYPE_CHECKING:
+    from kube32_sim.api.customs.version import CustomType
 
 log = logging.getLogger(__name__)
 
@@ -238,6 +242,7 @@ class CustomTypes:
         """The table has what a definition says, and objects are what they are by it."""
         crd = stored.object()
         from kube32_sim.api.customs.rows import rows_of  # with all that knows schemas: a start can do without
+        from kube32_sim.api.customs.version import CustomType
 
         served = self._served.setdefault(stored.name, _Served(CustomType(stored.name)))
         made_of = orjson.dumps([crd["spec"], crd["status"]["acceptedNames"]], option=_BY_VALUE)

@@ -7,8 +7,11 @@ initial events always comes.
 from __future__ import annotations
 
 import asyncio
+import struct
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
+from socket import SO_LINGER, SOL_SOCKET
 from typing import Any
 
 import orjson
@@ -22,6 +25,18 @@ from kube32_sim.storage.interface import Compacted, JsonObject
 from kube32_sim.storage.objects import StoredObject
 
 WATCH_TOO_OLD = "The resourceVersion for the provided watch is too old."
+_CUT_AT_ONCE = struct.pack("ii", 1, 0)
+
+
+def reset(request: web.BaseRequest) -> None:
+    """End a connection so that its other side is told `connection reset by peer`."""
+    transport = request.transport
+    if transport is None:
+        return
+    connection = transport.get_extra_info("socket")
+    with suppress(OSError, AttributeError):
+        connection.setsockopt(SOL_SOCKET, SO_LINGER, _CUT_AT_ONCE)
+    transport.abort()
 
 
 class ExpiredStream(Stream):
@@ -91,8 +106,6 @@ class BrokenStream(Stream):
             return
         self._hub.flush()  # what has happened until now is told before the end
         if self._breaking.ending == "Reset":
-            from kube32_sim.server.faults import reset
-
             reset(self._request)
         elif self._breaking.ending == "Expired":
             status: JsonObject = errors.expired(WATCH_TOO_OLD).status()

@@ -10,11 +10,9 @@ delayed keeps nobody else waiting.
 
 from __future__ import annotations
 
-import struct
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
-from socket import SO_LINGER, SOL_SOCKET
 
 from aiohttp import web
 
@@ -25,7 +23,7 @@ from kube32_sim.api.own import GROUP
 from kube32_sim.clock import RealClock
 from kube32_sim.registry.fault_scenarios import Met, Running
 from kube32_sim.registry.reading import CONTINUE_TOO_OLD, LIST_TOO_OLD, decode_continue, encode_continue
-from kube32_sim.server.broken_streams import BrokenStream, ExpiredStream
+from kube32_sim.server.broken_streams import BrokenStream, ExpiredStream, reset
 from kube32_sim.server.call import Call
 from kube32_sim.server.incoming import told
 
@@ -37,7 +35,6 @@ OUR_COMMANDS = "kube32-sim/"
 TOO_MANY = "Too many requests, please try again later."
 LEADER_CHANGED = "etcdserver: leader changed"
 UNABLE = "the server is currently unable to handle the request"
-_CUT_AT_ONCE = struct.pack("ii", 1, 0)
 
 Work = Callable[[], Awaitable[web.StreamResponse]]
 
@@ -87,17 +84,6 @@ def _fail(effect: Effect, call: Call) -> None:
         call.stream = ExpiredStream
         return
     raise _failure(effect, call)
-
-
-def reset(request: web.BaseRequest) -> None:
-    """End a connection so that its other side is told `connection reset by peer`."""
-    transport = request.transport
-    if transport is None:
-        return
-    connection = transport.get_extra_info("socket")
-    with suppress(OSError, AttributeError):
-        connection.setsockopt(SOL_SOCKET, SO_LINGER, _CUT_AT_ONCE)
-    transport.abort()
 
 
 def _failure(effect: Effect, call: Call) -> ApiError:

@@ -11,8 +11,7 @@ from collections.abc import Callable
 from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.clock import Clock
 from kube32_sim.storage.interface import JsonObject, Storage
-from kube32_sim.storage.memory import MemoryStore
-from kube32_sim.storage.memory_bucket import Bucket
+from kube32_sim.storage.memory import Bucket, MemoryStore
 
 
 class BranchedStore(MemoryStore):

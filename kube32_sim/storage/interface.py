@@ -15,19 +15,17 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from kube32_sim.api.errors import ApiError
 
 if TYPE_CHECKING:
     from kube32_sim.api.resources import ResourceType
-    from kube32_sim.storage.objects import Event, Ready, StoredObject
+    from kube32_sim.storage.objects import Event, Heartbeat, Ready, StoredObject
 
 JsonObject = dict[str, Any]
 Storage = tuple[str, str]
 """(group, plural) of a type, such as ("", "pods")."""
-
-EventType = Literal["ADDED", "MODIFIED", "DELETED"]
 
 
 class KeyExists(Exception):
@@ -64,14 +62,6 @@ class Outrun(Exception):
 
 class Remove:
     """Returned by an `update` function: the object goes, in the state it was last stored in."""
-
-
-class Heartbeat(NamedTuple):
-    """A field outside of the metadata that tells the time of an object's last heartbeat, so many times the same."""
-
-    field: str
-    text: str
-    times: int = 1
 
 
 class Pulse(Protocol):

@@ -13,11 +13,9 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Sequence
 from sys import intern
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 import orjson
-
-from kube32_sim.storage.interface import EventType, Heartbeat, JsonObject, Storage
 
 _HEAD = b'{"metadata":{"resourceVersion":"%d",'
 _BARE_HEAD = b'{"metadata":{'
@@ -26,6 +24,18 @@ _MANAGED, _TIME = b'"managedFields":[', b'"time":"'
 """Before the entries, which come last in metadata, and before the time of each: quotes in texts are escaped."""
 BEAT_SIZE = 256
 """Bytes that a heartbeat in the history takes, roughly."""
+
+JsonObject = dict[str, Any]
+Storage = tuple[str, str]
+EventType = Literal["ADDED", "MODIFIED", "DELETED"]
+
+
+class Heartbeat(NamedTuple):
+    """A field outside of the metadata that tells the time of an object's last heartbeat, so many times the same."""
+
+    field: str
+    text: str
+    times: int = 1
 
 
 def _stamp(raw: bytes, end: int) -> int:

@@ -9,9 +9,8 @@ import pytest
 
 from kube32_sim.api.builtin import builtin_table
 from kube32_sim.clock import VirtualClock
-from kube32_sim.storage.interface import Heartbeat
-from kube32_sim.storage.memory import MemoryStore
-from kube32_sim.storage.memory_pulse import MemoryPulse
+from kube32_sim.storage.memory import MemoryPulse, MemoryStore
+from kube32_sim.storage.objects import Heartbeat
 from kube32_sim.storage.watching import Hub, Objects, Selection
 from tests.storage.conftest import MakeStore
 

@@ -11,8 +11,8 @@ import pytest
 
 from kube32_sim.api.builtin import builtin_table
 from kube32_sim.clock import VirtualClock
-from kube32_sim.storage.interface import Compacted, Heartbeat, KeyMissing, Unavailable
-from kube32_sim.storage.objects import Event
+from kube32_sim.storage.interface import Compacted, KeyMissing, Unavailable
+from kube32_sim.storage.objects import Event, Heartbeat
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.stores import picture

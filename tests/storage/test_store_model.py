@@ -9,9 +9,9 @@ import pytest
 from kube32_sim.api.builtin import builtin_table
 from kube32_sim.api.meta import field_reader
 from kube32_sim.clock import VirtualClock
-from kube32_sim.storage.interface import Change, Compacted, Heartbeat, KeyExists, KeyMissing, Pulse, Remove
+from kube32_sim.storage.interface import Change, Compacted, KeyExists, KeyMissing, Pulse, Remove
 from kube32_sim.storage.memory import MemoryStore
-from kube32_sim.storage.objects import ready
+from kube32_sim.storage.objects import Heartbeat, ready
 from tests.support.seeds import seeds
 
 PODS, MAPS = ("", "pods"), ("", "configmaps")

@@ -6,13 +6,10 @@ The rules, reasons and messages are those of apiextensions-apiserver's naming, e
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterable
+from typing import Any
 
 from kube32_sim.api.errors import aggregate
-
-if TYPE_CHECKING:
-    from kube32_sim.api.customs.version import CustomVersion
 
 JsonObject = dict[str, Any]
 
@@ -23,20 +20,6 @@ APPROVED = "api-approved.kubernetes.io"
 _PROTECTED = ("k8s.io", "kubernetes.io")
 _RESOURCE_NAMES = (("plural", "PluralConflict"), ("singular", "SingularConflict"))
 _KIND_NAMES = (("kind", "KindConflict"), ("listKind", "ListKindConflict"))
-
-
-class CustomType:
-    """What the versions of one CustomResourceDefinition share.
-
-    terminating: the definition is being deleted, nothing new may be created.  gone: it is deleted.
-    versions: by their apiVersion.
-    """
-
-    def __init__(self, name: str) -> None:
-        self.name = name
-        self.versions: Mapping[str, CustomVersion] = {}
-        self.terminating = False
-        self.gone = False
 
 
 class Taken:

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 import orjson
 
-from kube32_sim.api.customs.naming import CustomType
 from kube32_sim.api.customs.paths import simple_path
 from kube32_sim.api.customs.scaling import ScalePaths, spec_faults, status_faults
 from kube32_sim.api.errors import FieldError, invalid_value, too_large
@@ -29,6 +28,20 @@ _NOT_CHECKED = (
     "some validation rules were not checked because the object was invalid; correct the existing errors to complete "
     "validation"
 )
+
+
+class CustomType:
+    """What the versions of one CustomResourceDefinition share.
+
+    terminating: the definition is being deleted, nothing new may be created.  gone: it is deleted.
+    versions: by their apiVersion.
+    """
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self.versions: Mapping[str, CustomVersion] = {}
+        self.terminating = False
+        self.gone = False
 
 
 class CustomVersion:

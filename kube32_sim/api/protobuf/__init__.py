@@ -25,7 +25,8 @@ def decode(data: bytes, expected: tuple[str, str] = ("", "")) -> tuple[str, str,
     """
     from google.protobuf.message import DecodeError
 
-    from kube32_sim.api.protobuf.envelope import read_object, unwrapped
+    from kube32_sim.api.protobuf.envelope import unwrapped
+    from kube32_sim.api.protobuf.reading import read_object
 
     try:
         api_version, kind, raw = unwrapped(data)

@@ -5,10 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from kube32_sim.api.media import PROTOBUF
-from kube32_sim.api.protobuf.messages import RUNTIME, message_class, message_for
-from kube32_sim.api.protobuf.reading import reader
+from kube32_sim.api.protobuf.messages import RUNTIME, message_class
 
-JsonObject = dict[str, Any]
 PREFIX = b"k8s\0"
 _UNKNOWN = f"{RUNTIME}.Unknown"
 
@@ -29,24 +27,6 @@ def unwrapped(data: bytes) -> tuple[str, str, bytes]:
 
 def _bytes(data: bytes) -> str:
     return " ".join(map(str, data))
-
-
-def read_object(api_version: str, kind: str, data: bytes) -> JsonObject:
-    """The object in an envelope, with apiVersion and kind first; errors as of `unwrapped`."""
-    if not kind:
-        raise ValueError("Object 'Kind' is missing in the protobuf body")
-    if not api_version:
-        raise ValueError("Object 'apiVersion' is missing in the protobuf body")
-    message = message_for(api_version, kind)
-    if message is None:
-        raise ValueError(f'no kind "{kind}" is registered for version "{api_version}"')
-    made: JsonObject = reader(message)(message_class(message).FromString(data))
-    return {"apiVersion": api_version, "kind": kind, **made}
-
-
-def opened(data: bytes) -> JsonObject:
-    """The object in an envelope that stands inside another object."""
-    return read_object(*unwrapped(data))
 
 
 def wrapped(api_version: str, kind: str, data: bytes) -> bytes:

@@ -15,10 +15,25 @@ from typing import Any
 import orjson
 
 from kube32_sim.api.jsontext import MOST_PARTS
-from kube32_sim.api.protobuf.messages import EXTENSIONS, META, RUNTIME, Field, fields_of
+from kube32_sim.api.protobuf.envelope import PREFIX, unwrapped
+from kube32_sim.api.protobuf.messages import EXTENSIONS, META, RUNTIME, Field, fields_of, message_class, message_for
 
+JsonObject = dict[str, Any]
 Reader = Callable[[Any], Any]
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+
+
+def read_object(api_version: str, kind: str, data: bytes) -> JsonObject:
+    """The object in an envelope, with apiVersion and kind first; raises ValueError or DecodeError if invalid."""
+    if not kind:
+        raise ValueError("Object 'Kind' is missing in the protobuf body")
+    if not api_version:
+        raise ValueError("Object 'apiVersion' is missing in the protobuf body")
+    message = message_for(api_version, kind)
+    if message is None:
+        raise ValueError(f'no kind "{kind}" is registered for version "{api_version}"')
+    made: JsonObject = reader(message)(message_class(message).FromString(data))
+    return {"apiVersion": api_version, "kind": kind, **made}
 
 
 def reader(kind: str) -> Reader:
@@ -124,10 +139,8 @@ def _json(value: Any) -> Any:
 
 def _raw(value: Any) -> Any:
     """An embedded object: JSON, or protobuf in an envelope of its own."""
-    from kube32_sim.api.protobuf.envelope import PREFIX, opened
-
     if value.f1.startswith(PREFIX):
-        return opened(value.f1)
+        return read_object(*unwrapped(value.f1))
     return _json(value)
 
 

@@ -14,15 +14,12 @@ I/O: what it needs of the cluster it reads through `Context.cluster`.  A kind wi
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from kube32_sim.api.authorization import ALWAYS_ALLOW, Authorizer
 from kube32_sim.api.errors import FieldError
 from kube32_sim.api.users import ADMIN, User
 from kube32_sim.api.validation.names import dns1123_subdomain
-
-if TYPE_CHECKING:
-    from kube32_sim.api.resources import ResourceType
 
 JsonObject = dict[str, Any]
 Storage = tuple[str, str]
@@ -37,13 +34,33 @@ class Lookup(Protocol):
         """All objects of a type, in one namespace or ("") everywhere, in name order."""
 
 
+class ResourceInfo(Protocol):
+    """The attributes of a `ResourceType` that strategies and admission plugins read."""
+
+    @property
+    def group(self) -> str: ...
+    @property
+    def kind(self) -> str: ...
+    @property
+    def plural(self) -> str: ...
+    @property
+    def storage(self) -> Storage: ...
+    @property
+    def namespaced(self) -> bool: ...
+    @property
+    def generation(self) -> bool: ...
+    @property
+    def custom(self) -> object | None: ...
+    def subresource(self, name: str) -> object | None: ...
+
+
 class Context(NamedTuple):
     """The circumstances of one write.  now: RFC 3339 with seconds.  user: who asks.
 
     authorizer: who decides what the user may do.
     """
 
-    row: ResourceType
+    row: ResourceInfo
     namespace: str
     name: str
     now: str

@@ -15,6 +15,7 @@ from kube32_sim.api.validation.names import byte_length, dns1123_label, label_va
 
 if TYPE_CHECKING:
     from kube32_sim.api.resources import ResourceType
+    from kube32_sim.api.strategies.base import ResourceInfo
 
 JsonObject = dict[str, Any]
 
@@ -245,7 +246,7 @@ def validate_finalizers(finalizers: Sequence[str], path: str) -> list[FieldError
     return found
 
 
-def validate_finalizer_names(finalizers: Sequence[str], row: ResourceType, path: str) -> list[FieldError]:
+def validate_finalizer_names(finalizers: Sequence[str], row: ResourceInfo, path: str) -> list[FieldError]:
     """Require standard or domain-qualified finalizers, for the resource types where upstream does."""
     if row.custom is not None or row.group in _ANY_FINALIZER_GROUPS or (row.group, row.kind) == ("", "Event"):
         return []

@@ -25,8 +25,7 @@ from kube32_sim.storage.etcd.keys import Keys
 from kube32_sim.storage.etcd.renewal import Found, Place, missed
 from kube32_sim.storage.etcd.requests import Message
 from kube32_sim.storage.interface import JsonObject, Storage, StoreError
-from kube32_sim.storage.memory import MemoryStore
-from kube32_sim.storage.memory_bucket import Bucket
+from kube32_sim.storage.memory import Bucket, MemoryStore
 from kube32_sim.storage.objects import Decoded, StoredObject
 
 log = logging.getLogger(__name__)

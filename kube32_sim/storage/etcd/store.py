@@ -33,7 +33,6 @@ from kube32_sim.storage.etcd.requests import Message, Transaction
 from kube32_sim.storage.fencing import LEADING, TAKING, Deposed
 from kube32_sim.storage.interface import (
     Change,
-    Heartbeat,
     JsonObject,
     KeyExists,
     KeyMissing,
@@ -46,7 +45,7 @@ from kube32_sim.storage.interface import (
     Updater,
 )
 from kube32_sim.storage.memory import same
-from kube32_sim.storage.objects import Ready, StoredObject
+from kube32_sim.storage.objects import Heartbeat, Ready, StoredObject
 
 log = logging.getLogger(__name__)
 

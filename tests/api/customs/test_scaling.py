@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.customs.naming import CustomType
 from kube32_sim.api.customs.rows import rows_of
+from kube32_sim.api.customs.version import CustomType
 from kube32_sim.api.errors import ApiError
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.api.scale import UNSET, apply_scale, scale_of
