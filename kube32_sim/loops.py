@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
+from kube32_controllers.daemonset import DaemonSetController
 from kube32_controllers.deployment_controller import DeploymentController
 from kube32_controllers.disruption_controller import DisruptionController
 from kube32_controllers.garbage_collector import GarbageCollector
+from kube32_controllers.job import JobController
 from kube32_controllers.namespace_controller import NamespaceController
 from kube32_controllers.node_lifecycle_controller import NodeLifecycle, Timeouts
 from kube32_controllers.pod_garbage_collector import CHECK_PERIOD, PodGarbageCollector
@@ -16,7 +18,6 @@ from kube32_controllers.scheduler import Scheduler
 from kube32_controllers.serviceaccount_controller import ServiceAccountController
 from kube32_controllers.serviceaccount_token_controller import ServiceAccountTokenController
 from kube32_controllers.volume_protection import VolumeProtection
-from kube32_controllers.workload_controller import DaemonSetController, JobController
 
 from kube32_sim.api.account_tokens import OF_THIS_PROCESS, SigningKey
 from kube32_sim.api.resources import ResourceTable

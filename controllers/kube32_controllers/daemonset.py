@@ -1,7 +1,7 @@
 """DaemonSets: one pod on every node that the template's nodeSelector matches.  Pure.
 
 A pod is made for its node: a `kubernetes.io/hostname` node selector leads the scheduler there, whether the node is
-cordoned, not ready or neither (the pod waits then).  `workload_controller.py` runs this; `pod_control.py` knows pods.
+cordoned, not ready or neither (the pod waits then).  `pod_control.py` knows pods.
 """
 
 from __future__ import annotations
@@ -18,15 +18,20 @@ from kube32_controllers.pod_control import (
     create_pod,
     created,
     merge_patch,
+    own_key,
+    owner_key,
+    plan_leftover,
     pod_from_template,
+    pods_of,
     template_hash,
+    terminating_namespace,
     told_delete,
 )
 from kube32_controllers.pod_control import int_or_percent as scaled
 from kube32_sim.api.pod_state import finished, ready, terminating
 from kube32_sim.causes import Cause, Ref, ref
-from kube32_sim.client import DAEMONSETS
-from kube32_sim.runtime.actions import Action, Emit, Patch, Plan, reference
+from kube32_sim.client import DAEMONSETS, NODES, PODS, Resource
+from kube32_sim.runtime.actions import Action, Emit, Patch, Plan, View, reference
 
 JsonObject = dict[str, Any]
 
@@ -293,3 +298,49 @@ def new_status(
         if kept in daemonset.get("status", {}):
             status[kept] = daemonset["status"][kept]
     return status
+
+
+class DaemonSetController:
+    """See `runtime.actions.Loop`."""
+
+    name = "daemonset"
+    watches = (DAEMONSETS, PODS, NODES)
+
+    def __init__(self) -> None:
+        self._labels: dict[str, dict[str, str]] = {}
+        """Labels of the nodes as last heard of: nothing else of a node, which changes all the time, matters here."""
+
+    def keys(self, resource: Resource, obj: JsonObject, view: View) -> Iterable[str]:
+        if resource == DAEMONSETS:
+            return (own_key(obj, DAEMONSETS, view),)
+        if resource == NODES:
+            return self._all(view) if self._moved(obj, view) else ()
+        key = owner_key(obj, DAEMONSETS, "apps", "DaemonSet", view)
+        return (key,) if key is not None else ()
+
+    def _moved(self, node: JsonObject, view: View) -> bool:
+        """Whether a node came, went, or changed its labels since it was last heard of."""
+        name = node["metadata"]["name"]
+        current = view.get(NODES, "", name)
+        before = self._labels.pop(name, None)
+        if current is None:
+            return before is not None
+        self._labels[name] = current["metadata"].get("labels", {})
+        return before != self._labels[name]
+
+    @staticmethod
+    def _all(view: View) -> list[str]:
+        return [f"{one['metadata']['namespace']}/{one['metadata']['name']}" for one in view.list(DAEMONSETS)]
+
+    def owned_by(self, key: str, view: View) -> tuple[Resource, str] | None:
+        return pods_of(DAEMONSETS, key, view)
+
+    def plan(self, key: str, view: View, now: float) -> Plan:
+        namespace, name, *gone = key.split("/")
+        if gone:
+            return plan_leftover(view, "DaemonSet", key)
+        daemonset = view.get(DAEMONSETS, namespace, name)
+        if daemonset is None or terminating_namespace(view, namespace):
+            return Plan()
+        pods = view.owned(PODS, daemonset["metadata"]["uid"])
+        return plan_daemonset(daemonset, pods, view.list(NODES), now)

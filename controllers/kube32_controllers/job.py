@@ -2,7 +2,7 @@
 
 Conditions come in two steps, as Kubernetes has it: FailureTarget or SuccessCriteriaMet as soon as the end is decided,
 Failed or Complete when all pods have ended and are counted.  `job_pods.py` knows the pods, `job_verdict.py` how far
-things have come; `workload_controller.py` runs this.
+things have come.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from kube32_controllers.job_pods import (
     index_of,
     indexed,
     job_pod,
+    leftover_actions,
     release,
     removal_order,
     sort_out,
@@ -30,12 +31,26 @@ from kube32_controllers.job_pods import (
 )
 from kube32_controllers.job_policies import FAILURES, index_failures, per_index
 from kube32_controllers.job_verdict import Tally, Verdict, count, deadline, true_condition, verdict
-from kube32_controllers.pod_control import BURST, controlled, create_pod, merge_patch, room, told_delete
+from kube32_controllers.pod_control import (
+    BURST,
+    controlled,
+    controlling,
+    create_pod,
+    left_over,
+    merge_patch,
+    own_key,
+    owner_gone,
+    owner_key,
+    pods_of,
+    room,
+    terminating_namespace,
+    told_delete,
+)
 from kube32_sim.api.pod_state import ready
 from kube32_sim.causes import Cause, ref
-from kube32_sim.client import JOBS
+from kube32_sim.client import JOBS, PODS, Resource
 from kube32_sim.clock import parse_time, rfc3339
-from kube32_sim.runtime.actions import Action, Delete, Emit, Patch, Plan, reference
+from kube32_sim.runtime.actions import Action, Delete, Emit, Patch, Plan, View, reference
 
 JsonObject = dict[str, Any]
 Outcome = tuple[str, str]
@@ -254,3 +269,43 @@ def _ending_event(about: JsonObject, decided: Verdict) -> Emit:
     if decided.kind == "FailureTarget":
         return Emit(about, "Warning", decided.reason, decided.message, COMPONENT)
     return Emit(about, "Normal", "Completed", "Job completed", COMPONENT)
+
+
+class JobController:
+    """See `runtime.actions.Loop`.  A key `namespace//pod` is a pod that is tracked though no Job controls it."""
+
+    name = "job"
+    watches = (JOBS, PODS)
+
+    def keys(self, resource: Resource, obj: JsonObject, view: View) -> Iterable[str]:
+        if resource == JOBS:
+            return (own_key(obj, JOBS, view),)
+        key = owner_key(obj, JOBS, "batch", "Job", view)
+        if key is not None:
+            return (key,)
+        metadata = obj["metadata"]
+        return (f"{metadata['namespace']}//{metadata['name']}",) if tracked(obj) else ()
+
+    def owned_by(self, key: str, view: View) -> tuple[Resource, str] | None:
+        return pods_of(JOBS, key, view)
+
+    def plan(self, key: str, view: View, now: float) -> Plan:
+        namespace, name, *rest = key.split("/")
+        if not name:
+            return self._plan_stray(view.get(PODS, namespace, rest[0]))
+        if rest:
+            return Plan(tuple(leftover_actions(left_over(view, "Job", key), owner_gone("Job", key))))
+        job = view.get(JOBS, namespace, name)
+        if job is None:
+            return Plan()
+        pods = view.owned(PODS, job["metadata"]["uid"])
+        if terminating_namespace(view, namespace):
+            return Plan(tuple(release(pod) for pod in pods if tracked(pod) and "deletionTimestamp" in pod["metadata"]))
+        return plan_job(job, pods, now)
+
+    @staticmethod
+    def _plan_stray(pod: JsonObject | None) -> Plan:
+        if pod is None or not tracked(pod):
+            return Plan()
+        owner = controlling(pod)
+        return Plan() if owner is not None and owner.get("kind") == "Job" else Plan((release(pod),))

@@ -22,21 +22,23 @@ from kube32_sim.api.errors import ApiError, FieldError
 from kube32_sim.importing.conflicts import Fate, OnConflict, fate
 from kube32_sim.importing.judging import JsonObject, Judged
 from kube32_sim.importing.ordering import NAMESPACES, rank, waves
-from kube32_sim.importing.telling import refusal, some
 from kube32_sim.importing.translating import NODES, Translator, adopt, index_external_board_pods
-from kube32_sim.importing.writing import in_place_of, namespace, still
 from kube32_sim.registry.asked import Asked, Hooks
 from kube32_sim.registry.registry import Registry
 from kube32_sim.registry.service_addresses import held_by
 from kube32_sim.registry.waiting import ATTEMPTS
 from kube32_sim.storage.collector import without_collector
 from kube32_sim.storage.interface import KeyExists, KeyMissing, Outrun, Storage
+from kube32_sim.storage.objects import StoredObject
 
 SERVICES: Storage = ("", "services")
 _CHANGED = frozenset((SERVICES, NODES))
 AT_A_TIME = 64
 """Writes under way, where each waits."""
 WAY_OUT = "--on-conflict skip leaves what is there, --on-conflict replace takes the snapshot's instead"
+
+MOST_TOLD = 20
+"""Problems of a load, and names in a note, that are told."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -212,7 +214,7 @@ class Storing:
                 await self._store.delete(storage, key, lambda current: None)
         for name in namespaces:
             with suppress(KeyExists):
-                await self._store.create(NAMESPACES, name, namespace(name, self._registry.ids.uid(), self._now))
+                await self._store.create(NAMESPACES, name, _new_namespace(name, self._registry.ids.uid(), self._now))
                 self._outcome.loaded += 1
         if not self._store.optimistic:
             objects.reverse()
@@ -288,10 +290,10 @@ class Storing:
         storage, uid = judged.row.storage, obj["metadata"]["uid"]
         there = self._store.get(storage, judged.key)
         if there is not None and there.uid == uid:
-            await self._store.update(storage, judged.key, in_place_of(uid, obj))
+            await self._store.update(storage, judged.key, _replace_if_uid(uid, obj))
         else:
             if there is not None:
-                await self._store.delete(storage, judged.key, still(there.uid))
+                await self._store.delete(storage, judged.key, _require_uid(there.uid))
             await self._create(judged, obj)
         self._outcome.loaded += 1
         self._outcome.replaced += there is not None or (storage, judged.key) in self._giving_way
@@ -376,3 +378,43 @@ def _was_quicker(judged: Judged) -> ApiError:
 
 def _in_the_way(judged: Judged) -> str:
     return f"{judged.title} is there already"
+
+
+def refusal(failures: Sequence[FieldError], code: int, what: str) -> ApiError:
+    causes = [{"reason": one.reason, "message": one.message, "field": one.field} for one in failures[:MOST_TOLD]]
+    more = f" (and {len(failures) - MOST_TOLD} more)" if len(failures) > MOST_TOLD else ""
+    told = "; ".join(one.message for one in failures[:3]) + (" ..." if len(failures) > 3 else "")
+    reason = "Conflict" if code == 409 else "Invalid"
+    details = {"group": "sim.kube32.io", "kind": "snapshots", "causes": causes}
+    return ApiError(code, reason, f"{what}: {told}{more}", details)
+
+
+def some(names: Sequence[str]) -> str:
+    shown = ", ".join(names[:MOST_TOLD])
+    return f"{shown} and {len(names) - MOST_TOLD} more" if len(names) > MOST_TOLD else shown
+
+
+def _new_namespace(name: str, uid: str, now: str) -> JsonObject:
+    """One as the simulator makes it.  now: RFC 3339."""
+    metadata = {"name": name, "uid": uid, "creationTimestamp": now, "labels": {"kubernetes.io/metadata.name": name}}
+    return {"metadata": metadata, "spec": {"finalizers": ["kubernetes"]}, "status": {"phase": "Active"}}
+
+
+def _require_uid(uid: str) -> Callable[[StoredObject], None]:
+    """A check that it is that object; raises KeyExists for any other."""
+
+    def check(current: StoredObject) -> None:
+        if current.uid != uid:
+            raise KeyExists(current.key)
+
+    return check
+
+
+def _replace_if_uid(uid: str, obj: JsonObject) -> Callable[[StoredObject], JsonObject]:
+    """A change that takes the place of that object, and of no other."""
+
+    def change(current: StoredObject) -> JsonObject:
+        _require_uid(uid)(current)
+        return obj
+
+    return change

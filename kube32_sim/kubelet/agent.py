@@ -22,7 +22,6 @@ from kube32_sim.kubelet.boards import Profile
 from kube32_sim.kubelet.follow import attempt, follow
 from kube32_sim.kubelet.node_keeper import NodeKeeper
 from kube32_sim.kubelet.pod_keeper import FIRST_RETRY, LONGEST_RETRY, Entry, PodKeeper
-from kube32_sim.kubelet.resets import Resets
 from kube32_sim.runtime.recorder import Recorder
 
 JsonObject = dict[str, Any]
@@ -31,6 +30,46 @@ RENEWALS = 3
 """How often a lease is renewed while it lasts."""
 STRIDE = 8
 """Pods that are tended before others have a turn: a machine may have thousands that are due at once."""
+
+BOOT_SECONDS = 3.0
+"""From a reset until the board is heard again: ESP-IDF's second-stage bootloader and start, Wi-Fi, DHCP and TLS."""
+
+
+class Resets:
+    """Of one board.  off: when it was reset last."""
+
+    def __init__(self) -> None:
+        self.off = 0.0
+        self._next: float | None = None
+        self._booted: float | None = None
+
+    @property
+    def boots(self) -> bool:
+        return self._booted is not None
+
+    def due(self) -> float | None:
+        """When there is something to do next."""
+        return self._booted if self._booted is not None else self._next
+
+    def changed(self, fault: Fault, now: float) -> None:
+        """The board has another fault: one that boots goes on with that, unless it is switched off."""
+        self._next = now if fault.kind == "brownout" else None
+        if fault.kind == "stopped":
+            self._booted = None
+
+    def begin(self, fault: Fault, now: float) -> bool:
+        """Whether the chip is reset now."""
+        if self._booted is not None or self._next is None or now < self._next:
+            return False
+        self.off, self._booted, self._next = now, now + BOOT_SECONDS, now + fault.seconds
+        return True
+
+    def end(self, now: float) -> bool:
+        """Whether it has booted now."""
+        if self._booted is None or now < self._booted:
+            return False
+        self._booted = None
+        return True
 
 
 @dataclass(frozen=True, slots=True)

@@ -25,7 +25,6 @@ from kube32_sim.registry.identity import fit_namespace
 from kube32_sim.registry.registry import Registry
 from kube32_sim.registry.steps import Change
 from kube32_sim.registry.tokens import token
-from kube32_sim.registry.unbinding import unbind
 from kube32_sim.storage.interface import JsonObject
 
 
@@ -121,3 +120,19 @@ async def _write_scale(registry: Registry, asked: Asked, apply: Change) -> JsonO
 
 def _plain_scale(row: ResourceType, obj: JsonObject) -> JsonObject:
     return {name: value for name, value in scale.scale_of(row, obj, 0).items() if name not in ("apiVersion", "kind")}
+
+
+async def unbind(registry: Registry, asked: Asked, pod: JsonObject) -> JsonObject:
+    """Replace a pod by its evicted form, provided it is still the one that was looked at (else 409).
+
+    Only in-process clients can call this: no resource type lists `unbind` as a subresource.
+    """
+    row = asked.row
+
+    def change(current: JsonObject) -> JsonObject:
+        if current["metadata"]["resourceVersion"] != pod["metadata"]["resourceVersion"]:
+            raise errors.conflict(row.group, row.plural, asked.name, errors.MODIFIED)
+        return {**current, "spec": pod["spec"], "status": pod["status"]}
+
+    result = await registry.finish(asked, change)
+    return {"kind": row.kind, "apiVersion": row.api_version, **result.object()}

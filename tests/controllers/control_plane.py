@@ -16,7 +16,7 @@ from kube32_sim.local_client import LocalClient
 from kube32_sim.registry.hooks import WriteHooks
 from kube32_sim.registry.journal import Journal
 from kube32_sim.registry.registry import Registry
-from kube32_sim.registry.unbinding import unbind
+from kube32_sim.registry.subresources import unbind
 from kube32_sim.runtime.loop import Runner
 from kube32_sim.runtime.recorder import Recorder
 from kube32_sim.runtime.view import StoreView

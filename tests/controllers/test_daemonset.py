@@ -1,9 +1,8 @@
 """DaemonSets: which pods come and go, and what the status says (seed: "DaemonSet")."""
 
 import pytest
-from kube32_controllers.daemonset import plan_daemonset
+from kube32_controllers.daemonset import DaemonSetController, plan_daemonset
 from kube32_controllers.pod_control import template_hash
-from kube32_controllers.workload_controller import DaemonSetController
 from workload_objects import NOW, FakeView, make_node, make_pod, template
 
 from kube32_sim.client import DAEMONSETS, NODES, PODS

@@ -3,9 +3,10 @@
 import re
 
 import pytest
+from kube32_controllers.daemonset import DaemonSetController
 from kube32_controllers.deployment_controller import DeploymentController, plan_deployment
+from kube32_controllers.job import JobController
 from kube32_controllers.pod_control import template_hash
-from kube32_controllers.workload_controller import DaemonSetController, JobController
 from workload_objects import NOW, FakeView, deployment_pod, make_deployment, make_pod, settle, template
 
 from kube32_sim.client import DEPLOYMENTS, NAMESPACES, PODS

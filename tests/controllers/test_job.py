@@ -1,10 +1,9 @@
 """Jobs: which pods are started, how they count, how it ends (seed: "Job"; conditions as Kubernetes 1.36 has them)."""
 
 import pytest
-from kube32_controllers.job import plan_job
+from kube32_controllers.job import JobController, plan_job
 from kube32_controllers.job_indexes import format_indexes, indexes_of, parse_indexes
 from kube32_controllers.job_pods import INDEX, TRACKING
-from kube32_controllers.workload_controller import JobController
 from workload_objects import NOW, FakeView, make_pod, template
 
 from kube32_sim.client import JOBS, PODS

@@ -4,11 +4,12 @@ from contextlib import asynccontextmanager
 
 import pytest
 from control_plane import control_plane
+from kube32_controllers.daemonset import DaemonSetController
 from kube32_controllers.deployment_controller import DeploymentController
 from kube32_controllers.garbage_collector import GarbageCollector
+from kube32_controllers.job import JobController
 from kube32_controllers.namespace_controller import NamespaceController
 from kube32_controllers.serviceaccount_controller import SERVICE_ACCOUNTS, ServiceAccountController
-from kube32_controllers.workload_controller import DaemonSetController, JobController
 
 from kube32_sim.api.builtin import builtin_table
 from kube32_sim.api.errors import ApiError

@@ -11,9 +11,8 @@ from kube32_sim.client import EVENTS, LEASES, NODES, PODS
 from kube32_sim.cluster import Cluster
 from kube32_sim.http_client import HttpClient
 from kube32_sim.ids import Ids
-from kube32_sim.kubelet.agent import Board, Pace
+from kube32_sim.kubelet.agent import BOOT_SECONDS, Board, Pace
 from kube32_sim.kubelet.boards import profiles
-from kube32_sim.kubelet.resets import BOOT_SECONDS
 from tests.support.waiting import eventually
 
 FAULT = "sim.kube32.io/fault"
