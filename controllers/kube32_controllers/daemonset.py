@@ -31,7 +31,7 @@ from kube32_controllers.pod_control import int_or_percent as scaled
 from kube32_sim.api.pod_state import finished, ready, terminating
 from kube32_sim.causes import Cause, Ref, ref
 from kube32_sim.client import DAEMONSETS, NODES, PODS, Resource
-from kube32_sim.runtime.actions import Action, Emit, Patch, Plan, View, reference
+from kube32_sim.runtime.actions import Action, Emit, Loop, Patch, Plan, View, reference
 
 JsonObject = dict[str, Any]
 
@@ -300,9 +300,7 @@ def new_status(
     return status
 
 
-class DaemonSetController:
-    """See `runtime.actions.Loop`."""
-
+class DaemonSetController(Loop):
     name = "daemonset"
     watches = (DAEMONSETS, PODS, NODES)
 

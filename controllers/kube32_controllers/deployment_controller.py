@@ -42,7 +42,7 @@ from kube32_sim.api.pod_state import finished, ready, terminating
 from kube32_sim.api.rollouts import REVISION, ROLLED_OUT
 from kube32_sim.causes import Cause, ref
 from kube32_sim.client import DEPLOYMENTS, PODS, Resource
-from kube32_sim.runtime.actions import Action, Create, Delete, Emit, Patch, Plan, View, reference
+from kube32_sim.runtime.actions import Action, Create, Delete, Emit, Loop, Patch, Plan, View, reference
 
 JsonObject = dict[str, Any]
 
@@ -315,9 +315,7 @@ def _again_at(spec: JsonObject, status: JsonObject, seen: Pods, now: float) -> f
     return min((at for at in moments if at > now), default=None)
 
 
-class DeploymentController:
-    """See `runtime.actions.Loop`."""
-
+class DeploymentController(Loop):
     name = "deployment"
     watches = (DEPLOYMENTS, PODS)
 

@@ -18,7 +18,7 @@ from kube32_sim.api.scale import scale_of
 from kube32_sim.api.selectors import label_selector
 from kube32_sim.client import DEPLOYMENTS, PODS, Resource
 from kube32_sim.clock import parse_time, rfc3339
-from kube32_sim.runtime.actions import Emit, Plan, Update, View, reference
+from kube32_sim.runtime.actions import Emit, Loop, Plan, Update, View, reference
 
 JsonObject = dict[str, Any]
 
@@ -189,8 +189,8 @@ def _conditions(
     return [changed if one is current else one for one in conditions]
 
 
-class DisruptionController:
-    """See `runtime.actions.Loop`.  It has no name in `--controllers`: it runs where any loop does, at once."""
+class DisruptionController(Loop):
+    """It has no name in `--controllers`: it runs where any loop does, at once."""
 
     name = "disruption"
     watches = (BUDGETS, PODS, *_SCALED)

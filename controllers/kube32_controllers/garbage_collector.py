@@ -23,7 +23,7 @@ from kube32_controllers.source import AllTypes
 from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.causes import Cause, Ref
 from kube32_sim.client import Resource
-from kube32_sim.runtime.actions import Action, Delete, Emit, Patch, Plan, View, reference
+from kube32_sim.runtime.actions import Action, Delete, Emit, Patch, Plan, SweepingLoop, View, reference
 from kube32_sim.runtime.view import Store
 from kube32_sim.storage.interface import Stored
 
@@ -67,8 +67,8 @@ def awaits_dependents(stored: Stored) -> bool:
     return stored.deleting and FOREGROUND in finalizers(stored.object())
 
 
-class GarbageCollector:
-    """See `runtime.loop.SweepingLoop`; its runner is to be given `source` for a view, and no interval."""
+class GarbageCollector(SweepingLoop):
+    """Run this loop with `source` as its view and without an interval."""
 
     name = "garbage-collector"
     watches: tuple[Resource, ...] = ()
@@ -82,9 +82,6 @@ class GarbageCollector:
         """Group and name, by uid, of owners that went before their dependents: once their kind goes, who else knows?"""
         self._most_gone = MANY
         self.source = AllTypes(store, self.keys_of, self.initial_keys())
-
-    def keys(self, resource: Resource, obj: JsonObject, view: View) -> Iterable[str]:
-        return (obj["metadata"]["uid"],)
 
     def sweep(self, view: View, now: float) -> Iterator[str | None]:
         return self.source.take()

@@ -50,7 +50,7 @@ from kube32_sim.api.pod_state import ready
 from kube32_sim.causes import Cause, ref
 from kube32_sim.client import JOBS, PODS, Resource
 from kube32_sim.clock import parse_time, rfc3339
-from kube32_sim.runtime.actions import Action, Delete, Emit, Patch, Plan, View, reference
+from kube32_sim.runtime.actions import Action, Delete, Emit, Loop, Patch, Plan, View, reference
 
 JsonObject = dict[str, Any]
 Outcome = tuple[str, str]
@@ -271,8 +271,8 @@ def _ending_event(about: JsonObject, decided: Verdict) -> Emit:
     return Emit(about, "Normal", "Completed", "Job completed", COMPONENT)
 
 
-class JobController:
-    """See `runtime.actions.Loop`.  A key `namespace//pod` is a pod that is tracked though no Job controls it."""
+class JobController(Loop):
+    """A key `namespace//pod` is a pod that is tracked though no Job controls it."""
 
     name = "job"
     watches = (JOBS, PODS)

@@ -15,7 +15,7 @@ from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.causes import Cause, ref
 from kube32_sim.client import NAMESPACES, Resource
 from kube32_sim.clock import rfc3339
-from kube32_sim.runtime.actions import Action, Delete, Patch, Plan, Update, View
+from kube32_sim.runtime.actions import Action, Delete, Patch, Plan, SweepingLoop, Update, View
 from kube32_sim.runtime.view import Event, Store
 
 JsonObject = dict[str, Any]
@@ -131,8 +131,8 @@ def _condition(old: JsonObject | None, kind: str, status: str, reason: str, mess
     return {"lastTransitionTime": since, "message": message, "reason": reason, "status": status, "type": kind}
 
 
-class NamespaceController:
-    """See `runtime.loop.SweepingLoop`; its runner is to be given `source` for a view, and no interval."""
+class NamespaceController(SweepingLoop):
+    """Run this loop with `source` as its view and without an interval."""
 
     name = "namespace"
     watches: tuple[Resource, ...] = ()
@@ -158,9 +158,6 @@ class NamespaceController:
             return ()
         namespace = self._store.get(NAMESPACE_STORAGE, stored.namespace)
         return (stored.namespace,) if namespace is not None and namespace.deleting else ()
-
-    def keys(self, resource: Resource, obj: JsonObject, view: View) -> Iterable[str]:
-        return (obj["metadata"]["name"],)
 
     def sweep(self, view: View, now: float) -> Iterator[str | None]:
         return self.source.take()

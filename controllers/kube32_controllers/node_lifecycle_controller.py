@@ -29,7 +29,7 @@ from kube32_controllers.taint_eviction import (
 from kube32_sim.causes import Cause, ref
 from kube32_sim.client import LEASES, NODES, PODS, Resource
 from kube32_sim.clock import parse_time, rfc3339
-from kube32_sim.runtime.actions import Action, Emit, Patch, Plan, Update, View, reference
+from kube32_sim.runtime.actions import Action, Emit, Loop, Patch, Plan, Update, View, reference
 
 JsonObject = dict[str, Any]
 
@@ -255,7 +255,7 @@ class _Memory:
     watched: bool = False
 
 
-class NodeLifecycle:
+class NodeLifecycle(Loop):
     """now: the clock's; a Lease's change counts from when it is seen."""
 
     name = "node-lifecycle"

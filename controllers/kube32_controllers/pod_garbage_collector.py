@@ -18,7 +18,7 @@ from kube32_sim.api.pod_state import finished, terminating
 from kube32_sim.causes import Cause, Ref
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.clock import rfc3339
-from kube32_sim.runtime.actions import Action, Delete, Patch, Plan, View
+from kube32_sim.runtime.actions import Action, Delete, Loop, Patch, Plan, View
 
 JsonObject = dict[str, Any]
 
@@ -83,9 +83,7 @@ def plan_finished(pods: Sequence[JsonObject], most: int = MOST_FINISHED) -> Plan
     return Plan(tuple(_remove(pod, "TooManyEnded", why) for pod in done[: max(0, len(done) - most)]))
 
 
-class PodGarbageCollector:
-    """See `runtime.actions.Loop`."""
-
+class PodGarbageCollector(Loop):
     name = "pod-garbage-collector"
     watches = (PODS, NODES)
 

@@ -6,14 +6,14 @@ loop hears of every change, but looks again only at quotas for which the change 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from kube32_controllers.source import AllTypes
 from kube32_sim.api.admission.usage import counted_in, hard_limits, share, total
 from kube32_sim.api.resources import ResourceTable
 from kube32_sim.client import Resource
-from kube32_sim.runtime.actions import Plan, Update, View
+from kube32_sim.runtime.actions import Plan, SweepingLoop, Update, View
 from kube32_sim.runtime.view import Store
 
 JsonObject = dict[str, Any]
@@ -47,8 +47,8 @@ def plan_quota(quota: JsonObject, objects: Mapping[Storage, Sequence[JsonObject]
     return Plan((Update(QUOTAS, quota["metadata"]["namespace"], {**quota, "status": status}, "status"),))
 
 
-class ResourceQuotaController:
-    """See `runtime.loop.SweepingLoop`; its runner is to be given `source` for a view, and no interval.
+class ResourceQuotaController(SweepingLoop):
+    """Run this loop with `source` as its view and without an interval.
 
     It has no name in `--controllers`: it runs where any loop does.
     """
@@ -62,9 +62,6 @@ class ResourceQuotaController:
         """namespace -> its quotas by name."""
         initial = [self._keep(stored) for stored in store.list(STORAGE)]
         self.source = AllTypes(store, self.keys_of, initial)
-
-    def keys(self, resource: Resource, obj: JsonObject, view: View) -> Iterable[str]:
-        return (f"{obj['metadata']['namespace']}/{obj['metadata']['name']}",)
 
     def sweep(self, view: View, now: float) -> Iterator[str | None]:
         return self.source.take()

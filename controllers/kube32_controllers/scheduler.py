@@ -7,7 +7,7 @@ profile `kube32`; `scheduler_figures` puts pods and nodes into its terms.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, Protocol
 
@@ -17,7 +17,7 @@ from kube32_controllers.scheduler_figures import pod_request
 from kube32_sim.causes import Cause, Placement, placed
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.clock import rfc3339
-from kube32_sim.runtime.actions import Action, Create, Emit, Patch, Plan, Update, View, reference
+from kube32_sim.runtime.actions import Action, Create, Emit, Patch, Plan, SweepingLoop, Update, View, reference
 
 JsonObject = dict[str, Any]
 
@@ -115,7 +115,7 @@ def retry_period(tries: int, waiting: int, interval: float) -> float:
     return max(period, waiting / TRIES_A_SECOND)
 
 
-class Scheduler:
+class Scheduler(SweepingLoop):
     """interval: of the retry loop (seconds); the runner is started with the same."""
 
     name = "scheduler"
@@ -183,9 +183,6 @@ class Scheduler:
                 self._swept = self.cache.position
 
     # the retry loop
-
-    def keys(self, resource: Resource, obj: JsonObject, view: View) -> Iterable[str]:
-        return ()
 
     def heeds(self, event: Any) -> bool:
         """A heartbeat matters where it makes the report of a node newer than its pods, and somebody waits."""

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from kube32_sim.client import NAMESPACES, Resource
-from kube32_sim.runtime.actions import Create, Plan, View
+from kube32_sim.runtime.actions import Create, Loop, Plan, View
 
 JsonObject = dict[str, Any]
 
@@ -23,9 +23,7 @@ def plan_service_account(namespace: JsonObject | None, account: JsonObject | Non
     return Plan((Create(SERVICE_ACCOUNTS, name, obj),))
 
 
-class ServiceAccountController:
-    """See `runtime.actions.Loop`."""
-
+class ServiceAccountController(Loop):
     name = "serviceaccount"
     watches = (NAMESPACES, SERVICE_ACCOUNTS)
 

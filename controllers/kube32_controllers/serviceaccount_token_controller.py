@@ -12,7 +12,7 @@ from typing import Any
 from kube32_controllers.serviceaccount_controller import SERVICE_ACCOUNTS
 from kube32_sim.api.account_tokens import OF_THIS_PROCESS, SigningKey, legacy_claims, signed
 from kube32_sim.client import Resource
-from kube32_sim.runtime.actions import Delete, Patch, Plan, View
+from kube32_sim.runtime.actions import Delete, Loop, Patch, Plan, View
 
 JsonObject = dict[str, Any]
 
@@ -51,8 +51,10 @@ def _account_of(secret: JsonObject) -> str:
     return name
 
 
-class ServiceAccountTokenController:
-    """See `runtime.actions.Loop`.  ca: the certificate by which clients know the server, PEM; "" for none.
+class ServiceAccountTokenController(Loop):
+    """Populates ServiceAccount token Secrets.
+
+    ca: the certificate by which clients know the server, PEM; "" for none.
 
     key: what tokens are signed with.
     """

@@ -16,7 +16,7 @@ from typing import Any
 
 from kube32_sim.api.pod_state import terminating
 from kube32_sim.client import PODS, Resource
-from kube32_sim.runtime.actions import Patch, Plan, View
+from kube32_sim.runtime.actions import Loop, Patch, Plan, View
 
 JsonObject = dict[str, Any]
 
@@ -81,9 +81,7 @@ def plan_class(found: JsonObject | None, users: Iterable[JsonObject]) -> Plan:
     return Plan() if any(class_named(each) == name for each in users) else _release(CLASSES, found)
 
 
-class VolumeProtection:
-    """See `runtime.actions.Loop`."""
-
+class VolumeProtection(Loop):
     name = "volume-protection"
     watches = (CLAIMS, VOLUMES, CLASSES, PODS)
 

@@ -36,7 +36,7 @@ BOOT_SECONDS = 3.0
 
 
 class Resets:
-    """Of one board.  off: when it was reset last."""
+    """The reset and boot schedule of a board with a brownout fault. `off` is the time of the last reset."""
 
     def __init__(self) -> None:
         self.off = 0.0

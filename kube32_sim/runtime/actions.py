@@ -7,12 +7,14 @@ A loop decides (`plan`, pure) and says what should happen as a list of actions; 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from abc import abstractmethod
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from kube32_sim.causes import Cause
 from kube32_sim.client import Resource
+from kube32_sim.runtime.view import Event
 
 JsonObject = dict[str, Any]
 
@@ -134,18 +136,47 @@ class View(Protocol):
 
 
 class Loop(Protocol):
-    """One control loop.  Keys are `namespace/name` of the object reconciled (`name` where cluster-scoped)."""
+    """A control loop. Subclass it to inherit the defaults of the optional hooks.
 
-    @property
-    def name(self) -> str:
-        """As `--controllers` knows it."""
+    Keys are the `namespace/name` of the reconciled object, or `name` if it is cluster-scoped.
 
-    @property
-    def watches(self) -> tuple[Resource, ...]:
-        """Types whose changes concern the loop."""
+    Attributes:
+        name: Name of the loop in `--controllers`.
+        watches: Resources whose changes trigger the loop.
+        heartbeats: Watched resources whose heartbeats are passed to `heeds`.
+    """
+
+    name: str
+    watches: tuple[Resource, ...]
+    heartbeats: tuple[Resource, ...] = ()
+
+    @abstractmethod
+    def keys(self, resource: Resource, obj: JsonObject, view: View) -> Iterable[str]:
+        """Return the keys to reconcile after a watched object is added, changed or deleted."""
+
+    @abstractmethod
+    def plan(self, key: str, view: View, now: float) -> Plan:
+        """Return the actions that reconcile one key, without applying them."""
+
+    def owned_by(self, key: str, view: View) -> tuple[Resource, str] | None:
+        """Return the arguments that `plan` will pass to `View.owned`, so that the runner can prefetch in batches."""
+        return None
+
+    def heeds(self, event: Event) -> bool:
+        """Handle a heartbeat and return whether it requires reconciliation."""
+        return False
+
+    def postponed(self, key: str, now: float) -> float | None:
+        """Return a later time for a due key if a cheap check shows that it can wait, and None otherwise."""
+        return None
+
+
+class SweepingLoop(Loop):
+    """A loop that tracks its own pending keys. Changes to watched resources only trigger a pass."""
 
     def keys(self, resource: Resource, obj: JsonObject, view: View) -> Iterable[str]:
-        """Keys to look at again when `obj` of a watched type was added, changed or deleted."""
+        return ()
 
-    def plan(self, key: str, view: View, now: float) -> Plan:
-        """What to do about one key now.  No effects."""
+    @abstractmethod
+    def sweep(self, view: View, now: float) -> Iterator[str | None]:
+        """Lazily yield the keys to reconcile in this pass, or None to let other tasks run."""

@@ -8,7 +8,7 @@ from typing import Any
 
 from kube32_sim.client import EVENTS, Resource
 from kube32_sim.clock import parse_time
-from kube32_sim.runtime.actions import Delete, Plan, View
+from kube32_sim.runtime.actions import Delete, Loop, Plan, View
 from kube32_sim.runtime.recorder import TTL
 
 JsonObject = dict[str, Any]
@@ -29,7 +29,7 @@ def last_told(event: JsonObject) -> float:
     return told
 
 
-class EventExpiry:
+class EventExpiry(Loop):
     """The loop that removes them.  ttl: seconds."""
 
     name = "event-ttl"

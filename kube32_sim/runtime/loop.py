@@ -18,7 +18,7 @@ from kube32_sim.api.errors import ApiError
 from kube32_sim.client import Client, Resource
 from kube32_sim.clock import Clock, turn
 from kube32_sim.metrics.meters import LoopMeter, stopwatch
-from kube32_sim.runtime.actions import Loop, Plan, View
+from kube32_sim.runtime.actions import Loop, Plan, SweepingLoop, View
 from kube32_sim.runtime.apply import Recorder, apply
 from kube32_sim.runtime.view import Event, storage_of
 from kube32_sim.storage.interface import Unavailable
@@ -47,41 +47,6 @@ class Source(View, Protocol):
         self, resources: Iterable[Resource], listener: Callable[[Event], None], heartbeats: Iterable[Resource] = ()
     ) -> Callable[[], None]: ...
     async def read(self, resource: Resource, uid: str) -> View: ...
-
-
-class SweepingLoop(Loop, Protocol):
-    """A loop that knows by itself which keys need a look, instead of being told by `keys`.
-
-    Changes of the types it watches only bring a pass about.
-    """
-
-    def sweep(self, view: View, now: float) -> Iterator[str | None]:
-        """Keys to look at in this pass, in order; None where others may run.  Read step by step as the pass goes."""
-
-
-class OwningLoop(Loop, Protocol):
-    """A loop whose plans read all that an object owns, which may be very much."""
-
-    def owned_by(self, key: str, view: View) -> tuple[Resource, str] | None:
-        """What `plan` is going to ask `View.owned` for: it is read beforehand, while others get their turns."""
-
-
-class HeedingLoop(Loop, Protocol):
-    """A loop to which heartbeats matter."""
-
-    @property
-    def heartbeats(self) -> tuple[Resource, ...]:
-        """Of which of the types it watches."""
-
-    def heeds(self, event: Event) -> bool:
-        """Take note of a heartbeat; answers whether there is anything to do about it."""
-
-
-class PatientLoop(Loop, Protocol):
-    """A loop whose keys are mostly not due after all when their time has come."""
-
-    def postponed(self, key: str, now: float) -> float | None:
-        """Until when a due key can wait, as far as that can be told at a glance; None: it is due."""
 
 
 class Agenda:
@@ -150,10 +115,7 @@ class Runner:
         self._recorder = recorder
         self._clock = clock
         self._interval = interval
-        self._sweep: Callable[[View, float], Iterator[str | None]] | None = getattr(loop, "sweep", None)
-        self._owned_by: Callable[[str, View], tuple[Resource, str] | None] | None = getattr(loop, "owned_by", None)
-        self._heeds: Callable[[Event], bool] | None = getattr(loop, "heeds", None)
-        self._postponed: Callable[[str, float], float | None] | None = getattr(loop, "postponed", None)
+        self._sweep = loop.sweep if isinstance(loop, SweepingLoop) else None
         self._resources = {storage_of(resource): resource for resource in loop.watches}
         self._dirty: dict[str, None] = {}
         self._unseen: list[tuple[Resource, Any]] = []
@@ -174,8 +136,7 @@ class Runner:
 
     def start(self) -> None:
         """Begin: the first pass, over everything there is, comes at once."""
-        heartbeats: tuple[Resource, ...] = getattr(self._loop, "heartbeats", ())
-        self._unsubscribe = self._view.subscribe(self._loop.watches, self._observe, heartbeats)
+        self._unsubscribe = self._view.subscribe(self._loop.watches, self._observe, self._loop.heartbeats)
         if self._sweep is None:
             for resource in self._loop.watches:
                 self._unseen += ((resource, stored) for stored in self._view.stored(resource))
@@ -197,7 +158,7 @@ class Runner:
 
         Before and after, since an object may have moved away.
         """
-        if event.heartbeat and not (self._heeds is not None and self._heeds(event)):
+        if event.heartbeat and not self._loop.heeds(event):
             return
         if self._sweep is None:
             resource = self._resources[event.stored.storage]
@@ -250,8 +211,8 @@ class Runner:
     def _alarm(self) -> None:
         """The time of the next pass has come, unless what is due can wait."""
         now = self._clock.now()
-        if self._postponed is not None and self._dirty_since is None:
-            self._agenda.postpone(now, self._postponed)
+        if self._dirty_since is None:
+            self._agenda.postpone(now, self._loop.postponed)
         when = self._next_pass()
         if when is None or when <= now:
             self._signal.set()
@@ -345,7 +306,7 @@ class Runner:
             self._meter.note(plan.actions, stopwatch() - begun, done=done)
 
     async def _read(self, key: str) -> View:
-        wanted = self._owned_by(key, self._view) if self._owned_by is not None else None
+        wanted = self._loop.owned_by(key, self._view)
         return self._view if wanted is None else await self._view.read(*wanted)
 
     def _news(self, key: str, message: str) -> bool:

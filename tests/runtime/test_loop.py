@@ -9,7 +9,7 @@ from kube32_sim.api import errors
 from kube32_sim.api.builtin import builtin_table
 from kube32_sim.client import PODS, Resource
 from kube32_sim.clock import EPOCH, VirtualClock, turn
-from kube32_sim.runtime.actions import Create, Delete, Emit, Patch, Plan, Update
+from kube32_sim.runtime.actions import Create, Delete, Emit, Loop, Patch, Plan, SweepingLoop, Update
 from kube32_sim.runtime.apply import apply
 from kube32_sim.runtime.loop import Agenda, Runner
 from kube32_sim.runtime.view import StoreView
@@ -48,7 +48,7 @@ class Noted:
         self.calls.append(("event", emit.reason, emit.message))
 
 
-class Looking:
+class Looking(Loop):
     """A loop that notes (seconds since the start, key) and answers what `answer` says."""
 
     name = "looking"
@@ -268,7 +268,7 @@ async def test_a_failure_to_tell_keys_is_logged_and_survived(caplog):
 
 
 async def test_sweeping_loop_is_asked_at_each_pass_and_sees_its_own_effects():
-    class Sweeping(Looking):
+    class Sweeping(Looking, SweepingLoop):
         def sweep(self, view, now):
             for key in ("x", None, "y"):
                 yield key if key != "y" else f"after-{len(self.seen)}"
@@ -284,7 +284,7 @@ async def test_sweeping_loop_is_asked_at_each_pass_and_sees_its_own_effects():
 
 
 async def test_a_broken_sweep_is_logged_and_due_keys_still_run(caplog):
-    class Broken(Looking):
+    class Broken(Looking, SweepingLoop):
         def sweep(self, view, now):
             if not self.seen:
                 yield "x"
