@@ -8,16 +8,16 @@ from collections.abc import Sequence
 from benchmarks.measuring import Bench, Figure
 from kube32_sim.api.authorization import Attributes, Chain
 from kube32_sim.api.rbac.bootstrap import bootstrap_objects
-from kube32_sim.api.rbac.policy import Policy
+from kube32_sim.api.rbac.policy import RbacAuthorizer
 from kube32_sim.api.users import User
 
 BINDINGS = 500
 DECISIONS = 100_000
 
 
-def policy() -> Policy:
+def policy() -> RbacAuthorizer:
     """What every server has, and so many Roles, each for one ConfigMap and bound to ann and to a user of its own."""
-    made = Policy()
+    made = RbacAuthorizer()
     for plural, namespace, obj in bootstrap_objects():
         name = obj["metadata"]["name"]
         if plural.endswith("bindings"):

@@ -16,16 +16,16 @@ from kube32_sim.api.own import GROUP
 from kube32_sim.client import CLOCKS, FORKS
 from kube32_sim.clock import Clock
 from kube32_sim.options import OptionError, ServeOptions
-from kube32_sim.recording.tape import Tape
+from kube32_sim.recording.tape import RecordingBuffer
 from kube32_sim.registry import fault_scenarios
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.clocks import Clocks
 from kube32_sim.registry.computed import COMPUTED
 from kube32_sim.registry.fault_scenarios import FaultScenarios
 from kube32_sim.registry.hooks import WriteHooks
 from kube32_sim.registry.journal import Journal
 from kube32_sim.registry.registry import Registry
-from kube32_sim.server.call import Call
+from kube32_sim.server.call import RequestContext
 from kube32_sim.server.inflight import Work
 from kube32_sim.storage.interface import JsonObject
 
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from kube32_sim.branches import Fork
     from kube32_sim.importing.snapshots import Snapshots
     from kube32_sim.preview.answering import Previews
-    from kube32_sim.registry.forks import Forks, Room
+    from kube32_sim.registry.forks import ForkQuota, Forks
 
 T = TypeVar("T")
 Making = Callable[[int], Awaitable["Fork[Any]"]]
@@ -61,7 +61,7 @@ class Parts:
     hooks: WriteHooks
     scheduler: Scheduler | None
     alone: Alone
-    tape: Tape
+    tape: RecordingBuffer
     forking: Forking
     faults: FaultScenarios
     journal: Journal
@@ -118,7 +118,7 @@ def with_faults(faults: FaultScenarios, work: Work) -> Work:
     """Wrap a request handler so that it injects the faults of the active scenario, if any."""
 
     # Not a coroutine function, so that requests pay for no extra coroutine while no scenario is active.
-    def handle(call: Call, accept: str) -> Awaitable[Any]:
+    def handle(call: RequestContext, accept: str) -> Awaitable[Any]:
         if faults.running is None:
             return work(call, accept)
         from kube32_sim.server.faults import under_faults
@@ -131,14 +131,14 @@ def with_faults(faults: FaultScenarios, work: Work) -> Work:
 class RecordingSink:
     """An `AuditSink` that adds write requests to the active recordings."""
 
-    def __init__(self, tape: Tape, registry: Registry) -> None:
+    def __init__(self, tape: RecordingBuffer, registry: Registry) -> None:
         self._tape, self._registry = tape, registry
 
     @property
     def enabled(self) -> bool:
         return self._tape.on
 
-    async def record(self, call: Call, code: int, response: object) -> None:
+    async def record(self, call: RequestContext, code: int, response: object) -> None:
         from kube32_sim.server.recording import record
 
         await record(self._tape, call, code, response, self._registry.clock.now(), self._registry.store.revision)
@@ -162,9 +162,9 @@ def serve_own_types(parts: Parts) -> Sequence[Stoppable]:
 
 
 class Forking:
-    """Answers for forks: an `own.Makes`.  room: for how many more, of a fork that of its original."""
+    """Answers for forks: an `own.CreatableResource`.  room: for how many more, of a fork that of its original."""
 
-    def __init__(self, make: Making, registry: Registry, room: Room | None) -> None:
+    def __init__(self, make: Making, registry: Registry, room: ForkQuota | None) -> None:
         self._make, self._registry, self._room = make, registry, room
         self._made: Forks[Fork[Any]] | None = None
 
@@ -177,27 +177,27 @@ class Forking:
         return self._made
 
     @property
-    def room(self) -> Room:
+    def room(self) -> ForkQuota:
         """Shared by all that come of one cluster."""
         if self._room is None:
-            from kube32_sim.registry.forks import Room
+            from kube32_sim.registry.forks import ForkQuota
 
-            self._room = Room()
+            self._room = ForkQuota()
         return self._room
 
     def objects(self) -> Iterable[JsonObject]:
         return () if self._made is None else self._made.objects()
 
-    async def post(self, asked: Asked, obj: JsonObject) -> JsonObject:
+    async def post(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
         return await self._forks.post(asked, obj)
 
     def coming(self) -> Collection[str]:
         return self._forks.coming()
 
-    async def create(self, asked: Asked, obj: JsonObject) -> JsonObject:
+    async def create(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
         return await self._forks.create(asked, obj)
 
-    async def delete(self, asked: Asked) -> None:
+    async def delete(self, asked: WriteRequest) -> None:
         await self._forks.delete(asked)
 
     @asynccontextmanager
@@ -207,12 +207,12 @@ class Forking:
         assert row is not None
         metadata = {"name": name} if name else {"generateName": "fork-"}
         wanted = {"metadata": metadata, "spec": {"port": port}}
-        made = (await self._registry.own.create(Asked(row, name=name), wanted)).object()["metadata"]
+        made = (await self._registry.own.create(WriteRequest(row, name=name), wanted)).object()["metadata"]
         try:
             yield self._forks.branch(made["name"])
         finally:
             with suppress(ApiError):  # somebody has deleted it
-                await self._registry.own.delete(Asked(row, name=made["name"]), DeleteOptions(uid=made["uid"]))
+                await self._registry.own.delete(WriteRequest(row, name=made["name"]), DeleteOptions(uid=made["uid"]))
 
     async def stop(self) -> None:
         if self._made is not None:
@@ -226,7 +226,7 @@ class _Loading:
         self._parts = parts
         self._snapshots: Snapshots | None = None
 
-    async def post(self, asked: Asked, obj: JsonObject) -> JsonObject:
+    async def post(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
         if self._snapshots is None:
             from kube32_sim.importing.snapshots import Snapshots
 
@@ -244,11 +244,11 @@ class _Explaining:
     def __init__(self, parts: Parts) -> None:
         self._parts = parts
 
-    async def post(self, asked: Asked, obj: JsonObject) -> JsonObject:
-        from kube32_sim.explaining.answering import Explaining
+    async def post(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
+        from kube32_sim.explaining.answering import ExplanationResource
 
         parts = self._parts
-        return Explaining(parts.registry, parts.journal, parts.scheduler).answer(asked, obj)
+        return ExplanationResource(parts.registry, parts.journal, parts.scheduler).answer(asked, obj)
 
 
 class _Previewing:
@@ -258,7 +258,7 @@ class _Previewing:
         self._parts = parts
         self._previews: Previews | None = None
 
-    async def post(self, asked: Asked, obj: JsonObject) -> JsonObject:
+    async def post(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
         if self._previews is None:
             from kube32_sim.preview.answering import Previews
 

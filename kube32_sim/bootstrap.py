@@ -30,11 +30,11 @@ from kube32_sim.bootstrap_objects import (
 from kube32_sim.client import NAMESPACES, SERVICES, JsonObject, Resource
 from kube32_sim.ids import Ids
 from kube32_sim.local_client import LocalClient
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.computed import ENDPOINTS, OWN, SLICES
 from kube32_sim.registry.rbac import RulesWriter
 from kube32_sim.registry.registry import Registry
-from kube32_sim.storage.interface import KeyExists, KeyMissing, Store, Unavailable
+from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, Store, StoreUnavailableError
 from kube32_sim.storage.objects import StoredObject
 
 log = logging.getLogger(__name__)
@@ -108,7 +108,7 @@ class Bootstrap:
 
 def _tell(resource: Resource, name: str, error: ApiError) -> None:
     """A start goes on without it; not where nothing can be stored at all."""
-    if isinstance(error, Unavailable):
+    if isinstance(error, StoreUnavailableError):
         raise error
     log.warning("%s %s is not what it should be from the start: %s", resource.plural, name, error)
 
@@ -181,7 +181,7 @@ async def make_roles(registry: Registry) -> None:
     again = _BEGUN.again()
     for made in bootstrap_objects():
         row = registry.table.by_storage((RBAC_GROUP, made.plural))
-        asked = Asked(row, made.namespace, made.obj["metadata"]["name"], manager=API_SERVER)
+        asked = WriteRequest(row, made.namespace, made.obj["metadata"]["name"], manager=API_SERVER)
         if store.get(row.storage, asked.key) is not None:
             continue
         metadata = {**made.obj["metadata"], "uid": registry.ids.uid(), "creationTimestamp": now}
@@ -193,7 +193,7 @@ async def make_roles(registry: Registry) -> None:
             metadata["managedFields"] = [{**known, "time": now}]
         if again and known is None:
             (_BEGUN.entries[made.plural, asked.key],) = metadata["managedFields"]
-        with suppress(KeyExists):
+        with suppress(KeyExistsError):
             await store.create(row.storage, asked.key, obj)
 
 
@@ -249,10 +249,10 @@ async def make_endpoints(store: Store, ids: Ids, now: str, host: str, port: int)
     for storage, obj in ((ENDPOINTS, own_endpoints(address, port)), (SLICES, own_slice(address, port))):
         if store.get(storage, OWN) is None:
             obj["metadata"] |= {"uid": ids.uid(), "creationTimestamp": now}
-            with suppress(KeyExists):
+            with suppress(KeyExistsError):
                 await store.create(storage, OWN, obj)
         else:
-            with suppress(KeyMissing):
+            with suppress(KeyNotFoundError):
                 await store.update(storage, OWN, partial(_moved, obj))
 
 

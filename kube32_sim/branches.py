@@ -18,16 +18,16 @@ from kube32_sim.api.builtin import builtin_table
 from kube32_sim.api.resources import ResourceTable
 from kube32_sim.api.users import User
 from kube32_sim.clock import Clock, VirtualClock
-from kube32_sim.election import DEFAULTS as ELECTION
+from kube32_sim.election import DEFAULT_ELECTION as ELECTION
 from kube32_sim.etcd_access import PLAIN
 from kube32_sim.ids import Ids
 from kube32_sim.interfaces import reachable
 from kube32_sim.options import ServeOptions
-from kube32_sim.registry.forks import Room
+from kube32_sim.registry.forks import ForkQuota
 from kube32_sim.registry.journal import Journal
 from kube32_sim.server.app import ApiServer
-from kube32_sim.server.waking import Waking
-from kube32_sim.storage.branching import BranchedStore, branched
+from kube32_sim.server.waking import LazyHandler
+from kube32_sim.storage.branching import ClonedStore, branched
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.memory import MemoryStore
 
@@ -44,21 +44,21 @@ class Credentials:
 
 
 @dataclass(frozen=True, slots=True)
-class Ground:
+class ForkState:
     """Of a fork.  table: without the custom types of the store, which are added when it begins.
 
     server: listens already, and hands its requests to `door`, which waits for the handler.  room: for forks of it.
     """
 
     table: ResourceTable
-    store: BranchedStore
+    store: ClonedStore
     clock: VirtualClock
     ids: Ids
     journal: Journal
     credentials: Credentials
     server: ApiServer
-    door: Waking
-    room: Room
+    door: LazyHandler
+    room: ForkQuota
 
 
 class Living(Protocol):
@@ -74,7 +74,7 @@ ENDING = "the fork is ending"
 
 
 class Fork(Generic[C]):
-    """See `registry.forks.Branch`.  Made by `fork`."""
+    """See `registry.forks.ForkHandle`.  Made by `fork`."""
 
     def __init__(self, clock: VirtualClock, ids: Ids, revision: int, url: str) -> None:
         self.url, self.uid, self.revision, self.moment = url, ids.uid(), revision, clock.now()
@@ -137,21 +137,21 @@ async def fork(
     ids: Ids,
     journal: Journal,
     credentials: Credentials,
-    room: Room,
+    room: ForkQuota,
     port: int,
-    make: Callable[[ServeOptions, Ground], C],
+    make: Callable[[ServeOptions, ForkState], C],
 ) -> Fork[C]:
-    """A branch of a cluster from now on, which listens.  Raises OSError where it cannot, Unavailable.
+    """A branch of a cluster from now on, which listens.  Raises OSError where it cannot, StoreUnavailableError.
 
     make: a cluster of options that stands on a ground.
     """
-    door = Waking()
+    door = LazyHandler()
     later = VirtualClock(clock.now())
     server = ApiServer(door, later, options.limits)
     await server.start(options.host, port, credentials.context)
     try:
-        await clock.rested()
-        await store.kept(store.revision)
+        await clock.wait_until_idle()
+        await store.wait_until_durable(store.revision)
     except BaseException:
         await server.stop()
         raise
@@ -163,7 +163,7 @@ async def fork(
     branch = branched(store, table, later)
     scheme = "https" if credentials.context is not None else "http"
     made: Fork[C] = Fork(later, own, store.revision, f"{scheme}://{reachable(options.host)}:{server.port}")
-    ground = Ground(table, branch, later, own, journal.branch(later), credentials, server, door, room)
+    ground = ForkState(table, branch, later, own, journal.branch(later), credentials, server, door, room)
     made.hold(make(options_of(options), ground), server)
     door.wake = made.wake
     return made

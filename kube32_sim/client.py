@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 
 from kube32_sim.api.own import GROUP, VERSION
-from kube32_sim.storage.interface import Pulse
+from kube32_sim.storage.interface import HeartbeatWriter
 from kube32_sim.storage.objects import Heartbeat
 
 JsonObject = dict[str, Any]
@@ -59,7 +59,7 @@ PATCHES = {"merge": "application/merge-patch+json", "strategic": "application/st
 """Kinds of patch, and their media types."""
 
 
-class Unreachable(Exception):
+class UnreachableError(Exception):
     """The server gave no answer: no connection, or one that broke.  Only clients over HTTP raise it."""
 
 
@@ -101,7 +101,9 @@ class Client(Protocol):
     async def update(self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "") -> JsonObject:
         """PUT, by obj's metadata.name; with metadata.resourceVersion only if that is current (else 409)."""
 
-    def pulse(self, resource: Resource, namespace: str, name: str, version: str, heartbeat: Heartbeat) -> Pulse | None:
+    def pulse(
+        self, resource: Resource, namespace: str, name: str, version: str, heartbeat: Heartbeat
+    ) -> HeartbeatWriter | None:
         """What writes the heartbeats of an object of this resourceVersion at once; None where that cannot be done.
 
         That is so over HTTP; then each takes an `update` or a `patch`.

@@ -3,7 +3,7 @@
 `RealClock` follows the machine.  `VirtualClock` stands still until `advance` moves it: it then wakes what is due in
 order of due time (and of registration, among equals), each wake-up run to rest before the next.
 
-To know when things are at rest a clock counts the work under way (`Gauge`): a task started with `spawn` is busy unless
+To know when things are at rest a clock counts the work under way (`ActiveTaskCounter`): a task started with `spawn` is busy unless
 it is parked in `sleep`, or in something built on `park` (work queues, in-process watches).
 """
 
@@ -20,7 +20,7 @@ from datetime import UTC, datetime
 from functools import lru_cache
 from typing import Any
 
-from kube32_sim.timetable import Timetable
+from kube32_sim.timetable import TimerQueue
 
 EPOCH = 1_767_225_600.0
 """Where a virtual clock starts: 2026-01-01T00:00:00Z."""
@@ -65,19 +65,19 @@ def exact(seconds: float) -> float:
     return int(seconds * 1e6 + 0.5) / 1e6
 
 
-class NotVirtual(Exception):
+class ClockNotVirtualError(Exception):
     """Somebody wanted to move a clock that follows the machine's."""
 
     def __init__(self) -> None:
         super().__init__("the clock is real: time moves by itself; only a virtual clock can be advanced")
 
 
-async def turn() -> None:
+async def yield_to_loop() -> None:
     """Let everything else that is ready run once; the caller stays busy."""
     await asyncio.sleep(0)
 
 
-class Gauge:
+class ActiveTaskCounter:
     """Counts tasks that have something to do; `at_rest` waits until none has.
 
     Some of them may be waiting for programs outside (`away`): they are not at rest, but nobody in here has to wait for
@@ -119,7 +119,7 @@ class Gauge:
         while self._busy > 0:
             await _joined(self._patient)
 
-    async def rested(self) -> None:
+    async def wait_until_idle(self) -> None:
         """Wait until nothing has been busy in here once; by now something may be again."""
         if self._busy > self._away:
             await _joined(self._waiters)
@@ -153,7 +153,7 @@ _WORK: ContextVar[_Work | None] = ContextVar("work", default=None)
 class Signal:
     """One waiter's wake-up: `set` makes the parked task busy at once, before it runs."""
 
-    def __init__(self, gauge: Gauge) -> None:
+    def __init__(self, gauge: ActiveTaskCounter) -> None:
         self._gauge = gauge
         self._future: asyncio.Future[None] | None = None
         self._set = False
@@ -184,7 +184,7 @@ class Clock(ABC):
     mode: str
 
     def __init__(self) -> None:
-        self.gauge = Gauge()
+        self.gauge = ActiveTaskCounter()
 
     @abstractmethod
     def now(self) -> float:
@@ -193,7 +193,7 @@ class Clock(ABC):
     def timestamp(self) -> str:
         return rfc3339(self.now())
 
-    def steady(self) -> float:
+    def monotonic(self) -> float:
         """Seconds since some moment: for how long something has lasted, whoever sets the machine's clock meanwhile."""
         return self.now()
 
@@ -206,7 +206,7 @@ class Clock(ABC):
         """Call back at a time (at once in the next turn when past); answers how to cancel."""
 
     @abstractmethod
-    async def rested(self) -> None:
+    async def wait_until_idle(self) -> None:
         """Where time is virtual: let what is under way end, so that what comes next finds the same state every time."""
 
     @abstractmethod
@@ -217,7 +217,7 @@ class Clock(ABC):
     async def advance(self, seconds: float) -> float:
         """Move time on, waking everything due by then; answers the time when all of it has run.
 
-        Raises NotVirtual where time moves by itself, ValueError for what is no duration.
+        Raises ClockNotVirtualError where time moves by itself, ValueError for what is no duration.
         """
 
     @abstractmethod
@@ -263,7 +263,7 @@ class RealClock(Clock):
     def now(self) -> float:
         return time.time()
 
-    def steady(self) -> float:
+    def monotonic(self) -> float:
         return time.monotonic()
 
     async def sleep(self, seconds: float) -> None:
@@ -276,14 +276,14 @@ class RealClock(Clock):
     def call_at(self, when: float, callback: Callable[[], None]) -> Callable[[], None]:
         return asyncio.get_running_loop().call_later(max(0.0, when - time.time()), callback).cancel
 
-    async def rested(self) -> None:
+    async def wait_until_idle(self) -> None:
         return
 
     async def settle(self) -> None:
         await self.gauge.at_rest()
 
     async def advance(self, seconds: float) -> float:
-        raise NotVirtual
+        raise ClockNotVirtualError
 
     async def step(self, until: float) -> bool:
         if self.now() >= until:
@@ -301,7 +301,7 @@ class VirtualClock(Clock):
     def __init__(self, start: float = EPOCH) -> None:
         super().__init__()
         self._now = start
-        self._due = Timetable()
+        self._due = TimerQueue()
         self._turn = asyncio.Lock()
         self._woken = 0
 
@@ -329,8 +329,8 @@ class VirtualClock(Clock):
         """Go on from a time that an earlier run had reached; before anything is waited for."""
         self._now = max(self._now, exact(now))
 
-    async def rested(self) -> None:
-        await self.gauge.rested()
+    async def wait_until_idle(self) -> None:
+        await self.gauge.wait_until_idle()
 
     async def settle(self) -> None:
         await self.advance(0.0)
@@ -374,4 +374,4 @@ class VirtualClock(Clock):
         if self.gauge.busy:
             await self.gauge.at_rest()
         else:
-            await turn()
+            await yield_to_loop()

@@ -39,19 +39,19 @@ from kube32_sim.assembling import (
 )
 from kube32_sim.bootstrap import API_SERVER, bootstrap, make_endpoints, make_roles, relocate, rules_writer
 from kube32_sim.durations import format_duration, seconds_of
-from kube32_sim.ground import fork_dependencies, stand, tls_of
+from kube32_sim.ground import build_dependencies, fork_dependencies, tls_of
 from kube32_sim.hosts import bracketed
 from kube32_sim.interfaces import reachable
 from kube32_sim.kept import signing_key
 from kube32_sim.kubeconfig import Access, write_kubeconfig
-from kube32_sim.leading import Candidate, Dormant, LocalBoards
+from kube32_sim.leading import Candidate, Dormant, LocalKubelets
 from kube32_sim.local_client import LocalClient
-from kube32_sim.loops import Loops, MeteredBinder, make_recorder, make_scheduler
+from kube32_sim.loops import ControllerManager, MeteredBinder, make_recorder, make_scheduler
 from kube32_sim.metrics.meters import Meters
 from kube32_sim.metrics.page import Metrics
 from kube32_sim.metrics.traffic import Traffic
 from kube32_sim.options import ServeOptions
-from kube32_sim.recording.tape import Tape
+from kube32_sim.recording.tape import RecordingBuffer
 from kube32_sim.registry.computed import COMPUTED, ComputedEndpoints
 from kube32_sim.registry.custom_types import CustomTypes
 from kube32_sim.registry.hooks import WriteHooks
@@ -71,15 +71,15 @@ from kube32_sim.server.exposure import check_exposure
 from kube32_sim.server.handler import Handler
 from kube32_sim.server.inflight import Inflight
 from kube32_sim.server.origins import origins_of
-from kube32_sim.server.refusals import Refusals
-from kube32_sim.storage.interface import Storage, Unavailable
+from kube32_sim.server.refusals import RejectionCounter
+from kube32_sim.storage.interface import Storage, StoreUnavailableError
 from kube32_sim.storage.opening import cannot_start
-from kube32_sim.storage.watching import Hub
+from kube32_sim.storage.watching import WatchBroadcaster
 from kube32_sim.webhooks.dispatching import Dispatcher
 
 if TYPE_CHECKING:
     from kube32_sim.blocking import BlockingCluster
-    from kube32_sim.branches import Fork, Ground
+    from kube32_sim.branches import Fork, ForkState
 
 log = logging.getLogger(__name__)
 
@@ -92,7 +92,7 @@ class Cluster:
     Options are `ServeOptions`, or its fields by name: `Cluster(nodes=10, clock="virtual")`.
     """
 
-    def __init__(self, options: ServeOptions | None = None, *, ground: Ground | None = None, **fields: Any) -> None:
+    def __init__(self, options: ServeOptions | None = None, *, ground: ForkState | None = None, **fields: Any) -> None:
         """ground: what a fork stands on."""
         self.options = replace(options or ServeOptions(port=0), **fields)
         self._ground = ground
@@ -109,7 +109,7 @@ class Cluster:
         """
         try:
             await self._build()
-        except Unavailable as error:
+        except StoreUnavailableError as error:
             await self.stop()
             raise cannot_start(error, self.options.store_place) from error
         except BaseException:
@@ -118,12 +118,12 @@ class Cluster:
 
     async def _build(self) -> None:
         options, ground = self.options, self._ground
-        stands = await stand(options) if ground is None else fork_dependencies(ground)
+        stands = await build_dependencies(options) if ground is None else fork_dependencies(ground)
         self._stack += stands.ends
         self.clock, self.store, self.ids, table = stands.clock, stands.store, stands.ids, stands.table
         self._known, self._token = stands.known, stands.token
-        self.hub = Hub(self.store, self.clock.gauge)
-        shown = Hub(self.store, self.clock.gauge, kept=True) if self.store.deferred else self.hub
+        self.hub = WatchBroadcaster(self.store, self.clock.gauge)
+        shown = WatchBroadcaster(self.store, self.clock.gauge, kept=True) if self.store.deferred else self.hub
         scheduler = await make_scheduler(options, self.store, still=ground is not None)
         self._meters = Meters(scheduler)
         binder = None if scheduler is None else MeteredBinder(scheduler, self._meters.scheduling)
@@ -151,7 +151,7 @@ class Cluster:
         place = options.store_place
         self._forking = Forking(self._fork, self.registry, ground.room if ground else None)
         self.registry.signing_key = ground.credentials.key if ground else await signing_key(self.store, place)
-        self._tape = Tape(self.store, self.clock, self.registry.authorizer, lambda: placing_options(options))
+        self._tape = RecordingBuffer(self.store, self.clock, self.registry.authorizer, lambda: placing_options(options))
         self.faults = made_faults(options, self.clock)
         about = options, self.registry, hooks, scheduler
         own = serve_own_types(Parts(*about, self._alone, self._tape, self._forking, self.faults, self.journal))
@@ -200,14 +200,14 @@ class Cluster:
         for event in creation_events(pod):
             self.recorder.record(event)
 
-    async def _start_server(self, hub: Hub) -> None:
+    async def _start_server(self, hub: WatchBroadcaster) -> None:
         """hub: of the watchers outside."""
         options, ground = self.options, self._ground
         context, ca = (
             await tls_of(options, self.store) if ground is None else (ground.credentials.context, ground.credentials.ca)
         )
         self._context = context
-        refusals = Refusals() if ground is None else ground.door.refusals
+        refusals = RejectionCounter() if ground is None else ground.door.refusals
         traffic, inflight = Traffic(), Inflight(options.limits)
         told = self._leads, refusals.counts, inflight.seated
         metrics = Metrics(self.store, hub, self.clock, traffic, self._meters, *told)
@@ -266,11 +266,11 @@ class Cluster:
         options, ca = self.options, (self.access.ca or b"").decode()
         key = self.registry.signing_key
 
-        def make(recorder: Recorder) -> tuple[Loops, LocalBoards]:
+        def make(recorder: Recorder) -> tuple[ControllerManager, LocalKubelets]:
             parts = options, scheduler, table, self.store, self.client, recorder, self.clock
-            loops = Loops(*parts, ca, key, self._meters)
+            loops = ControllerManager(*parts, ca, key, self._meters)
             resumes = self._ground is not None
-            return loops, LocalBoards(options, self.store, self.client, self.clock, self.ids, resumes=resumes)
+            return loops, LocalKubelets(options, self.store, self.client, self.clock, self.ids, resumes=resumes)
 
         if options.elects:
             parts = self.store, self.client, self.clock, self.ids, self.recorder, self.port
@@ -346,7 +346,7 @@ class Cluster:
     async def advance(self, duration: str | float | timedelta) -> None:
         """Move a virtual clock on; answers when everything due by then has run.
 
-        duration: Go's (`"330s"`), a number of seconds, or a timedelta.  Raises NotVirtual on a real clock, ValueError.
+        duration: Go's (`"330s"`), a number of seconds, or a timedelta.  Raises ClockNotVirtualError on a real clock, ValueError.
         """
         await self.store.keep_time(await self.clock.advance(seconds_of(duration)))
 

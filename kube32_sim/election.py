@@ -10,7 +10,7 @@ from typing import Any
 
 from kube32_sim.option_fields import flag, invalid_value
 
-JITTER = 1.2
+ELECTION_JITTER = 1.2
 """Candidates wait up to this much of the retry period longer (client-go's JitterFactor)."""
 
 
@@ -56,12 +56,12 @@ class Election:
             )
         if retry <= 0:
             raise ValueError(invalid_value("--leader-elect-retry-period", f"{retry:g}s", "must be positive"))
-        if deadline <= JITTER * retry:
+        if deadline <= ELECTION_JITTER * retry:
             raise ValueError(
                 invalid_value(
                     "--leader-elect-renew-deadline",
                     f"{deadline:g}s",
-                    f"must be longer than {JITTER} times --leader-elect-retry-period ({retry:g}s)",
+                    f"must be longer than {ELECTION_JITTER} times --leader-elect-retry-period ({retry:g}s)",
                 )
             )
         for name in ("leader_elect_resource_name", "leader_elect_resource_namespace"):
@@ -91,4 +91,4 @@ def _truth(text: str) -> bool:
     raise argparse.ArgumentTypeError("must be true or false")
 
 
-DEFAULTS = Election()
+DEFAULT_ELECTION = Election()

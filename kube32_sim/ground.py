@@ -23,17 +23,17 @@ from kube32_sim.options import ServeOptions
 from kube32_sim.server.authentication import read_tokens, token_to_show
 from kube32_sim.server.client_certificates import prepare
 from kube32_sim.server.exposure import warn_of_readers
-from kube32_sim.storage.interface import Store, Unavailable
+from kube32_sim.storage.interface import Store, StoreUnavailableError
 from kube32_sim.storage.opening import open_store
 
 if TYPE_CHECKING:
-    from kube32_sim.branches import Ground
+    from kube32_sim.branches import ForkState
 
 log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
-class Standing:
+class ClusterDependencies:
     """known: the tokens that are known, or None for an open server.  token: an administrator's, for the kubeconfig.
 
     ends: what is to be stopped last.
@@ -58,13 +58,13 @@ class _Closing:
         try:
             if self._clock.mode == VirtualClock.mode:
                 await self._store.keep_time(self._clock.now())
-        except Unavailable as error:
+        except StoreUnavailableError as error:
             log.error("the time is not kept: %s", error)
         await self._store.close()
 
 
-async def stand(options: ServeOptions) -> Standing:
-    """As options say.  Raises StoreError, Unavailable, OptionError, OSError; then nothing is left open."""
+async def build_dependencies(options: ServeOptions) -> ClusterDependencies:
+    """As options say.  Raises StoreError, StoreUnavailableError, OptionError, OSError; then nothing is left open."""
     virtual = options.clock == "virtual"
     clock: Clock = VirtualClock() if virtual else RealClock()
     table = builtin_table()
@@ -75,15 +75,17 @@ async def stand(options: ServeOptions) -> Standing:
             warn_of_readers("--store", options.store_place.path)
         seed = options.seed if options.seed is not None else (0 if virtual else None)
         known, token = await _tokens(options, store)
-        return Standing(clock, store, Ids(seed, reached(store)), table, known, token, (closing,))
+        return ClusterDependencies(clock, store, Ids(seed, reached(store)), table, known, token, (closing,))
     except BaseException:
         await closing.stop()
         raise
 
 
-def fork_dependencies(state: Ground) -> Standing:
+def fork_dependencies(state: ForkState) -> ClusterDependencies:
     """Return the dependencies of a fork, which were copied from its parent cluster."""
-    return Standing(state.clock, state.store, state.ids, state.table, state.credentials.known, state.credentials.token)
+    return ClusterDependencies(
+        state.clock, state.store, state.ids, state.table, state.credentials.known, state.credentials.token
+    )
 
 
 async def _tokens(options: ServeOptions, store: Store) -> tuple[dict[bytes, User] | None, str]:

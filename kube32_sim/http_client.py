@@ -23,10 +23,10 @@ import orjson
 from kube32_sim.api.errors import ApiError
 from kube32_sim.api.own import GROUP
 from kube32_sim.api.own import VERSION as VERSION_OF_OWN
-from kube32_sim.client import PATCHES, JsonObject, ListResult, Resource, Unreachable, WatchEvent
+from kube32_sim.client import PATCHES, JsonObject, ListResult, Resource, UnreachableError, WatchEvent
 from kube32_sim.exec_credentials import Credential, ExecPluginError, load_client_certificate
 from kube32_sim.kubeconfig import Access
-from kube32_sim.storage.interface import Pulse
+from kube32_sim.storage.interface import HeartbeatWriter
 from kube32_sim.storage.objects import Heartbeat
 from kube32_sim.version import VERSION
 
@@ -119,7 +119,7 @@ class HttpClient:
         items, metadata = found.get("items") or [], found.get("metadata")
         version = metadata.get("resourceVersion") if isinstance(metadata, dict) else None
         if not isinstance(version, str) or not isinstance(items, list) or not all(map(_is_object, items)):
-            raise Unreachable(f"GET {self._base}{path}: the answer is no list of {resource.plural}")
+            raise UnreachableError(f"GET {self._base}{path}: the answer is no list of {resource.plural}")
         return ListResult(items, version)
 
     @asynccontextmanager
@@ -156,7 +156,7 @@ class HttpClient:
                 return await self._send("GET", path, query, timeout=STREAM_TIMEOUT)
         except TimeoutError as error:
             self._note(False, _why(error))
-            raise Unreachable(f"GET {self._base}{path}: {_why(error)}") from error
+            raise UnreachableError(f"GET {self._base}{path}: {_why(error)}") from error
 
     async def create(
         self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "", name: str = ""
@@ -168,7 +168,9 @@ class HttpClient:
         path = path_of(resource, namespace, obj["metadata"]["name"], subresource)
         return await self._call("PUT", path, body=obj)
 
-    def pulse(self, resource: Resource, namespace: str, name: str, version: str, heartbeat: Heartbeat) -> Pulse | None:
+    def pulse(
+        self, resource: Resource, namespace: str, name: str, version: str, heartbeat: Heartbeat
+    ) -> HeartbeatWriter | None:
         return None
 
     async def patch(
@@ -208,9 +210,9 @@ class HttpClient:
             raise _error(response, content)
         answer = _object(content)
         if answer is None:
-            raise Unreachable(f"{method} {self._base}{path}: the answer is no JSON object")
+            raise UnreachableError(f"{method} {self._base}{path}: the answer is no JSON object")
         if path.startswith(_OWN) and not isinstance(answer.get("kind"), str):  # others may answer with anything
-            raise Unreachable(f"{method} {self._base}{path}: the answer is none of a simulator")
+            raise UnreachableError(f"{method} {self._base}{path}: the answer is none of a simulator")
         return answer
 
     async def _send(
@@ -249,7 +251,7 @@ class HttpClient:
                 plugin.invalidate(credential)
         except (aiohttp.ClientError, TimeoutError, OSError, ValueError, ExecPluginError) as error:
             self._note(False, _why(error))
-            raise Unreachable(f"{method} {self._base}{path}: {_why(error)}") from error
+            raise UnreachableError(f"{method} {self._base}{path}: {_why(error)}") from error
         self._note(True)
         return response
 
@@ -306,7 +308,7 @@ async def _read(response: aiohttp.ClientResponse) -> bytes:
     try:
         return await response.read()
     except (aiohttp.ClientError, TimeoutError, OSError) as error:
-        raise Unreachable(f"{response.method} {response.url}: {_why(error)}") from error
+        raise UnreachableError(f"{response.method} {response.url}: {_why(error)}") from error
 
 
 async def _events(response: aiohttp.ClientResponse) -> AsyncIterator[WatchEvent]:
@@ -320,7 +322,7 @@ async def _events(response: aiohttp.ClientResponse) -> AsyncIterator[WatchEvent]
                 if line.strip():
                     yield _event(response, line)
     except (aiohttp.ClientError, TimeoutError, OSError) as error:
-        raise Unreachable(f"watch of {response.url} broke: {error}") from error
+        raise UnreachableError(f"watch of {response.url} broke: {error}") from error
     if rest.strip():
         yield _event(response, rest)
 
@@ -328,7 +330,7 @@ async def _events(response: aiohttp.ClientResponse) -> AsyncIterator[WatchEvent]
 def _event(response: aiohttp.ClientResponse, line: bytes) -> WatchEvent:
     event = _object(line)
     if event is None or not isinstance(event.get("object"), dict):
-        raise Unreachable(f"watch of {response.url} sent a line that is no event")
+        raise UnreachableError(f"watch of {response.url} sent a line that is no event")
     return WatchEvent(str(event.get("type")), event["object"])
 
 

@@ -21,16 +21,16 @@ from kube32_sim.clock import Clock
 from kube32_sim.election import Election
 from kube32_sim.ids import Ids
 from kube32_sim.local_client import LocalClient
-from kube32_sim.loops import Loops, make_recorder
+from kube32_sim.loops import ControllerManager, make_recorder
 from kube32_sim.options import ServeOptions
 from kube32_sim.runtime.actions import Emit
-from kube32_sim.runtime.leader_election import BORROWS, Elector, Rules
+from kube32_sim.runtime.leader_election import BORROWS, LeaderElector, Rules
 from kube32_sim.runtime.recorder import Recorder
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 
 if TYPE_CHECKING:
-    from kube32_sim.kubelet.process import Boards
+    from kube32_sim.kubelet.process import KubeletGroup
 
 log = logging.getLogger(__name__)
 
@@ -44,7 +44,7 @@ PROGRAM = "kube32-sim"
 """The field manager of the Lease, and the component whose events tell who leads."""
 
 
-class LocalBoards:
+class LocalKubelets:
     """The boards of `--nodes`, and those of nodes that came with a snapshot: in an earlier run, or since."""
 
     def __init__(
@@ -55,7 +55,7 @@ class LocalBoards:
         """
         self._resumes = resumes
         self._options, self._store, self._client, self._clock, self._ids = options, store, client, clock, ids
-        self._boards: Boards | None = None
+        self._boards: KubeletGroup | None = None
         self._coming: dict[str, None] = {}
         """Names of nodes that boards are to be started for."""
         self._context = Context()
@@ -85,16 +85,16 @@ class LocalBoards:
         if self._boards is not None:
             await self._boards.stop()
 
-    def _made(self) -> Boards:
+    def _made(self) -> KubeletGroup:
         """What boards are made of is dear to import, and may never be needed."""
         if self._boards is None:
-            from kube32_sim.kubelet.agent import Pace
+            from kube32_sim.kubelet.agent import HeartbeatConfig
             from kube32_sim.kubelet.process import PROGRAM as KUBELET
-            from kube32_sim.kubelet.process import Boards
+            from kube32_sim.kubelet.process import KubeletGroup
 
             options, client = self._options, self._client
-            pace = Pace(options.node_lease_duration_seconds, options.node_status_update_frequency)
-            self._boards = Boards(
+            pace = HeartbeatConfig(options.node_lease_duration_seconds, options.node_status_update_frequency)
+            self._boards = KubeletGroup(
                 lambda name: client.of(KUBELET, node(name)), self._clock, self._ids, options.boards, pace
             )
         return self._boards
@@ -125,7 +125,7 @@ class Dormant:
     nothing to do.
     """
 
-    def __init__(self, loops: Loops, boards: LocalBoards, store: Store, clock: Clock) -> None:
+    def __init__(self, loops: ControllerManager, boards: LocalKubelets, store: Store, clock: Clock) -> None:
         self._loops, self._boards, self._store, self._clock = loops, boards, store, clock
         self._uncall: Callable[[], None] = lambda: None
         self._unsubscribe: Callable[[], None] = lambda: None
@@ -158,14 +158,20 @@ class Dormant:
             await self._loops.stop()
 
 
-class Term:
+class LeaderTerm:
     """Loops and boards from the moment in which this process became the leader.
 
     recorder: of the loops' events; those of a term are written under it, as all that it writes.
     """
 
     def __init__(
-        self, loops: Loops, boards: LocalBoards, recorder: Recorder, begin: Begin, more: Work, clock: Clock
+        self,
+        loops: ControllerManager,
+        boards: LocalKubelets,
+        recorder: Recorder,
+        begin: Begin,
+        more: Work,
+        clock: Clock,
     ) -> None:
         """begin: what is to be done before anything else.  more: what goes on beside the loops."""
         self._loops, self._boards, self._recorder, self._clock = loops, boards, recorder, clock
@@ -217,17 +223,17 @@ class Candidate:
         port: int,
         begin: Begin,
         more: Work,
-        make: Callable[[Recorder], tuple[Loops, LocalBoards]],
+        make: Callable[[Recorder], tuple[ControllerManager, LocalKubelets]],
     ) -> None:
         """recorder: of this process, for who leads.  port: where it listens, by which people know it.
 
-        begin, more, make: of each term (see `Term`).
+        begin, more, make: of each term (see `LeaderTerm`).
         """
         self._store, self._client, self._clock, self._recorder, self._ids = store, client, clock, recorder, ids
         self._begin, self._more, self._make = begin, more, make
         self._rules = rules_of(election)
         identity = f"{socket.gethostname()}:{port}_{ids.uid()}"
-        self.elector = Elector(client.of(PROGRAM), clock, ids, self._rules, identity, self._term, self._tell)
+        self.elector = LeaderElector(client.of(PROGRAM), clock, ids, self._rules, identity, self._term, self._tell)
         self._unsubscribe: Callable[[], None] = lambda: None
 
     def start(self) -> None:
@@ -242,15 +248,15 @@ class Candidate:
         """Do something while no replica runs loops or boards; raises Unavailable where that cannot be."""
         identity = f"{self.elector.identity}_{self._ids.suffix()}{BORROWS}"
         client, clock, ids = self._client.of(PROGRAM), self._clock, self._ids
-        return await Elector(client, clock, ids, self._rules, identity, self._term).borrow(work)
+        return await LeaderElector(client, clock, ids, self._rules, identity, self._term).borrow(work)
 
     def _heard(self, event: Event) -> None:
         if event.stored.key == f"{self._rules.namespace}/{self._rules.name}":
             self.elector.heard(event.stored.object())
 
-    async def _term(self) -> Term:
+    async def _term(self) -> LeaderTerm:
         recorder = make_recorder(self._client, self._clock)
-        return Term(*self._make(recorder), recorder, self._begin, self._more, self._clock)
+        return LeaderTerm(*self._make(recorder), recorder, self._begin, self._more, self._clock)
 
     def _tell(self, message: str) -> None:
         """As client-go does: in the log, and as an event about the Lease."""

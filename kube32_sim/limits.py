@@ -66,4 +66,4 @@ class Limits:
                 raise ValueError(invalid_value(flag(bound.name), value, f"must be at least {least}"))
 
 
-DEFAULTS = Limits()
+DEFAULT_LIMITS = Limits()

@@ -22,15 +22,15 @@ from kube32_sim.api.selectors import parse_labels
 from kube32_sim.api.users import ADMIN, User
 from kube32_sim.client import PATCHES, JsonObject, ListResult, Resource, WatchEvent
 from kube32_sim.registry import subresources
-from kube32_sim.registry.admitted_pulse import AdmittedPulse
-from kube32_sim.registry.asked import Asked, Result
+from kube32_sim.registry.admitted_pulse import AdmittedHeartbeatWriter
+from kube32_sim.registry.asked import WriteRequest, WriteResult
 from kube32_sim.registry.deletion import success
 from kube32_sim.registry.reading import list_page, select
 from kube32_sim.registry.registry import Registry
 from kube32_sim.registry.tokens import Tokens
-from kube32_sim.storage.interface import Compacted, Pulse
+from kube32_sim.storage.interface import CompactedError, HeartbeatWriter
 from kube32_sim.storage.objects import Heartbeat, StoredObject
-from kube32_sim.storage.watching import Hub, Objects, Selection
+from kube32_sim.storage.watching import Objects, Selection, WatchBroadcaster
 
 
 def _selection(row: ResourceType, namespace: str, labels: str, fields: str) -> Selection:
@@ -40,7 +40,9 @@ def _selection(row: ResourceType, namespace: str, labels: str, fields: str) -> S
 class LocalClient:
     """user: as whom it writes, for admission to know: nobody is refused.  program: which field manager that is."""
 
-    def __init__(self, registry: Registry, hub: Hub, user: User = ADMIN, program: str = "kube32-sim") -> None:
+    def __init__(
+        self, registry: Registry, hub: WatchBroadcaster, user: User = ADMIN, program: str = "kube32-sim"
+    ) -> None:
         self._registry = registry
         self._hub = hub
         self._user = user
@@ -59,16 +61,16 @@ class LocalClient:
             raise errors.method_not_allowed()
         return row
 
-    def _asked(self, row: ResourceType, namespace: str, name: str, subresource: str = "") -> Asked:
+    def _asked(self, row: ResourceType, namespace: str, name: str, subresource: str = "") -> WriteRequest:
         place = namespace if row.namespaced else ""
-        return Asked(row, place, name, subresource, user=self._user, manager=self._program)
+        return WriteRequest(row, place, name, subresource, user=self._user, manager=self._program)
 
     @staticmethod
     def _shown(row: ResourceType, obj: JsonObject) -> JsonObject:
         """obj: the caller's own copy of what is stored."""
         return {"kind": row.kind, "apiVersion": row.api_version, **conversion.to_view(row, obj)}
 
-    def _copy(self, row: ResourceType, result: Result) -> JsonObject:
+    def _copy(self, row: ResourceType, result: WriteResult) -> JsonObject:
         if result.stored is not None:
             return self._shown(row, result.stored.copy())
         return self._shown(row, orjson.loads(orjson.dumps(result.object())))
@@ -145,7 +147,7 @@ class LocalClient:
         refusal: WatchEvent | None = None
         try:
             queue.extend(self._past(row, selection, since))
-        except Compacted as error:
+        except CompactedError as error:
             refusal = WatchEvent("ERROR", errors.too_old(error.requested, error.oldest).status())
         member.go_live()
 
@@ -190,7 +192,7 @@ class LocalClient:
                 answer: JsonObject = orjson.loads(orjson.dumps(await answering(asked, decoded)))
                 return answer
             tokens = Tokens(None, registry.clock.now, registry.lookup, registry.signing_key)
-            asking = reviews.Asking(self._user, registry.clock.timestamp(), registry.authorizer, tokens)
+            asking = reviews.ReviewContext(self._user, registry.clock.timestamp(), registry.authorizer, tokens)
             return reviews.review(row, decoded, asking)
         return self._copy(row, await self._registry.create(asked, decoded))
 
@@ -203,11 +205,13 @@ class LocalClient:
             return self._copy(row, await self._registry.update(asked, self._decoded(row, obj)))
         return await subresources.update(self._registry, asked, obj)
 
-    async def _updated_own(self, asked: Asked, obj: JsonObject) -> JsonObject:
+    async def _updated_own(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
         answer: JsonObject = orjson.loads(orjson.dumps(await self._registry.own.update(asked, obj)))
         return answer
 
-    def pulse(self, resource: Resource, namespace: str, name: str, version: str, heartbeat: Heartbeat) -> Pulse | None:
+    def pulse(
+        self, resource: Resource, namespace: str, name: str, version: str, heartbeat: Heartbeat
+    ) -> HeartbeatWriter | None:
         row = self._row(resource)
         asked = self._asked(row, namespace, name)
         stored = self._registry.store.get(row.storage, asked.key)
@@ -215,7 +219,7 @@ class LocalClient:
         if entries and entries[-1]["manager"] != self._program:
             return None  # others have written since: this write is to be told of after theirs
         pulse = self._registry.store.pulse(row.storage, asked.key, int(version), heartbeat)
-        return AdmittedPulse(pulse, row, self._registry.dynamic) if pulse is not None else None
+        return AdmittedHeartbeatWriter(pulse, row, self._registry.dynamic) if pulse is not None else None
 
     async def patch(
         self,

@@ -22,16 +22,16 @@ from kube32_controllers.volume_protection import VolumeProtection
 from kube32_sim.api.account_tokens import OF_THIS_PROCESS, SigningKey
 from kube32_sim.api.resources import ResourceTable
 from kube32_sim.api.users import User, service_account
-from kube32_sim.clock import Clock, turn
+from kube32_sim.clock import Clock, yield_to_loop
 from kube32_sim.local_client import LocalClient
 from kube32_sim.metrics.meters import LoopMeter, Meters, SchedulingMeter, stopwatch
 from kube32_sim.options import ServeOptions
 from kube32_sim.registry.computed import ComputedEndpoints
-from kube32_sim.runtime.actions import Create, Loop
+from kube32_sim.runtime.actions import Controller, Create
 from kube32_sim.runtime.event_ttl import EventExpiry
 from kube32_sim.runtime.loop import Runner, Source
 from kube32_sim.runtime.recorder import Recorder
-from kube32_sim.runtime.view import StoreView
+from kube32_sim.runtime.view import StoreLister
 from kube32_sim.storage.interface import Store
 
 EXPIRY_PERIOD = 60.0
@@ -80,7 +80,7 @@ async def make_scheduler(options: ServeOptions, store: Store, *, still: bool = F
         pods = store.list(("", "pods"))
         for start in range(0, len(pods), LOAD_STRIDE):
             scheduler.cache.load((), pods[start : start + LOAD_STRIDE])
-            await turn()
+            await yield_to_loop()
     else:
         scheduler.load(store)
     store.subscribe(scheduler.cache.observe, [("", "nodes"), ("", "pods")], [("", "nodes")])
@@ -138,7 +138,7 @@ class RetryMeter(LoopMeter):
             self._scheduling.note("error" if not done else "scheduled" if binds else "unschedulable", seconds)
 
 
-class Loops:
+class ControllerManager:
     """The runners of all loops that are switched on."""
 
     def __init__(
@@ -158,12 +158,12 @@ class Loops:
 
         meters: of the loops' work.
         """
-        view = StoreView(store)
+        view = StoreLister(store)
         computed = ComputedEndpoints.storages if "endpoints" in options.loops else ()
         every, at_once = options.reconcile_interval, None
         meters = meters or Meters()
 
-        def runner(loop: Loop, interval: float | None, source: Source = view) -> Runner:
+        def runner(loop: Controller, interval: float | None, source: Source = view) -> Runner:
             writer = client.of(SCHEDULER if loop is scheduler else CONTROLLERS, user_of(loop.name))
             meter = meters.loops.get(loop.name)
             if meter is None:

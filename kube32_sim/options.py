@@ -10,11 +10,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from kube32_sim.election import DEFAULTS as ELECTION
+from kube32_sim.election import DEFAULT_ELECTION as ELECTION
 from kube32_sim.election import Election
 from kube32_sim.etcd_access import PLAIN, EtcdAccess
 from kube32_sim.hosts import is_loopback, spelled
-from kube32_sim.limits import DEFAULTS, Limits
+from kube32_sim.limits import DEFAULT_LIMITS, Limits
 from kube32_sim.option_fields import invalid_value, one_of
 
 LOOPS = (
@@ -213,7 +213,7 @@ class ServeOptions:
     """Of generated names and uids; None: from the machine, or 0 on a virtual clock."""
     faults: Path | None = None
     """A file with faults of the API, from the start on."""
-    limits: Limits = DEFAULTS
+    limits: Limits = DEFAULT_LIMITS
     """How much of anything the server takes; each of its fields is an option of the command line."""
     election: Election = ELECTION
     """How replicas elect who runs the loops; its fields are options too."""

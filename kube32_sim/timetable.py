@@ -15,7 +15,7 @@ Entry = list[Callback]
 """One callback; empty where it was cancelled, or has been taken."""
 
 
-class Timetable:
+class TimerQueue:
     """Callbacks in order of their moments (seconds), and of registration at the same one."""
 
     def __init__(self) -> None:

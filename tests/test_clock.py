@@ -7,7 +7,7 @@ import math
 
 import pytest
 
-from kube32_sim.clock import END, EPOCH, RealClock, VirtualClock, parse_time, rfc3339, rfc3339_micro, turn
+from kube32_sim.clock import END, EPOCH, RealClock, VirtualClock, parse_time, rfc3339, rfc3339_micro, yield_to_loop
 from tests.support.waiting import PATIENCE
 
 
@@ -177,8 +177,8 @@ async def test_who_waits_outside_keeps_time_but_not_others() -> None:
 
     clock.spawn(work(), "work")
     advancing = asyncio.create_task(advance())
-    await clock.rested()
-    await turn()
+    await clock.wait_until_idle()
+    await yield_to_loop()
     assert done == []
     answered.set()
     await advancing

@@ -17,7 +17,7 @@ import pytest
 from kube32_sim.api import steering
 from kube32_sim.arguments import build_parser
 from kube32_sim.client import NODES, PODS
-from kube32_sim.kubelet.boards import HARDWARE, KIB, Profile, boards, machines
+from kube32_sim.kubelet.boards import HARDWARE, KIB, NodeType, boards, machines
 from kube32_sim.kubelet.node_object import amounts, node_labels
 from kube32_sim.options import LOOPS
 from tests.support.documents import blocks, commands, timeless
@@ -115,7 +115,7 @@ def test_all_loops_are_told() -> None:
     assert ", ".join(f"`{loop}`" for loop in LOOPS) in " ".join(REFERENCE.split())
 
 
-def figures(profile: Profile) -> list[str]:
+def figures(profile: NodeType) -> list[str]:
     """What a board has, as its Node tells it."""
     capacity, rest = amounts(profile.capacity()), amounts(profile.allocatable())
     counted = [capacity[f"esp32.io/{name}"] for name in ("gpio", "i2c", "uart", "adc", "rmt-tx", "rmt-rx")]

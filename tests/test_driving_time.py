@@ -10,7 +10,7 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.client import NODES, PODS
-from kube32_sim.clock import END, EPOCH, NotVirtual, rfc3339
+from kube32_sim.clock import END, EPOCH, ClockNotVirtualError, rfc3339
 from kube32_sim.cluster import Cluster
 from tests.support.objects import pod
 from tests.support.waiting import PATIENCE
@@ -62,7 +62,7 @@ async def test_time_ends_with_the_year_9999(virtual_cluster: Cluster) -> None:
 
 
 async def test_a_real_clock_refuses_to_be_advanced(real_cluster: Cluster) -> None:
-    with pytest.raises(NotVirtual, match="the clock is real: time moves by itself"):
+    with pytest.raises(ClockNotVirtualError, match="the clock is real: time moves by itself"):
         await real_cluster.advance("1s")
 
 

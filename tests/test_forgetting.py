@@ -10,9 +10,9 @@ from kube32_sim.api.builtin import builtin_table
 from kube32_sim.api.resources import MOST_GONE
 from kube32_sim.clock import EPOCH, VirtualClock
 from kube32_sim.runtime.recorder import TTL, Recorder
-from kube32_sim.storage.interface import Compacted
+from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.memory import MemoryStore
-from kube32_sim.timetable import CALLED_OFF, Timetable
+from kube32_sim.timetable import CALLED_OFF, TimerQueue
 from tests.runtime.test_recorder import Kept, emit
 
 MAPS = ("", "configmaps")
@@ -31,7 +31,7 @@ async def test_what_is_called_off_does_not_lie_about_until_its_time() -> None:
 
 
 def test_callbacks_come_in_order_of_their_moments_and_once() -> None:
-    table, told = Timetable(), []
+    table, told = TimerQueue(), []
     cancel = [table.add(moment, moment, lambda moment=moment: told.append(moment)) for moment in (3.0, 1.0, 2.0, 1.0)]  # type: ignore[misc]
     cancel[2]()
     cancel[2]()
@@ -59,7 +59,7 @@ async def test_of_types_that_have_gone_only_the_last_are_remembered() -> None:
     assert len(store.storages()) == 1, "the one of which the history tells"
     again = replace(row, group="g200", storage=("g200", "things"), plural="things", kind="Thing")
     table.add(again)
-    with pytest.raises(Compacted):
+    with pytest.raises(CompactedError):
         store.events_since(again.storage, 1)
 
 

@@ -12,7 +12,7 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from kube32_sim.api.errors import ApiError
-from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS, Resource, Unreachable, WatchEvent
+from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS, Resource, UnreachableError, WatchEvent
 from kube32_sim.cluster import Cluster
 from kube32_sim.http_client import HttpClient, path_of
 from kube32_sim.kubeconfig import Access
@@ -89,13 +89,13 @@ async def test_a_stream_that_breaks_is_unreachable(serve: Serve) -> None:
     client = await serve(chunks(line("ADDED", n=1), broken=True))
     async with client.watch(PODS) as events:
         assert (await anext(events)).type == "ADDED"
-        with pytest.raises(Unreachable, match="broke"):
+        with pytest.raises(UnreachableError, match="broke"):
             await anext(events)
 
 
 @pytest.mark.parametrize("text", [b"no json\n", b"[]\n", b'{"type":"ADDED"}\n', b'{"type":"ADDED","object":1}\n'])
 async def test_a_line_that_is_no_event_is_unreachable(serve: Serve, text: bytes) -> None:
-    with pytest.raises(Unreachable, match="no event"):
+    with pytest.raises(UnreachableError, match="no event"):
         await watched(await serve(chunks(text)))
 
 
@@ -133,15 +133,15 @@ async def test_an_answer_that_is_no_json_is_unreachable(serve: Serve) -> None:
     async def handler(request: web.Request) -> web.StreamResponse:
         return web.Response(text="hello")
 
-    with pytest.raises(Unreachable, match="no JSON object"):
+    with pytest.raises(UnreachableError, match="no JSON object"):
         await (await serve(handler)).get(PODS, "default", "a")
 
 
 async def test_nobody_there_is_unreachable() -> None:
     async with HttpClient(Access("http://127.0.0.1:1")) as client:
-        with pytest.raises(Unreachable, match="1/api/v1/nodes/a"):
+        with pytest.raises(UnreachableError, match="1/api/v1/nodes/a"):
             await client.get(NODES, "", "a")
-        with pytest.raises(Unreachable):
+        with pytest.raises(UnreachableError):
             await watched(client)
 
 
@@ -231,7 +231,7 @@ async def test_tls_with_the_authority_of_the_kubeconfig() -> None:
         async with HttpClient(cluster.access) as client:
             assert (await client.list(NODES)).items == []
         async with HttpClient(Access(cluster.url, token=cluster.access.token)) as client:
-            with pytest.raises(Unreachable, match="certificate verify failed"):
+            with pytest.raises(UnreachableError, match="certificate verify failed"):
                 await client.list(NODES)
         async with HttpClient(Access(cluster.url, insecure=True, token="wrong")) as client:
             with pytest.raises(ApiError) as caught:
@@ -258,12 +258,12 @@ async def test_a_list_that_is_none(serve: Serve, body: Any) -> None:
         return web.json_response(body)
 
     client = await serve(handler)
-    with pytest.raises(Unreachable, match=r"GET http://.*/api/v1/pods: the answer is no list of pods"):
+    with pytest.raises(UnreachableError, match=r"GET http://.*/api/v1/pods: the answer is no list of pods"):
         await client.list(PODS)
 
 
 @pytest.mark.parametrize("server", ["http://a..b", f"http://{'x' * 64}.example", "http://[::1"])
 async def test_addresses_that_are_none(server: str) -> None:
     async with HttpClient(Access(server)) as client:
-        with pytest.raises(Unreachable, match="GET "):
+        with pytest.raises(UnreachableError, match="GET "):
             await client.list(PODS)

@@ -14,7 +14,7 @@ import pytest
 
 from kube32_sim import Cluster, cli
 from kube32_sim.api.errors import ApiError
-from kube32_sim.client import Unreachable
+from kube32_sim.client import UnreachableError
 from kube32_sim.clock import rfc3339
 from kube32_sim.exec_credentials import ExecPlugin, ExecPluginError
 from kube32_sim.http_client import HttpClient
@@ -97,7 +97,7 @@ async def test_client_refreshes_after_401_and_recovers_from_plugin_failure(
             await whoami(client)
         assert len(plugin.read_calls()) == 2
         plugin.set_status()
-        with pytest.raises(Unreachable, match="credential plugin"):
+        with pytest.raises(UnreachableError, match="credential plugin"):
             await whoami(client)
         plugin.set_status(token="ann")
         assert await whoami(client) == "ann"

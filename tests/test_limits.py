@@ -10,9 +10,9 @@ import pytest
 from kube32_sim import cli
 from kube32_sim.arguments import build_parser
 from kube32_sim.cluster import Cluster
-from kube32_sim.limits import DEFAULTS, Limits
+from kube32_sim.limits import DEFAULT_LIMITS, Limits
 from kube32_sim.option_fields import flag, taken
-from kube32_sim.storage.interface import Compacted
+from kube32_sim.storage.interface import CompactedError
 from tests.support.objects import MAPS
 from tests.support.servers import CLONE
 
@@ -28,7 +28,7 @@ def test_none_may_be_nothing(name: str) -> None:
 
 def test_the_command_line_has_the_same_defaults() -> None:
     values = vars(build_parser().parse_args(["serve"]))
-    assert taken(Limits, values) == DEFAULTS
+    assert taken(Limits, values) == DEFAULT_LIMITS
     assert not values.keys() & set(NAMES)
 
 
@@ -47,7 +47,7 @@ async def test_the_history_is_as_long_as_it_was_said() -> None:
         assert [event.stored.name for event in kept] == ["c5", "c6", "c7", "c8", "c9"]
         await cluster.advance(61)
         await cluster.client.create(MAPS, "default", {"metadata": {"name": "late"}})
-        with pytest.raises(Compacted):
+        with pytest.raises(CompactedError):
             cluster.store.events_since(("", "configmaps"), kept[-1].revision - 1)
 
 
@@ -56,4 +56,4 @@ def test_the_document_tells_of_each(name: str) -> None:
     rows = (CLONE / "docs/limits.md").read_text(encoding="utf-8").splitlines()
     (row,) = (row for row in rows if f"`{flag(name)}`" in row)
     number, unit = re.fullmatch(r"([\d.,]+)(?: to \d+)?(?: (\w+))?", row.split("|")[2].strip()).groups()  # type: ignore[union-attr]
-    assert float(number.replace(",", "")) * UNITS.get(unit or "", 1) == getattr(DEFAULTS, name)
+    assert float(number.replace(",", "")) * UNITS.get(unit or "", 1) == getattr(DEFAULT_LIMITS, name)

@@ -31,7 +31,7 @@ from kube32_controllers.pod_control import int_or_percent as scaled
 from kube32_sim.api.pod_state import finished, ready, terminating
 from kube32_sim.causes import Cause, Ref, ref
 from kube32_sim.client import DAEMONSETS, NODES, PODS, Resource
-from kube32_sim.runtime.actions import Action, Emit, Loop, Patch, Plan, View, reference
+from kube32_sim.runtime.actions import Action, Controller, Emit, Lister, Patch, ReconcileResult, reference
 
 JsonObject = dict[str, Any]
 
@@ -79,10 +79,12 @@ def _matches(selector: Mapping[str, str], node: JsonObject) -> bool:
     return all(labels.get(key) == value for key, value in selector.items())
 
 
-def plan_daemonset(daemonset: JsonObject, pods: Iterable[JsonObject], nodes: Sequence[JsonObject], now: float) -> Plan:
+def plan_daemonset(
+    daemonset: JsonObject, pods: Iterable[JsonObject], nodes: Sequence[JsonObject], now: float
+) -> ReconcileResult:
     """Everything to do for one DaemonSet.  pods: those that name it as their owner; nodes: all of the cluster."""
     if "deletionTimestamp" in daemonset["metadata"]:
-        return Plan()
+        return ReconcileResult()
     current = template_hash(daemonset["spec"]["template"])
     mine = controlled(pods, "DaemonSet", daemonset["metadata"])
     wanted = wanted_nodes(daemonset, nodes)
@@ -114,7 +116,7 @@ def plan_daemonset(daemonset: JsonObject, pods: Iterable[JsonObject], nodes: Seq
     patch = merge_patch(daemonset.get("status", {}), status)
     if patch:
         actions.append(Patch(DAEMONSETS, about["namespace"], about["name"], {"status": patch}, "status"))
-    return Plan(tuple(actions), min((at for at in again if at > now), default=None))
+    return ReconcileResult(tuple(actions), min((at for at in again if at > now), default=None))
 
 
 # why
@@ -300,7 +302,7 @@ def new_status(
     return status
 
 
-class DaemonSetController(Loop):
+class DaemonSetController(Controller):
     name = "daemonset"
     watches = (DAEMONSETS, PODS, NODES)
 
@@ -308,7 +310,7 @@ class DaemonSetController(Loop):
         self._labels: dict[str, dict[str, str]] = {}
         """Labels of the nodes as last heard of: nothing else of a node, which changes all the time, matters here."""
 
-    def keys(self, resource: Resource, obj: JsonObject, view: View) -> Iterable[str]:
+    def keys(self, resource: Resource, obj: JsonObject, view: Lister) -> Iterable[str]:
         if resource == DAEMONSETS:
             return (own_key(obj, DAEMONSETS, view),)
         if resource == NODES:
@@ -316,7 +318,7 @@ class DaemonSetController(Loop):
         key = owner_key(obj, DAEMONSETS, "apps", "DaemonSet", view)
         return (key,) if key is not None else ()
 
-    def _moved(self, node: JsonObject, view: View) -> bool:
+    def _moved(self, node: JsonObject, view: Lister) -> bool:
         """Whether a node came, went, or changed its labels since it was last heard of."""
         name = node["metadata"]["name"]
         current = view.get(NODES, "", name)
@@ -327,18 +329,18 @@ class DaemonSetController(Loop):
         return before != self._labels[name]
 
     @staticmethod
-    def _all(view: View) -> list[str]:
+    def _all(view: Lister) -> list[str]:
         return [f"{one['metadata']['namespace']}/{one['metadata']['name']}" for one in view.list(DAEMONSETS)]
 
-    def owned_by(self, key: str, view: View) -> tuple[Resource, str] | None:
+    def owned_by(self, key: str, view: Lister) -> tuple[Resource, str] | None:
         return pods_of(DAEMONSETS, key, view)
 
-    def plan(self, key: str, view: View, now: float) -> Plan:
+    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
         namespace, name, *gone = key.split("/")
         if gone:
             return plan_leftover(view, "DaemonSet", key)
         daemonset = view.get(DAEMONSETS, namespace, name)
         if daemonset is None or terminating_namespace(view, namespace):
-            return Plan()
+            return ReconcileResult()
         pods = view.owned(PODS, daemonset["metadata"]["uid"])
         return plan_daemonset(daemonset, pods, view.list(NODES), now)

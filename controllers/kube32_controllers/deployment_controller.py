@@ -42,7 +42,17 @@ from kube32_sim.api.pod_state import finished, ready, terminating
 from kube32_sim.api.rollouts import REVISION, ROLLED_OUT
 from kube32_sim.causes import Cause, ref
 from kube32_sim.client import DEPLOYMENTS, PODS, Resource
-from kube32_sim.runtime.actions import Action, Create, Delete, Emit, Loop, Patch, Plan, View, reference
+from kube32_sim.runtime.actions import (
+    Action,
+    Controller,
+    Create,
+    Delete,
+    Emit,
+    Lister,
+    Patch,
+    ReconcileResult,
+    reference,
+)
 
 JsonObject = dict[str, Any]
 
@@ -57,7 +67,7 @@ _ACQUIRED = frozenset({"nodeName", "priority", "preemptionPolicy", "ephemeralCon
 
 
 @dataclass(frozen=True, slots=True)
-class Pods:
+class DeploymentPods:
     """The Deployment's pods, sorted out.
 
     fresh (of the current template) and stale are active: neither finished nor terminating.  ended and outdated are
@@ -75,14 +85,14 @@ class Pods:
         return self.fresh + self.stale
 
 
-def plan_deployment(deployment: JsonObject, pods: Iterable[JsonObject], now: float) -> Plan:
+def plan_deployment(deployment: JsonObject, pods: Iterable[JsonObject], now: float) -> ReconcileResult:
     """Everything to do for one Deployment.  pods: those that name it as their owner."""
     spec = deployment["spec"]
     current = template_hash(spec["template"])
     metadata = deployment["metadata"]
     going = "deletionTimestamp" in metadata
     goal = _goal(deployment, current)
-    seen = sort_out(controlled(pods, "Deployment", metadata), current, goal)
+    seen = classify_pods(controlled(pods, "Deployment", metadata), current, goal)
     started = current if goal == current != _rolled_out(deployment) and not going else ""
     observed = Observed(deployment, seen.active, seen.fresh, len(seen.terminating), started)
     status = new_status(observed, now)
@@ -93,7 +103,7 @@ def plan_deployment(deployment: JsonObject, pods: Iterable[JsonObject], now: flo
     grows = any(isinstance(action, Create) for action in actions)
     actions += _report(deployment, status, started, replica_failure(observed, status, now) if grows else None)
     moments = [at for at in (later, _again_at(spec, status, seen, now)) if at is not None]
-    return Plan(tuple(actions), min(moments, default=None))
+    return ReconcileResult(tuple(actions), min(moments, default=None))
 
 
 def _report(deployment: JsonObject, status: JsonObject, started: str, failing: JsonObject | None) -> list[Patch]:
@@ -139,8 +149,8 @@ def _revision(deployment: JsonObject, started: str) -> dict[str, str]:
     return {REVISION: str(number + 1), ROLLED_OUT: started}
 
 
-def sort_out(pods: Iterable[JsonObject], current: str, goal: str) -> Pods:
-    seen = Pods()
+def classify_pods(pods: Iterable[JsonObject], current: str, goal: str) -> DeploymentPods:
+    seen = DeploymentPods()
     for pod in pods:
         if terminating(pod):
             seen.terminating.append(pod)
@@ -160,7 +170,7 @@ def _hash_of(pod: JsonObject) -> str:
 
 
 def _pod_actions(
-    deployment: JsonObject, seen: Pods, current: str, goal: str, now: float
+    deployment: JsonObject, seen: DeploymentPods, current: str, goal: str, now: float
 ) -> tuple[list[Action], float | None]:
     """As much as one plan may do; and when to go on, where pods still missing are to wait."""
     spec = deployment["spec"]
@@ -192,13 +202,13 @@ def _pod_actions(
     return [*deletes, *creates, *events], later
 
 
-def _still_growing(deployment: JsonObject, seen: Pods, missing: int) -> bool:
+def _still_growing(deployment: JsonObject, seen: DeploymentPods, missing: int) -> bool:
     """Whether the missing pods are the rest of a scaling that took more than one plan, and has been told as a whole."""
     before: int = deployment.get("status", {}).get("replicas", 0)
     return missing > BURST or len(seen.active) >= max(BURST, before + 1)
 
 
-def _doomed(spec: JsonObject, seen: Pods, now: float) -> list[JsonObject]:
+def _doomed(spec: JsonObject, seen: DeploymentPods, now: float) -> list[JsonObject]:
     """Surplus pods, or else those whose turn it is to be replaced."""
     surplus = len(seen.active) - spec.get("replicas", 1)
     if surplus > 0:
@@ -210,15 +220,15 @@ def _doomed(spec: JsonObject, seen: Pods, now: float) -> list[JsonObject]:
     return _replaceable(spec, seen, now)
 
 
-def removal_order(seen: Pods) -> list[JsonObject]:
+def removal_order(seen: DeploymentPods) -> list[JsonObject]:
     """Not-ready pods before ready ones, stale ones before fresh ones, then the newest first."""
     old = {id(pod) for pod in seen.stale}
     return sorted(newest_first(seen.active), key=lambda pod: (ready(pod), id(pod) not in old))
 
 
-def _replaceable(spec: JsonObject, seen: Pods, now: float) -> list[JsonObject]:
+def _replaceable(spec: JsonObject, seen: DeploymentPods, now: float) -> list[JsonObject]:
     """The one stale pod that may be replaced in this pass: a not-ready one, or one that availability can spare."""
-    pod = removal_order(Pods(stale=seen.stale))[0]
+    pod = removal_order(DeploymentPods(stale=seen.stale))[0]
     if not ready(pod):
         return [pod]
     seconds = spec.get("minReadySeconds", 0)
@@ -226,7 +236,7 @@ def _replaceable(spec: JsonObject, seen: Pods, now: float) -> list[JsonObject]:
     return [pod] if left >= spec.get("replicas", 1) - max_unavailable(spec) else []
 
 
-def _missing(spec: JsonObject, seen: Pods, staying: int, current: str, now: float) -> int:
+def _missing(spec: JsonObject, seen: DeploymentPods, staying: int, current: str, now: float) -> int:
     """How many pods are to be made beside those that stay."""
     missing: int = spec.get("replicas", 1) - staying
     if now < backoff_until(seen.ended, now):
@@ -240,14 +250,14 @@ def _made(template: JsonObject, deployment: JsonObject, mark: str, number: int) 
     return [pod_from_template(template, about, prefix, {HASH_LABEL: mark}) for _ in range(number)]
 
 
-def _old_ones_remain(spec: JsonObject, seen: Pods, current: str) -> bool:
+def _old_ones_remain(spec: JsonObject, seen: DeploymentPods, current: str) -> bool:
     """Strategy Recreate waits until the pods of older templates have left their nodes."""
     if spec.get("strategy", {}).get("type") != "Recreate" or spec.get("paused"):
         return False
     return bool(seen.stale) or any(_hash_of(pod) != current for pod in seen.terminating)
 
 
-def _template_of(seen: Pods, goal: str) -> JsonObject | None:
+def _template_of(seen: DeploymentPods, goal: str) -> JsonObject | None:
     """A template that is no longer in the Deployment, as one of its pods shows it; None where there is no such pod."""
     known = (*seen.stale, *seen.ended, *seen.terminating)
     pod = next((pod for pod in known if _hash_of(pod) == goal), None)
@@ -279,7 +289,7 @@ def backoff_until(ended: Sequence[JsonObject], now: float) -> float:
     return max(attempts) + min(LONGEST_BACKOFF, max(1.0, max(attempts) - min(attempts)))
 
 
-def _forgotten(seen: Pods) -> list[JsonObject]:
+def _forgotten(seen: DeploymentPods) -> list[JsonObject]:
     """Finished pods that nobody needs any more: those of older templates, and all but the last few."""
     return seen.outdated + newest_first(seen.ended)[KEPT_FAILED:]
 
@@ -287,7 +297,7 @@ def _forgotten(seen: Pods) -> list[JsonObject]:
 # telling
 
 
-def _events(deployment: JsonObject, about: JsonObject, seen: Pods, stale: int, fresh: int) -> list[Emit]:
+def _events(deployment: JsonObject, about: JsonObject, seen: DeploymentPods, stale: int, fresh: int) -> list[Emit]:
     """ScalingReplicaSet events; during a rollout the old and the new pods are told apart."""
     name = deployment["metadata"]["name"]
     if not seen.stale:
@@ -304,7 +314,7 @@ def _scaling(about: JsonObject, what: str, before: int, after: int) -> list[Emit
     return [Emit(about, "Normal", "ScalingReplicaSet", message, COMPONENT)]
 
 
-def _again_at(spec: JsonObject, status: JsonObject, seen: Pods, now: float) -> float | None:
+def _again_at(spec: JsonObject, status: JsonObject, seen: DeploymentPods, now: float) -> float | None:
     """When time alone changes something: a pod becomes available, a deadline passes, a back-off ends."""
     seconds = spec.get("minReadySeconds", 0)
     moments = [at for pod in seen.active if (at := available_at(pod, seconds)) is not None]
@@ -315,30 +325,30 @@ def _again_at(spec: JsonObject, status: JsonObject, seen: Pods, now: float) -> f
     return min((at for at in moments if at > now), default=None)
 
 
-class DeploymentController(Loop):
+class DeploymentController(Controller):
     name = "deployment"
     watches = (DEPLOYMENTS, PODS)
 
-    def keys(self, resource: Resource, obj: JsonObject, view: View) -> Iterable[str]:
+    def keys(self, resource: Resource, obj: JsonObject, view: Lister) -> Iterable[str]:
         if resource == DEPLOYMENTS:
             return (own_key(obj, DEPLOYMENTS, view),)
         key = owner_key(obj, DEPLOYMENTS, "apps", "Deployment", view)
         return (key,) if key is not None else ()
 
-    def owned_by(self, key: str, view: View) -> tuple[Resource, str] | None:
+    def owned_by(self, key: str, view: Lister) -> tuple[Resource, str] | None:
         return pods_of(DEPLOYMENTS, key, view)
 
-    def plan(self, key: str, view: View, now: float) -> Plan:
+    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
         namespace, name, *gone = key.split("/")
         if gone:
             return plan_leftover(view, "Deployment", key)
         deployment = view.get(DEPLOYMENTS, namespace, name)
         if deployment is None or terminating_namespace(view, namespace):
-            return Plan()
+            return ReconcileResult()
         return plan_deployment(deployment, view.owned(PODS, deployment["metadata"]["uid"]), now)
 
 
-def why_created(deployment: JsonObject, seen: Pods, *, grows: bool) -> Cause:
+def why_created(deployment: JsonObject, seen: DeploymentPods, *, grows: bool) -> Cause:
     """Of pods that are missing.  grows: the Deployment was made or changed since it was last looked at, or is still
     growing since.
     """
@@ -352,7 +362,7 @@ def why_created(deployment: JsonObject, seen: Pods, *, grows: bool) -> Cause:
     return Cause(COMPONENT, "ScaledUp" if grows else "Missing", message, about)
 
 
-def why_deleted(deployment: JsonObject, seen: Pods) -> Cause:
+def why_deleted(deployment: JsonObject, seen: DeploymentPods) -> Cause:
     """Of the pods that are too many, or whose turn it is to be replaced."""
     name, wanted = deployment["metadata"]["name"], deployment["spec"].get("replicas", 1)
     about, there = ref("Deployment", deployment), len(seen.active)

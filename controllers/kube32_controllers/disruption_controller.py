@@ -18,7 +18,7 @@ from kube32_sim.api.scale import scale_of
 from kube32_sim.api.selectors import label_selector
 from kube32_sim.client import DEPLOYMENTS, PODS, Resource
 from kube32_sim.clock import parse_time, rfc3339
-from kube32_sim.runtime.actions import Emit, Loop, Plan, Update, View, reference
+from kube32_sim.runtime.actions import Controller, Emit, Lister, ReconcileResult, Update, reference
 
 JsonObject = dict[str, Any]
 
@@ -56,11 +56,11 @@ class Expected(NamedTuple):
     unmanaged: bool = False
 
 
-class Unknown(Exception):
+class UnknownScaleError(Exception):
     """How many pods there should be cannot be told; the message says why."""
 
 
-def plan_budget(budget: JsonObject, pods: Sequence[JsonObject], scales: Scales, now: float) -> Plan:
+def plan_budget(budget: JsonObject, pods: Sequence[JsonObject], scales: Scales, now: float) -> ReconcileResult:
     """The status of a budget.  pods: those it selects."""
     about = reference("policy/v1", "PodDisruptionBudget", budget)
     old = budget.get("status") or {}
@@ -68,7 +68,7 @@ def plan_budget(budget: JsonObject, pods: Sequence[JsonObject], scales: Scales, 
     events = [] if pods else [Emit(about, "Normal", "NoPods", "No matching pods found", COMPONENT)]
     try:
         expected = expectation(budget["spec"], pods, scales)
-    except Unknown as why:
+    except UnknownScaleError as why:
         message = f"Failed to calculate the number of expected pods: {why}"
         events.append(Emit(about, "Warning", "CalculateExpectedPodCountFailed", message, COMPONENT))
         status, again = _failed(old, str(why), now), None
@@ -79,9 +79,9 @@ def plan_budget(budget: JsonObject, pods: Sequence[JsonObject], scales: Scales, 
         healthy = sum(ready(pod) and not terminating(pod) and pod["metadata"]["name"] not in disrupted for pod in pods)
         status = new_status(budget, expected, healthy, disrupted, now)
     if status == old:
-        return Plan((), again)
+        return ReconcileResult((), again)
     update = Update(BUDGETS, about["namespace"], {**budget, "status": status}, "status")
-    return Plan((update, *events), again)
+    return ReconcileResult((update, *events), again)
 
 
 def still_disrupted(
@@ -116,7 +116,7 @@ def expectation(spec: JsonObject, pods: Sequence[JsonObject], scales: Scales) ->
 
 
 def expected_scale(pods: Iterable[JsonObject], scales: Scales) -> tuple[int, bool]:
-    """(replicas of all controllers of the pods, whether a pod has none).  Raises Unknown."""
+    """(replicas of all controllers of the pods, whether a pod has none).  Raises UnknownScaleError."""
     counted: dict[str, int] = {}
     unmanaged = False
     for pod in pods:
@@ -126,9 +126,9 @@ def expected_scale(pods: Iterable[JsonObject], scales: Scales) -> tuple[int, boo
             continue
         scale = scales.get(owner["uid"])
         if isinstance(scale, str):
-            raise Unknown(scale)
+            raise UnknownScaleError(scale)
         if scale is None:
-            raise Unknown(f'found no controllers for pod "{pod["metadata"]["name"]}"')
+            raise UnknownScaleError(f'found no controllers for pod "{pod["metadata"]["name"]}"')
         counted[scale.uid] = scale.replicas
     return sum(counted.values()), unmanaged
 
@@ -189,7 +189,7 @@ def _conditions(
     return [changed if one is current else one for one in conditions]
 
 
-class DisruptionController(Loop):
+class DisruptionController(Controller):
     """It has no name in `--controllers`: it runs where any loop does, at once."""
 
     name = "disruption"
@@ -198,7 +198,7 @@ class DisruptionController(Loop):
     def __init__(self, table: ResourceTable) -> None:
         self._table = table
 
-    def keys(self, resource: Resource, obj: JsonObject, view: View) -> Iterable[str]:
+    def keys(self, resource: Resource, obj: JsonObject, view: Lister) -> Iterable[str]:
         metadata = obj["metadata"]
         if resource == BUDGETS:
             return (f"{metadata['namespace']}/{metadata['name']}",)
@@ -209,21 +209,21 @@ class DisruptionController(Loop):
         labels = carrier.get("labels") or {}
         return [_key(budget) for budget in budgets if _selector(budget).matches(labels)]
 
-    def plan(self, key: str, view: View, now: float) -> Plan:
+    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
         budget = view.get(BUDGETS, namespace, name)
         if budget is None:
-            return Plan()
+            return ReconcileResult()
         selector = _selector(budget)
         pods = [pod for pod in view.list(PODS, namespace) if selector.matches(pod["metadata"].get("labels") or {})]
         return plan_budget(budget, pods, self._scales(pods, view), now)
 
-    def _scales(self, pods: Iterable[JsonObject], view: View) -> Scales:
+    def _scales(self, pods: Iterable[JsonObject], view: Lister) -> Scales:
         owners = {owner["uid"]: (owner, pod) for pod in pods if (owner := controller(pod)) is not None}
         scales = {uid: self._scale(owner, pod["metadata"]["namespace"], view) for uid, (owner, pod) in owners.items()}
         return {uid: scale for uid, scale in scales.items() if scale is not None}
 
-    def _scale(self, owner: JsonObject, namespace: str, view: View) -> Scale | str | None:
+    def _scale(self, owner: JsonObject, namespace: str, view: Lister) -> Scale | str | None:
         group, _, version = owner["apiVersion"].rpartition("/")
         row = self._table.by_kind(group, version, owner["kind"])
         if row is None:

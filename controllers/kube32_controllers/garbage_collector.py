@@ -23,7 +23,7 @@ from kube32_controllers.source import AllTypes
 from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.causes import Cause, Ref
 from kube32_sim.client import Resource
-from kube32_sim.runtime.actions import Action, Delete, Emit, Patch, Plan, SweepingLoop, View, reference
+from kube32_sim.runtime.actions import Action, Delete, Emit, Lister, Patch, ReconcileResult, SweepingLoop, reference
 from kube32_sim.runtime.view import Store
 from kube32_sim.storage.interface import Stored
 
@@ -83,7 +83,7 @@ class GarbageCollector(SweepingLoop):
         self._most_gone = MANY
         self.source = AllTypes(store, self.keys_of, self.initial_keys())
 
-    def sweep(self, view: View, now: float) -> Iterator[str | None]:
+    def sweep(self, view: Lister, now: float) -> Iterator[str | None]:
         return self.source.take()
 
     # which objects to look at
@@ -135,20 +135,20 @@ class GarbageCollector(SweepingLoop):
 
     # what to do about one
 
-    def plan(self, key: str, view: View, now: float) -> Plan:
+    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
         """Decide about the object with this uid."""
         stored = self._store.by_uid(key)
         row = self._row(stored) if stored is not None else None
         if stored is None or row is None:
-            return Plan()
+            return ReconcileResult()
         if not stored.deleting:
-            return Plan(tuple(self._plan_dependent(stored, row)))
+            return ReconcileResult(tuple(self._plan_dependent(stored, row)))
         held = finalizers(stored.object())
         if ORPHAN in held:
             return _some(self._plan_orphaning(stored, row), now)
         if FOREGROUND in held:
             return _some(self._plan_foreground(stored, row), now)
-        return Plan()
+        return ReconcileResult()
 
     def _row(self, stored: Stored) -> ResourceType | None:
         if stored.storage in self._computed:
@@ -257,10 +257,10 @@ def _why_deleted(stored: Stored, owner: JsonObject, *, awaited: bool) -> Cause:
     return Cause(COMPONENT, "OwnerGone", message, about)
 
 
-def _some(actions: Iterator[Action], now: float) -> Plan:
+def _some(actions: Iterator[Action], now: float) -> ReconcileResult:
     """As many actions as one plan may have; what is left over is the next one's."""
     some = tuple(islice(actions, BURST))
-    return Plan(some, now + PAUSE if len(some) == BURST else None)
+    return ReconcileResult(some, now + PAUSE if len(some) == BURST else None)
 
 
 def _references(stored: Stored) -> list[JsonObject]:

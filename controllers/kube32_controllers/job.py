@@ -16,6 +16,7 @@ from kube32_controllers.job_indexes import Indexes, indexes_of
 from kube32_controllers.job_pods import (
     COMPONENT,
     JobPods,
+    classify_pods,
     completions,
     index_of,
     indexed,
@@ -23,14 +24,13 @@ from kube32_controllers.job_pods import (
     leftover_actions,
     release,
     removal_order,
-    sort_out,
     surplus_indexes,
     tracked,
     waits_for_failure,
     withdrawn,
 )
 from kube32_controllers.job_policies import FAILURES, index_failures, per_index
-from kube32_controllers.job_verdict import Tally, Verdict, count, deadline, true_condition, verdict
+from kube32_controllers.job_verdict import JobCounts, JobOutcome, count, deadline, true_condition, verdict
 from kube32_controllers.pod_control import (
     BURST,
     controlled,
@@ -50,7 +50,7 @@ from kube32_sim.api.pod_state import ready
 from kube32_sim.causes import Cause, ref
 from kube32_sim.client import JOBS, PODS, Resource
 from kube32_sim.clock import parse_time, rfc3339
-from kube32_sim.runtime.actions import Action, Delete, Emit, Loop, Patch, Plan, View, reference
+from kube32_sim.runtime.actions import Action, Controller, Delete, Emit, Lister, Patch, ReconcileResult, reference
 
 JsonObject = dict[str, Any]
 Outcome = tuple[str, str]
@@ -59,14 +59,14 @@ Outcome = tuple[str, str]
 OURS = "kubernetes.io/job-controller"
 
 
-def plan_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Plan:
+def plan_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> ReconcileResult:
     """Everything to do for one Job.  pods: those that name it as their owner."""
     if job["spec"].get("managedBy", OURS) != OURS:
-        return Plan()
+        return ReconcileResult()
     mine = controlled(pods, "Job", job["metadata"])
     if end_of(job) is not None:
         return _after_the_end(job, mine, now)
-    seen = sort_out(job, mine)
+    seen = classify_pods(job, mine)
     tally = count(job, seen, mine)
     about = reference("batch/v1", "Job", job)
     decided = verdict(job, seen, tally, mine, now)
@@ -81,11 +81,13 @@ def plan_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Plan:
             started, later = _pod_actions(job, about, seen, tally, mine, now)
             actions += started
             moments += later
-    return Plan((*actions, *events), min((at for at in moments if at is not None and at > now), default=None))
+    return ReconcileResult(
+        (*actions, *events), min((at for at in moments if at is not None and at > now), default=None)
+    )
 
 
 def _count_and_report(
-    job: JsonObject, about: JsonObject, seen: JobPods, tally: Tally, status: JsonObject
+    job: JsonObject, about: JsonObject, seen: JobPods, tally: JobCounts, status: JsonObject
 ) -> list[Action]:
     """Note the ended pods in the status, let them go, then count them: whatever fails in between, each counts once."""
     old = job.get("status", {})
@@ -111,29 +113,29 @@ def end_of(job: JsonObject) -> JsonObject | None:
     return true_condition(status, "Complete") or true_condition(status, "Failed")
 
 
-def _after_the_end(job: JsonObject, pods: Sequence[JsonObject], now: float) -> Plan:
+def _after_the_end(job: JsonObject, pods: Sequence[JsonObject], now: float) -> ReconcileResult:
     """Nothing is started any more; pods are let go, and the Job itself goes when its time to live is over."""
     actions: list[Action] = [release(pod) for pod in pods if tracked(pod)]
     seconds = job["spec"].get("ttlSecondsAfterFinished")
     end = end_of(job)
     metadata = job["metadata"]
     if seconds is None or end is None or "deletionTimestamp" in metadata:
-        return Plan(tuple(actions))
+        return ReconcileResult(tuple(actions))
     if not end.get("lastTransitionTime"):
-        return Plan(tuple(actions))  # somebody else has set the condition: nobody knows since when
+        return ReconcileResult(tuple(actions))  # somebody else has set the condition: nobody knows since when
     due = parse_time(end["lastTransitionTime"]) + seconds
     if now < due:
-        return Plan(tuple(actions), due)
+        return ReconcileResult(tuple(actions), due)
     cause = _because(job, "TTLAfterFinished", f"it has ended, and its ttlSecondsAfterFinished of {seconds} s is over")
     name, uid = metadata["name"], metadata["uid"]
     deletion = Delete(JOBS, metadata["namespace"], name, uid, propagation="Foreground", cause=cause)
-    return Plan((*actions, deletion))
+    return ReconcileResult((*actions, deletion))
 
 
 # pods that come and go
 
 
-def _stopped(job: JsonObject, about: JsonObject, seen: JobPods, decided: Verdict) -> Iterator[Action]:
+def _stopped(job: JsonObject, about: JsonObject, seen: JobPods, decided: JobOutcome) -> Iterator[Action]:
     """The end is decided: what still runs goes, and counts as failed unless the Job has succeeded without it."""
     if "deletionTimestamp" in job["metadata"]:
         return
@@ -147,7 +149,7 @@ def _stopped(job: JsonObject, about: JsonObject, seen: JobPods, decided: Verdict
 
 
 def _pod_actions(
-    job: JsonObject, about: JsonObject, seen: JobPods, tally: Tally, pods: Sequence[JsonObject], now: float
+    job: JsonObject, about: JsonObject, seen: JobPods, tally: JobCounts, pods: Sequence[JsonObject], now: float
 ) -> tuple[list[Action], list[float | None]]:
     """Bring the number of active pods to what it should be, or nearer, and when to look again for more."""
     if job["spec"].get("suspend"):
@@ -188,7 +190,7 @@ def _born(
     yield from (job_pod(job, about, index, {FAILURES: str(failures.get(index, 0))}) for index in births)
 
 
-def _wanted(job: JsonObject, tally: Tally) -> int:
+def _wanted(job: JsonObject, tally: JobCounts) -> int:
     """How many pods may run: parallelism, but no more than completions are still to come."""
     parallelism: int = job["spec"].get("parallelism", 1)
     return min(parallelism, max(0, completions(job) - tally.succeeded - len(tally.failed_indexes)))
@@ -206,7 +208,7 @@ def _births(job: JsonObject, taken: Sequence[JsonObject], number: int, done: Ind
 
 
 def _new_status(
-    job: JsonObject, about: JsonObject, seen: JobPods, tally: Tally, decided: Verdict | None, now: float
+    job: JsonObject, about: JsonObject, seen: JobPods, tally: JobCounts, decided: JobOutcome | None, now: float
 ) -> tuple[JsonObject, list[Emit]]:
     """The whole status, and events of what has newly been decided."""
     old = job.get("status", {})
@@ -265,19 +267,19 @@ def _suspension(
     return _add(conditions, "Suspended", value, f"Job{word.capitalize()}", f"Job {word}", now), [event]
 
 
-def _ending_event(about: JsonObject, decided: Verdict) -> Emit:
+def _ending_event(about: JsonObject, decided: JobOutcome) -> Emit:
     if decided.kind == "FailureTarget":
         return Emit(about, "Warning", decided.reason, decided.message, COMPONENT)
     return Emit(about, "Normal", "Completed", "Job completed", COMPONENT)
 
 
-class JobController(Loop):
+class JobController(Controller):
     """A key `namespace//pod` is a pod that is tracked though no Job controls it."""
 
     name = "job"
     watches = (JOBS, PODS)
 
-    def keys(self, resource: Resource, obj: JsonObject, view: View) -> Iterable[str]:
+    def keys(self, resource: Resource, obj: JsonObject, view: Lister) -> Iterable[str]:
         if resource == JOBS:
             return (own_key(obj, JOBS, view),)
         key = owner_key(obj, JOBS, "batch", "Job", view)
@@ -286,26 +288,30 @@ class JobController(Loop):
         metadata = obj["metadata"]
         return (f"{metadata['namespace']}//{metadata['name']}",) if tracked(obj) else ()
 
-    def owned_by(self, key: str, view: View) -> tuple[Resource, str] | None:
+    def owned_by(self, key: str, view: Lister) -> tuple[Resource, str] | None:
         return pods_of(JOBS, key, view)
 
-    def plan(self, key: str, view: View, now: float) -> Plan:
+    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
         namespace, name, *rest = key.split("/")
         if not name:
             return self._plan_stray(view.get(PODS, namespace, rest[0]))
         if rest:
-            return Plan(tuple(leftover_actions(left_over(view, "Job", key), owner_gone("Job", key))))
+            return ReconcileResult(tuple(leftover_actions(left_over(view, "Job", key), owner_gone("Job", key))))
         job = view.get(JOBS, namespace, name)
         if job is None:
-            return Plan()
+            return ReconcileResult()
         pods = view.owned(PODS, job["metadata"]["uid"])
         if terminating_namespace(view, namespace):
-            return Plan(tuple(release(pod) for pod in pods if tracked(pod) and "deletionTimestamp" in pod["metadata"]))
+            return ReconcileResult(
+                tuple(release(pod) for pod in pods if tracked(pod) and "deletionTimestamp" in pod["metadata"])
+            )
         return plan_job(job, pods, now)
 
     @staticmethod
-    def _plan_stray(pod: JsonObject | None) -> Plan:
+    def _plan_stray(pod: JsonObject | None) -> ReconcileResult:
         if pod is None or not tracked(pod):
-            return Plan()
+            return ReconcileResult()
         owner = controlling(pod)
-        return Plan() if owner is not None and owner.get("kind") == "Job" else Plan((release(pod),))
+        return (
+            ReconcileResult() if owner is not None and owner.get("kind") == "Job" else ReconcileResult((release(pod),))
+        )

@@ -45,7 +45,7 @@ class JobPods:
         return self.succeeded + self.failed
 
 
-def sort_out(job: JsonObject, pods: Iterable[JsonObject]) -> JobPods:
+def classify_pods(job: JsonObject, pods: Iterable[JsonObject]) -> JobPods:
     seen = JobPods()
     patient = waits_for_failure(job)
     for pod in pods:

@@ -29,7 +29,7 @@ def true_condition(status: JsonObject, kind: str) -> JsonObject | None:
 
 
 @dataclass(frozen=True, slots=True)
-class Tally:
+class JobCounts:
     """A Job's ended pods.  noted_*: uids of those, among them, that the counters of the status do not include yet."""
 
     succeeded: int
@@ -55,7 +55,7 @@ class Tally:
         return {"uncountedTerminatedPods": {key: uids for key, uids in held.items() if uids}} | self.indexes()
 
 
-def count(job: JsonObject, seen: JobPods, pods: Sequence[JsonObject]) -> Tally:
+def count(job: JsonObject, seen: JobPods, pods: Sequence[JsonObject]) -> JobCounts:
     """Add up what has ended: counted already, noted in the status, or new.  pods: all of the Job."""
     status = job.get("status", {})
     noted = status.get("uncountedTerminatedPods", {})
@@ -65,9 +65,9 @@ def count(job: JsonObject, seen: JobPods, pods: Sequence[JsonObject]) -> Tally:
     if indexed(job):
         known = parse_indexes(status.get("completedIndexes", ""))
         completed = (known | indexes_of(map(index_of, seen.succeeded))).below(job["spec"]["completions"])
-        return Tally(len(completed), failed, (), failures, completed, failed_indexes(job, pods))
+        return JobCounts(len(completed), failed, (), failures, completed, failed_indexes(job, pods))
     successes = _merged(noted.get("succeeded", []), seen.succeeded)
-    return Tally(status.get("succeeded", 0) + len(successes), failed, successes, failures)
+    return JobCounts(status.get("succeeded", 0) + len(successes), failed, successes, failures)
 
 
 def _merged(noted: Sequence[str], pods: Iterable[JsonObject]) -> tuple[str, ...]:
@@ -79,7 +79,7 @@ def _merged(noted: Sequence[str], pods: Iterable[JsonObject]) -> tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class JobOutcome:
     """How the Job ends, where that is decided: kind is FailureTarget or SuccessCriteriaMet."""
 
     kind: str
@@ -87,24 +87,26 @@ class Verdict:
     message: str
 
 
-def verdict(job: JsonObject, seen: JobPods, tally: Tally, pods: Sequence[JsonObject], now: float) -> Verdict | None:
+def verdict(
+    job: JsonObject, seen: JobPods, tally: JobCounts, pods: Sequence[JsonObject], now: float
+) -> JobOutcome | None:
     """Once decided it stays, as the conditions tell; failure goes before success."""
     status = job.get("status", {})
     for kind in ("FailureTarget", "SuccessCriteriaMet"):
         decided = true_condition(status, kind)
         if decided is not None:
-            return Verdict(kind, decided.get("reason", ""), decided.get("message", ""))
+            return JobOutcome(kind, decided.get("reason", ""), decided.get("message", ""))
     failure = _failure(job, seen, tally, pods, now)
     if failure is not None:
-        return Verdict("FailureTarget", *failure)
+        return JobOutcome("FailureTarget", *failure)
     message = enough_by_policy(job, tally.completed)
     if message:
-        return Verdict("SuccessCriteriaMet", "SuccessPolicy", message)
-    return Verdict("SuccessCriteriaMet", *REACHED) if _enough(job, seen, tally) else None
+        return JobOutcome("SuccessCriteriaMet", "SuccessPolicy", message)
+    return JobOutcome("SuccessCriteriaMet", *REACHED) if _enough(job, seen, tally) else None
 
 
 def _failure(
-    job: JsonObject, seen: JobPods, tally: Tally, pods: Sequence[JsonObject], now: float
+    job: JsonObject, seen: JobPods, tally: JobCounts, pods: Sequence[JsonObject], now: float
 ) -> tuple[str, str] | None:
     """(reason, message) of what fails the Job."""
     spec = job["spec"]
@@ -133,5 +135,5 @@ def deadline(job: JsonObject, status: JsonObject) -> float | None:
     return parse_time(status["startTime"]) + float(seconds)
 
 
-def _enough(job: JsonObject, seen: JobPods, tally: Tally) -> bool:
+def _enough(job: JsonObject, seen: JobPods, tally: JobCounts) -> bool:
     return not seen.active and tally.succeeded >= completions(job)

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
-from kube32_controllers.kestrel_nodes import Domains, Site, read_node
+from kube32_controllers.kestrel_nodes import NodeInfo, TopologyDomains, read_node
 from kube32_controllers.kestrel_pods import KestrelRecord, read_pod, told
 from kube32_controllers.scheduler_cache import NODES, PODS, Decision, Event, SchedulerCache, StoredObject, key_of
 from kube32_sim.api.pod_state import finished
@@ -36,8 +36,8 @@ class KestrelCache(SchedulerCache):
         self.table = self._bindings.table
         self.chooser = Chooser(self.table)
         self._preemption = Preemption(self._bindings, self.chooser)
-        self._sites: dict[str, Site] = {}
-        self._domains = Domains()
+        self._sites: dict[str, NodeInfo] = {}
+        self._domains = TopologyDomains()
         self._records: dict[str, KestrelRecord] = {}
         self._on: dict[str, dict[str, KestrelRecord]] = {}
         self._guests: dict[str, Pod] = {}
@@ -80,7 +80,7 @@ class KestrelCache(SchedulerCache):
     def put_node(self, obj: JsonObject, revision: int) -> None:
         self._put(read_node(obj, revision))
 
-    def _put(self, site: Site) -> None:
+    def _put(self, site: NodeInfo) -> None:
         name = site.node.name
         old, self._sites[name] = self._sites.get(name), site
         if old is not None and old.node == site.node and not (site.reports or old.reports):

@@ -16,7 +16,7 @@ JsonObject = dict[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
-class Site:
+class NodeInfo:
     """A node and what is known of it.
 
     node: with nothing taken.  revision: of the report.  reports: whether that tells what is free, so that the pods that
@@ -45,15 +45,15 @@ def _beyond_count(pods: Iterable[KestrelRecord]) -> str:
     return f"node(s) had a pod that Kestrel cannot count ({found})" if found else ""
 
 
-def read_node(obj: JsonObject, revision: int) -> Site:
+def read_node(obj: JsonObject, revision: int) -> NodeInfo:
     node, problems = kestrel_node(obj)
     if problems:
         node.barred = f"node(s) had what Kestrel cannot read ({problems[0].field})"
     labels = obj["metadata"].get("labels") or {}
-    return Site(node, revision, reports_free(obj), ZONE_LABEL in labels, labels.get(HOSTNAME_LABEL, node.name))
+    return NodeInfo(node, revision, reports_free(obj), ZONE_LABEL in labels, labels.get(HOSTNAME_LABEL, node.name))
 
 
-class Domains:
+class TopologyDomains:
     """Whether every node is a domain of its own, and in a zone: else terms about them mean something else."""
 
     def __init__(self) -> None:
@@ -61,7 +61,7 @@ class Domains:
         self._hostnames: dict[str, dict[str, None]] = {}
         self._shared: dict[str, None] = {}
 
-    def replace(self, old: Site | None, new: Site | None) -> None:
+    def replace(self, old: NodeInfo | None, new: NodeInfo | None) -> None:
         if old is not None:
             self._outside.pop(old.node.name, None)
             self._name(old.hostname).pop(old.node.name, None)

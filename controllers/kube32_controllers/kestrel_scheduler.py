@@ -17,7 +17,7 @@ from kube32_controllers.scheduler_cache import Decision, PodRecord
 from kube32_sim.api.pod_state import finished, terminating
 from kube32_sim.causes import Cause, ref
 from kube32_sim.client import PODS
-from kube32_sim.runtime.actions import Action, Delete, Emit, Update, View, reference
+from kube32_sim.runtime.actions import Action, Delete, Emit, Lister, Update, reference
 
 JsonObject = dict[str, Any]
 
@@ -47,7 +47,7 @@ class KestrelScheduler(Scheduler):
         assert isinstance(record, KestrelRecord)
         return self._picture.decide_for(record)
 
-    def _refuse(self, pod: JsonObject, decision: Decision, view: View, now: str) -> tuple[Action, ...]:
+    def _refuse(self, pod: JsonObject, decision: Decision, view: Lister, now: str) -> tuple[Action, ...]:
         """Tell that a pod has to wait, and have the pods go that are in its way."""
         actions = list(_tell(pod, decision, now))
         for key in decision.victims:

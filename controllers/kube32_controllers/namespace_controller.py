@@ -15,7 +15,7 @@ from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.causes import Cause, ref
 from kube32_sim.client import NAMESPACES, Resource
 from kube32_sim.clock import rfc3339
-from kube32_sim.runtime.actions import Action, Delete, Patch, Plan, SweepingLoop, Update, View
+from kube32_sim.runtime.actions import Action, Delete, Lister, Patch, ReconcileResult, SweepingLoop, Update
 from kube32_sim.runtime.view import Event, Store
 
 JsonObject = dict[str, Any]
@@ -44,13 +44,13 @@ class Content:
         return f"{self.row.plural}.{self.row.group}"
 
 
-def plan_namespace(namespace: JsonObject, content: Sequence[Content], now: float) -> Plan:
+def plan_namespace(namespace: JsonObject, content: Sequence[Content], now: float) -> ReconcileResult:
     """What to do for a namespace that is being deleted; content: its types of which there are objects."""
     if "deletionTimestamp" not in namespace["metadata"] or FINALIZER not in namespace["spec"].get("finalizers", []):
-        return Plan()
+        return ReconcileResult()
     name = namespace["metadata"]["name"]
     if not content:
-        return Plan((_finalized(namespace),))
+        return ReconcileResult((_finalized(namespace),))
     cause = Cause(COMPONENT, "NamespaceDeleted", f"namespace {name} is being deleted", ref("Namespace", namespace))
     deletes: list[Action] = [
         Delete(
@@ -63,11 +63,11 @@ def plan_namespace(namespace: JsonObject, content: Sequence[Content], now: float
     old = namespace.get("status", {}).get("conditions", [])
     if deletes:
         told = {"status": {"conditions": new_conditions(old, content, now, refused=True)}}
-        return Plan((*deletes, Patch(NAMESPACES, "", name, {}, "status", if_refused=told)))
+        return ReconcileResult((*deletes, Patch(NAMESPACES, "", name, {}, "status", if_refused=told)))
     conditions = new_conditions(old, content, now)
     if conditions == old:
-        return Plan()
-    return Plan((Patch(NAMESPACES, "", name, {"status": {"conditions": conditions}}, "status"),))
+        return ReconcileResult()
+    return ReconcileResult((Patch(NAMESPACES, "", name, {"status": {"conditions": conditions}}, "status"),))
 
 
 def _resource(row: ResourceType) -> Resource:
@@ -159,13 +159,13 @@ class NamespaceController(SweepingLoop):
         namespace = self._store.get(NAMESPACE_STORAGE, stored.namespace)
         return (stored.namespace,) if namespace is not None and namespace.deleting else ()
 
-    def sweep(self, view: View, now: float) -> Iterator[str | None]:
+    def sweep(self, view: Lister, now: float) -> Iterator[str | None]:
         return self.source.take()
 
-    def plan(self, key: str, view: View, now: float) -> Plan:
+    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
         namespace = view.get(NAMESPACES, "", key)
         if namespace is None:
-            return Plan()
+            return ReconcileResult()
         return plan_namespace(namespace, self._content(key), now)
 
     def _content(self, namespace: str) -> list[Content]:

@@ -29,7 +29,7 @@ from kube32_controllers.taint_eviction import (
 from kube32_sim.causes import Cause, ref
 from kube32_sim.client import LEASES, NODES, PODS, Resource
 from kube32_sim.clock import parse_time, rfc3339
-from kube32_sim.runtime.actions import Action, Emit, Loop, Patch, Plan, Update, View, reference
+from kube32_sim.runtime.actions import Action, Controller, Emit, Lister, Patch, ReconcileResult, Update, reference
 
 JsonObject = dict[str, Any]
 
@@ -217,11 +217,11 @@ def _pods(seen: Observed, added: float, lost_at: float, now: float) -> tuple[tup
     return tuple(actions), following
 
 
-def reconcile(seen: Observed, eviction_timeout: float, now: float) -> Plan:
+def reconcile(seen: Observed, eviction_timeout: float, now: float) -> ReconcileResult:
     """What to do about one node now, and when to look again though nothing changes."""
     node = seen.node
     if now < seen.expires:
-        return Plan(_recover(seen, now) if is_down(node) else (), seen.expires)
+        return ReconcileResult(_recover(seen, now) if is_down(node) else (), seen.expires)
     unknown = is_unknown(node)
     since = now if seen.unknown_since is None else min(now, seen.unknown_since)
     due = since + eviction_timeout
@@ -235,7 +235,7 @@ def reconcile(seen: Observed, eviction_timeout: float, now: float) -> Plan:
     added = _time_added(taints.get(NO_EXECUTE), due, now)
     of_pods, following = _pods(seen, added, now if told is None else told, now)
     again = following if NO_EXECUTE in taints else due
-    return Plan(actions + of_pods, None if again == inf else again)
+    return ReconcileResult(actions + of_pods, None if again == inf else again)
 
 
 # the loop
@@ -255,7 +255,7 @@ class _Memory:
     watched: bool = False
 
 
-class NodeLifecycle(Loop):
+class NodeLifecycle(Controller):
     """now: the clock's; a Lease's change counts from when it is seen."""
 
     name = "node-lifecycle"
@@ -272,7 +272,7 @@ class NodeLifecycle(Loop):
 
     # what changed
 
-    def keys(self, resource: Resource, obj: JsonObject, view: View) -> Iterable[str]:
+    def keys(self, resource: Resource, obj: JsonObject, view: Lister) -> Iterable[str]:
         name: str = obj["metadata"]["name"]
         if resource == NODES:
             return (name,)
@@ -344,14 +344,14 @@ class NodeLifecycle(Loop):
 
     # deciding
 
-    def plan(self, key: str, view: View, now: float) -> Plan:
+    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
         self._begun = True
         node = view.get(NODES, "", key)
         if node is None:
             self._nodes.pop(key, None)
             if view.get(LEASES, LEASE_NAMESPACE, key) is None:
                 self._renewals.pop(key, None)
-            return Plan()
+            return ReconcileResult()
         uid = node["metadata"].get("uid", "")
         memory = self._nodes.get(key)
         if memory is None or memory.uid != uid:
@@ -370,7 +370,7 @@ class NodeLifecycle(Loop):
             since = _seconds(ready_condition(node).get("lastTransitionTime"))
         pods = view.by_field(PODS, "spec.nodeName", key) if lost or down else ()
         plan = reconcile(Observed(node, expires, since, pods), self._timeouts.eviction, now)
-        memory.watched, memory.deadline = down or lost, inf if plan.again_at is None else plan.again_at
+        memory.watched, memory.deadline = down or lost, inf if plan.requeue_at is None else plan.requeue_at
         return plan
 
     def _last_sign(self, memory: _Memory, node: JsonObject, unknown: bool, now: float) -> float:

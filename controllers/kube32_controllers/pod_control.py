@@ -17,7 +17,7 @@ from kube32_sim.causes import Cause, Ref
 from kube32_sim.client import NAMESPACES, PODS, Resource
 from kube32_sim.clock import parse_time
 from kube32_sim.ids import ALPHABET
-from kube32_sim.runtime.actions import Create, Delete, Emit, Plan, View
+from kube32_sim.runtime.actions import Create, Delete, Emit, Lister, ReconcileResult
 
 JsonObject = dict[str, Any]
 
@@ -86,7 +86,7 @@ def _belongs(pod: JsonObject, kind: str, namespace: str, name: str, uid: str) ->
     return bool(owner["kind"] == kind and owner["name"] == name)
 
 
-def owner_key(obj: JsonObject, resource: Resource, group: str, kind: str, view: View) -> str | None:
+def owner_key(obj: JsonObject, resource: Resource, group: str, kind: str, view: Lister) -> str | None:
     """The key under which a loop looks at a pod's owner, when that is of its kind.
 
     `namespace/name` where the owner is there; `namespace/name/uid` where it is gone and its pods are left over.
@@ -98,20 +98,20 @@ def owner_key(obj: JsonObject, resource: Resource, group: str, kind: str, view: 
     return _key(view, resource, namespace, owner["name"], owner["uid"])
 
 
-def own_key(obj: JsonObject, resource: Resource, view: View) -> str:
+def own_key(obj: JsonObject, resource: Resource, view: Lister) -> str:
     """The key of a loop's own object: as `owner_key`."""
     metadata = obj["metadata"]
     return _key(view, resource, metadata["namespace"], metadata["name"], metadata["uid"])
 
 
-def _key(view: View, resource: Resource, namespace: str, name: str, uid: str) -> str:
+def _key(view: Lister, resource: Resource, namespace: str, name: str, uid: str) -> str:
     current = view.get(resource, namespace, name)
     if current is not None and current["metadata"]["uid"] == uid:
         return f"{namespace}/{name}"
     return f"{namespace}/{name}/{uid}"
 
 
-def pods_of(resource: Resource, key: str, view: View) -> tuple[Resource, str] | None:
+def pods_of(resource: Resource, key: str, view: Lister) -> tuple[Resource, str] | None:
     """`owned_by` of the loops whose keys `own_key` makes: the pods of the owner, by its uid."""
     namespace, name, *gone = key.split("/")
     if gone:
@@ -125,17 +125,17 @@ def delete_pod(pod: JsonObject, cause: Cause | None = None) -> Delete:
     return Delete(PODS, metadata["namespace"], metadata["name"], metadata["uid"], cause=cause)
 
 
-def left_over(view: View, kind: str, key: str) -> Iterator[JsonObject]:
+def left_over(view: Lister, kind: str, key: str) -> Iterator[JsonObject]:
     """Pods whose owner is gone.  key: as `owner_key` makes it for them."""
     namespace, name, uid = key.split("/")
     return (pod for pod in view.owned(PODS, uid) if _belongs(pod, kind, namespace, name, uid))
 
 
-def plan_leftover(view: View, kind: str, key: str) -> Plan:
+def plan_leftover(view: Lister, kind: str, key: str) -> ReconcileResult:
     """The owner is gone: its pods go."""
     left = (pod for pod in left_over(view, kind, key) if not terminating(pod))
     cause = owner_gone(kind, key)
-    return Plan(tuple(delete_pod(pod, cause) for pod in islice(left, BURST)))
+    return ReconcileResult(tuple(delete_pod(pod, cause) for pod in islice(left, BURST)))
 
 
 def owner_gone(kind: str, key: str) -> Cause:
@@ -145,7 +145,7 @@ def owner_gone(kind: str, key: str) -> Cause:
     return Cause(f"{kind.lower()}-controller", "OwnerGone", f"{kind} {name}, which owned it, has gone", owner)
 
 
-def terminating_namespace(view: View, namespace: str) -> bool:
+def terminating_namespace(view: Lister, namespace: str) -> bool:
     """Nothing can be created any more in a namespace that is being deleted; what is there goes anyway."""
     found = view.get(NAMESPACES, "", namespace)
     return found is not None and "deletionTimestamp" in found["metadata"]

@@ -18,7 +18,7 @@ from kube32_sim.api.pod_state import finished, terminating
 from kube32_sim.causes import Cause, Ref
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.clock import rfc3339
-from kube32_sim.runtime.actions import Action, Delete, Loop, Patch, Plan, View
+from kube32_sim.runtime.actions import Action, Controller, Delete, Lister, Patch, ReconcileResult
 
 JsonObject = dict[str, Any]
 
@@ -31,14 +31,14 @@ MOST_FINISHED = 12_500
 REASON, MESSAGE = "DeletionByPodGC", "PodGC: node no longer exists"
 
 
-def plan_orphans(pods: Iterable[JsonObject], gone_since: float, now: float) -> Plan:
+def plan_orphans(pods: Iterable[JsonObject], gone_since: float, now: float) -> ReconcileResult:
     """Pods bound to a node that has been gone since a moment (seconds since 1970)."""
     due = gone_since + QUARANTINE
     bound = list(pods)
     if not bound:
-        return Plan()
+        return ReconcileResult()
     if now < due:
-        return Plan((), due)
+        return ReconcileResult((), due)
     actions: list[Action] = []
     for pod in bound:
         if not finished(pod):
@@ -46,7 +46,7 @@ def plan_orphans(pods: Iterable[JsonObject], gone_since: float, now: float) -> P
         if not _removed(pod):
             node = pod["spec"]["nodeName"]
             actions.append(_remove(pod, "NodeGone", f"its node {node} does not exist any more", Ref("Node", "", node)))
-    return Plan(tuple(actions))
+    return ReconcileResult(tuple(actions))
 
 
 def _removed(pod: JsonObject) -> bool:
@@ -68,22 +68,22 @@ def _remove(pod: JsonObject, reason: str, message: str, about: Ref | None = None
     return Delete(PODS, metadata["namespace"], metadata["name"], metadata["uid"], grace_period_seconds=0, cause=cause)
 
 
-def plan_unscheduled(pod: JsonObject | None) -> Plan:
+def plan_unscheduled(pod: JsonObject | None) -> ReconcileResult:
     """A pod that is being deleted and that no kubelet has."""
     if pod is None or not terminating(pod) or _removed(pod) or pod["spec"].get("nodeName"):
-        return Plan()
-    return Plan((_remove(pod, "NeverBound", "it was being deleted, and no kubelet has it"),))
+        return ReconcileResult()
+    return ReconcileResult((_remove(pod, "NeverBound", "it was being deleted, and no kubelet has it"),))
 
 
-def plan_finished(pods: Sequence[JsonObject], most: int = MOST_FINISHED) -> Plan:
+def plan_finished(pods: Sequence[JsonObject], most: int = MOST_FINISHED) -> ReconcileResult:
     """Finished pods beyond a number; evicted ones go first, then the oldest."""
     done = [pod for pod in pods if finished(pod) and not terminating(pod)]
     done.sort(key=lambda pod: (pod["status"].get("reason") != "Evicted", created(pod), pod["metadata"]["name"]))
     why = f"it has ended, and there are more than {most} ended pods"
-    return Plan(tuple(_remove(pod, "TooManyEnded", why) for pod in done[: max(0, len(done) - most)]))
+    return ReconcileResult(tuple(_remove(pod, "TooManyEnded", why) for pod in done[: max(0, len(done) - most)]))
 
 
-class PodGarbageCollector(Loop):
+class PodGarbageCollector(Controller):
     name = "pod-garbage-collector"
     watches = (PODS, NODES)
 
@@ -93,13 +93,13 @@ class PodGarbageCollector(Loop):
         """Nodes that pods name and that are not there, since when."""
         self._finished: set[tuple[str, str]] = set()
 
-    def keys(self, resource: Resource, obj: JsonObject, view: View) -> Iterable[str]:
+    def keys(self, resource: Resource, obj: JsonObject, view: Lister) -> Iterable[str]:
         metadata = obj["metadata"]
         if resource == NODES:
             return (f"node/{metadata['name']}",)
         return self._pod_keys(obj, view.get(PODS, metadata["namespace"], metadata["name"]), view)
 
-    def _pod_keys(self, obj: JsonObject, current: JsonObject | None, view: View) -> Iterable[str]:
+    def _pod_keys(self, obj: JsonObject, current: JsonObject | None, view: Lister) -> Iterable[str]:
         namespace, name = obj["metadata"]["namespace"], obj["metadata"]["name"]
         if current is None or not finished(current):
             self._finished.discard((namespace, name))
@@ -118,7 +118,7 @@ class PodGarbageCollector(Loop):
         elif not node and terminating(current):
             yield f"pod/{namespace}/{name}"
 
-    def plan(self, key: str, view: View, now: float) -> Plan:
+    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
         kind, _, rest = key.partition("/")
         if kind == "finished":
             return plan_finished(view.list(PODS), self._most)
@@ -127,9 +127,9 @@ class PodGarbageCollector(Loop):
             return plan_unscheduled(view.get(PODS, namespace, name))
         if view.get(NODES, "", rest) is not None:
             self._gone.pop(rest, None)
-            return Plan()
+            return ReconcileResult()
         since = self._gone[rest] = min(now, self._gone.get(rest, now))  # the clock may have been set back
         plan = plan_orphans(view.by_field(PODS, "spec.nodeName", rest), since, now)
-        if plan == Plan():
+        if plan == ReconcileResult():
             self._gone.pop(rest, None)
         return plan

@@ -13,7 +13,7 @@ from kube32_controllers.source import AllTypes
 from kube32_sim.api.admission.usage import counted_in, hard_limits, share, total
 from kube32_sim.api.resources import ResourceTable
 from kube32_sim.client import Resource
-from kube32_sim.runtime.actions import Plan, SweepingLoop, Update, View
+from kube32_sim.runtime.actions import Lister, ReconcileResult, SweepingLoop, Update
 from kube32_sim.runtime.view import Store
 
 JsonObject = dict[str, Any]
@@ -33,7 +33,7 @@ def counted_types(quota: JsonObject) -> dict[Storage, list[str]]:
     return found
 
 
-def plan_quota(quota: JsonObject, objects: Mapping[Storage, Sequence[JsonObject]]) -> Plan:
+def plan_quota(quota: JsonObject, objects: Mapping[Storage, Sequence[JsonObject]]) -> ReconcileResult:
     """objects: those of the namespace, of the types that the quota counts; types that are not served are missing."""
     used: dict[str, str] = {}
     for storage, names in counted_types(quota).items():
@@ -43,8 +43,8 @@ def plan_quota(quota: JsonObject, objects: Mapping[Storage, Sequence[JsonObject]
     hard = {name: limit.text for name, limit in hard_limits(quota).items()}
     status = {key: value for key, value in (("hard", hard), ("used", used)) if value}
     if status == (quota.get("status") or {}):
-        return Plan()
-    return Plan((Update(QUOTAS, quota["metadata"]["namespace"], {**quota, "status": status}, "status"),))
+        return ReconcileResult()
+    return ReconcileResult((Update(QUOTAS, quota["metadata"]["namespace"], {**quota, "status": status}, "status"),))
 
 
 class ResourceQuotaController(SweepingLoop):
@@ -63,7 +63,7 @@ class ResourceQuotaController(SweepingLoop):
         initial = [self._keep(stored) for stored in store.list(STORAGE)]
         self.source = AllTypes(store, self.keys_of, initial)
 
-    def sweep(self, view: View, now: float) -> Iterator[str | None]:
+    def sweep(self, view: Lister, now: float) -> Iterator[str | None]:
         return self.source.take()
 
     def keys_of(self, event: Any) -> Iterator[str]:
@@ -101,11 +101,11 @@ class ResourceQuotaController(SweepingLoop):
 
         return counted(event.previous) != counted(None if event.type == "DELETED" else event.stored)
 
-    def plan(self, key: str, view: View, now: float) -> Plan:
+    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
         quota = view.get(QUOTAS, namespace, name)
         if quota is None:
-            return Plan()
+            return ReconcileResult()
         served = frozenset(self._table.storages())
         types = [storage for storage in counted_types(quota) if storage in served]
         return plan_quota(quota, {storage: view.list(self._resource(storage), namespace) for storage in types})

@@ -17,7 +17,17 @@ from kube32_controllers.scheduler_figures import pod_request
 from kube32_sim.causes import Cause, Placement, placed
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.clock import rfc3339
-from kube32_sim.runtime.actions import Action, Create, Emit, Patch, Plan, SweepingLoop, Update, View, reference
+from kube32_sim.runtime.actions import (
+    Action,
+    Create,
+    Emit,
+    Lister,
+    Patch,
+    ReconcileResult,
+    SweepingLoop,
+    Update,
+    reference,
+)
 
 JsonObject = dict[str, Any]
 
@@ -188,7 +198,7 @@ class Scheduler(SweepingLoop):
         """A heartbeat matters where it makes the report of a node newer than its pods, and somebody waits."""
         return bool(self.cache.waiting) and self.cache.position != self._swept
 
-    def sweep(self, view: View, now: float) -> Iterator[str | None]:
+    def sweep(self, view: Lister, now: float) -> Iterator[str | None]:
         """The unbound pods about which there is something new, those that now fit in the order of their creation.
 
         Computed as the pass goes on, so that each sees the bindings before it; None wherever others may run.
@@ -224,25 +234,25 @@ class Scheduler(SweepingLoop):
             self._told = refused[-1].order
         return [pod.key for pod in refused]
 
-    def plan(self, key: str, view: View, now: float) -> Plan:
+    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
         record = self.cache.waiting.get(key)
         namespace, _, name = key.partition("/")
         pod = view.get(PODS, namespace, name)
         if record is None or pod is None or pod["metadata"].get("uid", "") != record.uid:
-            return Plan()
+            return ReconcileResult()
         decision = self._decide(record)
         if decision.node is not None:
-            return Plan(bind_actions(pod, decision.node, decision.placement(self.cache.second())))
+            return ReconcileResult(bind_actions(pod, decision.node, decision.placement(self.cache.second())))
         tries = self._tries[record.attempt] = self._tries.get(record.attempt, 0) + 1
         again = now + retry_period(tries, len(self.cache.waiting), self._interval)
         if self._left and record.order == self._told:
             again = now + self._interval
-        return Plan(self._refuse(pod, decision, view, rfc3339(now)), again)
+        return ReconcileResult(self._refuse(pod, decision, view, rfc3339(now)), again)
 
     # what another profile does otherwise
 
     def _decide(self, record: PodRecord) -> Decision:
         return self.cache.decide(record.request)
 
-    def _refuse(self, pod: JsonObject, decision: Decision, view: View, now: str) -> tuple[Action, ...]:
+    def _refuse(self, pod: JsonObject, decision: Decision, view: Lister, now: str) -> tuple[Action, ...]:
         return refuse_actions(pod, decision.message, now)

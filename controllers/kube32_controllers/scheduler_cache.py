@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from itertools import count
 from typing import Any, Protocol
 
-from kube32_controllers.scheduler_figures import node_figures, pod_request
+from kube32_controllers.scheduler_figures import node_resources, pod_request
 from kube32_sim.api.node_state import reports_free
 from kube32_sim.api.pod_state import SCHEDULER_NAMES, finished, is_unsettled
 from kube32_sim.causes import Placement
@@ -195,7 +195,7 @@ class SchedulerCache:
     # nodes
 
     def put_node(self, obj: JsonObject, revision: int) -> None:
-        node = node_figures(obj)
+        node = node_resources(obj)
         is_board = reports_free(obj)
         if not is_board or self._is_older(node.name, revision):  # An older revision means a rolled-back write.
             self._forget_report(node.name)

@@ -125,7 +125,7 @@ def _barred(node: JsonObject) -> str:
     return NOT_READY
 
 
-def node_figures(node: JsonObject) -> Node:
+def node_resources(node: JsonObject) -> Node:
     """The record of a Node object, with nothing subtracted yet.  Taints and zones mean nothing in this profile."""
     metadata, status = node["metadata"], node.get("status") or {}
     labels = metadata.get("labels") or {}

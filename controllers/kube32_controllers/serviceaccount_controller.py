@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from kube32_sim.client import NAMESPACES, Resource
-from kube32_sim.runtime.actions import Create, Loop, Plan, View
+from kube32_sim.runtime.actions import Controller, Create, Lister, ReconcileResult
 
 JsonObject = dict[str, Any]
 
@@ -14,24 +14,24 @@ SERVICE_ACCOUNTS = Resource("", "v1", "serviceaccounts")
 DEFAULT = "default"
 
 
-def plan_service_account(namespace: JsonObject | None, account: JsonObject | None) -> Plan:
+def plan_service_account(namespace: JsonObject | None, account: JsonObject | None) -> ReconcileResult:
     """namespace and its `default` ServiceAccount, None where they are not there."""
     if namespace is None or account is not None or "deletionTimestamp" in namespace["metadata"]:
-        return Plan()
+        return ReconcileResult()
     name = namespace["metadata"]["name"]
     obj = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": DEFAULT, "namespace": name}}
-    return Plan((Create(SERVICE_ACCOUNTS, name, obj),))
+    return ReconcileResult((Create(SERVICE_ACCOUNTS, name, obj),))
 
 
-class ServiceAccountController(Loop):
+class ServiceAccountController(Controller):
     name = "serviceaccount"
     watches = (NAMESPACES, SERVICE_ACCOUNTS)
 
-    def keys(self, resource: Resource, obj: JsonObject, view: View) -> Iterable[str]:
+    def keys(self, resource: Resource, obj: JsonObject, view: Lister) -> Iterable[str]:
         metadata = obj["metadata"]
         if resource == NAMESPACES:
             return (metadata["name"],)
         return (metadata["namespace"],) if metadata["name"] == DEFAULT else ()
 
-    def plan(self, key: str, view: View, now: float) -> Plan:
+    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
         return plan_service_account(view.get(NAMESPACES, "", key), view.get(SERVICE_ACCOUNTS, key, DEFAULT))

@@ -12,7 +12,7 @@ from typing import Any
 from kube32_controllers.serviceaccount_controller import SERVICE_ACCOUNTS
 from kube32_sim.api.account_tokens import OF_THIS_PROCESS, SigningKey, legacy_claims, signed
 from kube32_sim.client import Resource
-from kube32_sim.runtime.actions import Delete, Loop, Patch, Plan, View
+from kube32_sim.runtime.actions import Controller, Delete, Lister, Patch, ReconcileResult
 
 JsonObject = dict[str, Any]
 
@@ -23,23 +23,23 @@ NAME, UID = "kubernetes.io/service-account.name", "kubernetes.io/service-account
 
 def plan_token(
     secret: JsonObject | None, account: JsonObject | None, ca: str, key: SigningKey = OF_THIS_PROCESS
-) -> Plan:
+) -> ReconcileResult:
     """secret and the ServiceAccount that it names, None where they are not there.  ca: of the server, PEM or ""."""
     if secret is None or secret.get("type") != TYPE or "deletionTimestamp" in secret["metadata"]:
-        return Plan()
+        return ReconcileResult()
     metadata = secret["metadata"]
     known = metadata["annotations"].get(UID, "")
     if account is None or known not in ("", account["metadata"]["uid"]):
-        return Plan((Delete(SECRETS, metadata["namespace"], metadata["name"], metadata["uid"]),))
+        return ReconcileResult((Delete(SECRETS, metadata["namespace"], metadata["name"], metadata["uid"]),))
     wanted = {"namespace": _base64(metadata["namespace"]), **({"ca.crt": _base64(ca)} if ca else {})}
     has = secret.get("data") or {}
     data = {key: value for key, value in wanted.items() if has.get(key) != value}
     if not has.get("token"):
         data["token"] = _base64(signed(legacy_claims(account["metadata"], metadata["name"]), key))
     if not data and known:
-        return Plan()
+        return ReconcileResult()
     patch = {"metadata": {"annotations": {UID: account["metadata"]["uid"]}}, "data": data}
-    return Plan((Patch(SECRETS, metadata["namespace"], metadata["name"], patch),))
+    return ReconcileResult((Patch(SECRETS, metadata["namespace"], metadata["name"], patch),))
 
 
 def _base64(text: str) -> str:
@@ -51,7 +51,7 @@ def _account_of(secret: JsonObject) -> str:
     return name
 
 
-class ServiceAccountTokenController(Loop):
+class ServiceAccountTokenController(Controller):
     """Populates ServiceAccount token Secrets.
 
     ca: the certificate by which clients know the server, PEM; "" for none.
@@ -66,7 +66,7 @@ class ServiceAccountTokenController(Loop):
         self._ca = ca
         self._key = key
 
-    def keys(self, resource: Resource, obj: JsonObject, view: View) -> Iterable[str]:
+    def keys(self, resource: Resource, obj: JsonObject, view: Lister) -> Iterable[str]:
         metadata = obj["metadata"]
         if resource == SECRETS:
             return (f"{metadata['namespace']}/{metadata['name']}",) if obj.get("type") == TYPE else ()
@@ -77,7 +77,7 @@ class ServiceAccountTokenController(Loop):
             if secret.get("type") == TYPE and _account_of(secret) == metadata["name"]
         ]
 
-    def plan(self, key: str, view: View, now: float) -> Plan:
+    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
         secret = view.get(SECRETS, namespace, name)
         account = view.get(SERVICE_ACCOUNTS, namespace, _account_of(secret)) if secret is not None else None

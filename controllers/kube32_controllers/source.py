@@ -10,13 +10,13 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 from kube32_sim.client import Resource
-from kube32_sim.runtime.view import Event, Store, StoreView
+from kube32_sim.runtime.view import Event, Store, StoreLister
 
 STRIDE = 16
 """Keys handed out before others get their turn."""
 
 
-class AllTypes(StoreView):
+class AllTypes(StoreLister):
     def __init__(self, store: Store, concerned: Callable[[Any], Iterable[str]], initial: Iterable[str]) -> None:
         """concerned(event) -> keys, called inside the write, so cheap; initial: keys of the first pass."""
         super().__init__(store)

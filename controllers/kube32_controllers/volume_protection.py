@@ -16,7 +16,7 @@ from typing import Any
 
 from kube32_sim.api.pod_state import terminating
 from kube32_sim.client import PODS, Resource
-from kube32_sim.runtime.actions import Loop, Patch, Plan, View
+from kube32_sim.runtime.actions import Controller, Lister, Patch, ReconcileResult
 
 JsonObject = dict[str, Any]
 
@@ -35,11 +35,11 @@ def _held(resource: Resource, obj: JsonObject | None) -> bool:
     return obj is not None and terminating(obj) and _FINALIZERS[resource] in obj["metadata"].get("finalizers", ())
 
 
-def _release(resource: Resource, obj: JsonObject) -> Plan:
+def _release(resource: Resource, obj: JsonObject) -> ReconcileResult:
     metadata = obj["metadata"]
     others = [each for each in metadata["finalizers"] if each != _FINALIZERS[resource]]
     told = {"uid": metadata["uid"], "resourceVersion": metadata["resourceVersion"], "finalizers": others}
-    return Plan((Patch(resource, metadata.get("namespace", ""), metadata["name"], {"metadata": told}),))
+    return ReconcileResult((Patch(resource, metadata.get("namespace", ""), metadata["name"], {"metadata": told}),))
 
 
 def claims_of(pod: JsonObject) -> Iterable[str]:
@@ -51,19 +51,19 @@ def claims_of(pod: JsonObject) -> Iterable[str]:
             yield f"{pod['metadata']['name']}-{volume['name']}"
 
 
-def plan_claim(claim: JsonObject | None, pods: Iterable[JsonObject]) -> Plan:
+def plan_claim(claim: JsonObject | None, pods: Iterable[JsonObject]) -> ReconcileResult:
     """claim; pods of its namespace.  A pod without a node does not count: no kubelet starts it with such a claim."""
     if claim is None or not _held(CLAIMS, claim):
-        return Plan()
+        return ReconcileResult()
     name = claim["metadata"]["name"]
     used = any(pod["spec"].get("nodeName") and name in claims_of(pod) for pod in pods)
-    return Plan() if used else _release(CLAIMS, claim)
+    return ReconcileResult() if used else _release(CLAIMS, claim)
 
 
-def plan_volume(volume: JsonObject | None) -> Plan:
+def plan_volume(volume: JsonObject | None) -> ReconcileResult:
     """A PersistentVolume."""
     if volume is None or not _held(VOLUMES, volume) or (volume.get("status") or {}).get("phase") == "Bound":
-        return Plan()
+        return ReconcileResult()
     return _release(VOLUMES, volume)
 
 
@@ -73,19 +73,19 @@ def class_named(obj: JsonObject) -> str:
     return obj["spec"].get("volumeAttributesClassName") or status.get("currentVolumeAttributesClassName") or ""
 
 
-def plan_class(found: JsonObject | None, users: Iterable[JsonObject]) -> Plan:
+def plan_class(found: JsonObject | None, users: Iterable[JsonObject]) -> ReconcileResult:
     """A VolumeAttributesClass; all claims and volumes."""
     if found is None or not _held(CLASSES, found):
-        return Plan()
+        return ReconcileResult()
     name = found["metadata"]["name"]
-    return Plan() if any(class_named(each) == name for each in users) else _release(CLASSES, found)
+    return ReconcileResult() if any(class_named(each) == name for each in users) else _release(CLASSES, found)
 
 
-class VolumeProtection(Loop):
+class VolumeProtection(Controller):
     name = "volume-protection"
     watches = (CLAIMS, VOLUMES, CLASSES, PODS)
 
-    def keys(self, resource: Resource, obj: JsonObject, view: View) -> Iterable[str]:
+    def keys(self, resource: Resource, obj: JsonObject, view: Lister) -> Iterable[str]:
         metadata = obj["metadata"]
         if resource == PODS:
             names = list(claims_of(obj))
@@ -102,7 +102,7 @@ class VolumeProtection(Loop):
             if class_named(obj):
                 yield f"class/{class_named(obj)}"
 
-    def plan(self, key: str, view: View, now: float) -> Plan:
+    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
         kind, _, rest = key.partition("/")
         if kind == "claim":
             namespace, _, name = rest.partition("/")

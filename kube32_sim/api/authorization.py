@@ -55,7 +55,7 @@ class Rules(NamedTuple):
     error: str = ""
 
 
-class Held(NamedTuple):
+class ResolvedRules(NamedTuple):
     """Rules (PolicyRule objects) that somebody holds by one binding, or what went wrong with it.
 
     source: the binding, as reasons describe it.  role: kind, namespace and name.
@@ -67,10 +67,10 @@ class Held(NamedTuple):
     failure: str = ""
 
 
-class Holdings(Protocol):
+class RuleResolver(Protocol):
     """Who holds what by roles."""
 
-    def held(self, user: User, namespace: str) -> Iterator[Held]:
+    def held(self, user: User, namespace: str) -> Iterator[ResolvedRules]:
         """By each binding that applies, in order: ClusterRoleBindings by name, then RoleBindings of the namespace."""
 
     def role_rules(self, kind: str, namespace: str, name: str) -> tuple[Sequence[JsonObject], str]:
@@ -81,7 +81,7 @@ class Authorizer(Protocol):
     """Decides, and can tell of everything that somebody may do."""
 
     @property
-    def holdings(self) -> Holdings:
+    def holdings(self) -> RuleResolver:
         """By what it is decided who may hand out which permissions."""
 
     def decide(self, user: User, attributes: Attributes) -> Decision: ...
@@ -89,17 +89,17 @@ class Authorizer(Protocol):
     def rules(self, user: User, namespace: str) -> Rules: ...
 
 
-class NoHoldings:
+class EmptyRuleResolver:
     """Where roles decide nothing."""
 
-    def held(self, user: User, namespace: str) -> Iterator[Held]:
+    def held(self, user: User, namespace: str) -> Iterator[ResolvedRules]:
         return iter(())
 
     def role_rules(self, kind: str, namespace: str, name: str) -> tuple[Sequence[JsonObject], str]:
         return (), ""
 
 
-NO_HOLDINGS = NoHoldings()
+NO_HOLDINGS = EmptyRuleResolver()
 
 
 EVERYTHING = Rules(
@@ -168,7 +168,7 @@ class Chain:
     def __init__(self, authorizers: Sequence[Authorizer]) -> None:
         self._authorizers = tuple(authorizers)
         found = [each.holdings for each in authorizers if each.holdings is not NO_HOLDINGS]
-        self.holdings: Holdings = found[0] if found else NO_HOLDINGS
+        self.holdings: RuleResolver = found[0] if found else NO_HOLDINGS
 
     def decide(self, user: User, attributes: Attributes) -> Decision:
         if MASTERS in user.groups:

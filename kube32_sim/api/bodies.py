@@ -13,7 +13,7 @@ from typing import Any
 from kube32_sim.api import groupkinds, jsontext, schema, strictness
 from kube32_sim.api.confidential import REDACTED, is_confidential, without_values
 from kube32_sim.api.customs.decoding import decode_custom
-from kube32_sim.api.decode import DecodeError, Unexact, cannot_be_handled, decode_value
+from kube32_sim.api.decode import DecodeError, InexactNumberError, cannot_be_handled, decode_value
 from kube32_sim.api.decode.diagnose import describe
 from kube32_sim.api.errors import ApiError, bad_request
 from kube32_sim.api.patching import Patcher
@@ -57,7 +57,7 @@ def decode_body(data: bytes, media: str, row: ResourceType, field_validation: st
     """
     try:
         body = _read(data, media, (row.api_version, row.kind))
-    except _Unreadable as error:
+    except _UnreadableBodyError as error:
         raise _unrecognized(data, row, str(error)) from None
     try:
         _check_type(body, row)
@@ -78,7 +78,7 @@ def decode_plain(data: bytes, media: str) -> JsonObject:
     """The JSON object that the body of a delete holds, of whatever kind and content; raises ApiError 400."""
     try:
         body = _read(data, media, ("v1", "DeleteOptions"))
-    except _Unreadable as error:
+    except _UnreadableBodyError as error:
         raise bad_request(str(error)) from None
     named = {"apiVersion": body.api_version, "kind": body.kind}
     return {**{name: text for name, text in named.items() if text}, **body.value}
@@ -97,7 +97,7 @@ class _Body:
     repeated: list[str] = field(default_factory=list)
 
 
-class _Unreadable(ValueError):
+class _UnreadableBodyError(ValueError):
     """A body that is no object with a version and a kind; the message is upstream's."""
 
 
@@ -110,7 +110,7 @@ def _read(data: bytes, media: str, named: tuple[str, str]) -> _Body:
         body.api_version = _type_text(body.value, "apiVersion")
         body.kind = _type_text(body.value, "kind")
     except jsontext.JsonError as error:
-        raise _Unreadable(f"couldn't get version/kind; json parse error: {error}") from None
+        raise _UnreadableBodyError(f"couldn't get version/kind; json parse error: {error}") from None
     return body
 
 
@@ -128,7 +128,7 @@ def _read_yaml(data: bytes) -> _Body:
     try:
         value, repeated = yamltext.loads(data)
     except yamltext.YamlError as error:
-        raise _Unreadable(str(error)) from None
+        raise _UnreadableBodyError(str(error)) from None
     jsontext.check_extent(value)
     return _Body(data, _object(value), exact=True, repeated=repeated)
 
@@ -215,7 +215,7 @@ def _decoded(body: _Body, row: ResourceType) -> tuple[JsonObject, list[str]]:
         return decode_custom(body.value, body.kind, row)
     try:
         return decode_value(body.value, row.schema, exact=not body.exact)
-    except Unexact:
+    except InexactNumberError:
         body.value = jsontext.loads_exact(body.data)
         body.value.pop("apiVersion", None)
         body.value.pop("kind", None)

@@ -41,7 +41,7 @@ class FieldError:
         return f"{self.field}: {self.message}" if self.field else self.message
 
 
-class _TooMany(Exception):
+class _TooManyCausesError(Exception):
     """More failures than anybody reads."""
 
 
@@ -56,7 +56,7 @@ class _Noticed:
         self.failures.append(failure)
         self.text += len(failure.field) + len(failure.message)
         if len(self.failures) >= MOST_FAILURES or self.text >= MOST_FAILURE_TEXT:
-            raise _TooMany
+            raise _TooManyCausesError
 
 
 _noticed: ContextVar[_Noticed | None] = ContextVar("noticed", default=None)
@@ -68,7 +68,7 @@ def failures_of(validate: Callable[[], list[FieldError]]) -> list[FieldError]:
     token = _noticed.set(noticed)
     try:
         return validate()
-    except _TooMany:
+    except _TooManyCausesError:
         pass
     finally:
         _noticed.reset(token)

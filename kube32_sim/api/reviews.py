@@ -45,7 +45,7 @@ class TokenAuthenticator(Protocol):
         """None for a token that nobody here has made.  audiences: for whom it has to be; none: for the API server."""
 
 
-class Asking(NamedTuple):
+class ReviewContext(NamedTuple):
     """Who asks and when (RFC 3339), and who knows the answers."""
 
     user: User
@@ -54,7 +54,7 @@ class Asking(NamedTuple):
     tokens: TokenAuthenticator
 
 
-def review(row: ResourceType, obj: JsonObject, asking: Asking) -> JsonObject:
+def review(row: ResourceType, obj: JsonObject, asking: ReviewContext) -> JsonObject:
     """A decoded review object with its status, apiVersion and kind; raises ApiError 400, 405 and 422."""
     if row.kind not in _ANSWERS:
         raise method_not_allowed()
@@ -64,22 +64,22 @@ def review(row: ResourceType, obj: JsonObject, asking: Asking) -> JsonObject:
     return {"kind": row.kind, "apiVersion": row.api_version, **answered}
 
 
-def _self_subject_review(obj: JsonObject, asking: Asking) -> JsonObject:
+def _self_subject_review(obj: JsonObject, asking: ReviewContext) -> JsonObject:
     obj["metadata"] = {"creationTimestamp": asking.now}
     return {"userInfo": asking.user.info()}
 
 
-def _self_access(obj: JsonObject, asking: Asking) -> JsonObject:
+def _self_access(obj: JsonObject, asking: ReviewContext) -> JsonObject:
     _refuse(access.self_access_errors(obj))
     return _decision(obj["spec"], asking.user, asking)
 
 
-def _subject_access(obj: JsonObject, asking: Asking) -> JsonObject:
+def _subject_access(obj: JsonObject, asking: ReviewContext) -> JsonObject:
     _refuse(access.subject_access_errors(obj))
     return _decision(obj["spec"], _subject(obj["spec"]), asking)
 
 
-def _local_access(obj: JsonObject, asking: Asking) -> JsonObject:
+def _local_access(obj: JsonObject, asking: ReviewContext) -> JsonObject:
     _refuse(access.local_access_errors(obj))
     return _decision(obj["spec"], _subject(obj["spec"]), asking)
 
@@ -102,7 +102,7 @@ def _attributes(spec: JsonObject) -> Attributes:
     return Attributes(**{name: asked.get(name, "") for name in names})
 
 
-def _decision(spec: JsonObject, user: User, asking: Asking) -> JsonObject:
+def _decision(spec: JsonObject, user: User, asking: ReviewContext) -> JsonObject:
     decision = asking.authorizer.decide(user, _attributes(spec))
     status: JsonObject = {"allowed": decision.allowed}
     if decision.reason:
@@ -110,7 +110,7 @@ def _decision(spec: JsonObject, user: User, asking: Asking) -> JsonObject:
     return status
 
 
-def _self_rules(obj: JsonObject, asking: Asking) -> JsonObject:
+def _self_rules(obj: JsonObject, asking: ReviewContext) -> JsonObject:
     namespace = (obj.get("spec") or {}).get("namespace")
     if not namespace:
         raise bad_request("no namespace on request")
@@ -125,7 +125,7 @@ def _self_rules(obj: JsonObject, asking: Asking) -> JsonObject:
     return status
 
 
-def _token_review(obj: JsonObject, asking: Asking) -> JsonObject:
+def _token_review(obj: JsonObject, asking: ReviewContext) -> JsonObject:
     spec = obj.get("spec") or {}
     token = spec.get("token", "")
     if not token:
@@ -137,7 +137,7 @@ def _token_review(obj: JsonObject, asking: Asking) -> JsonObject:
     return {"authenticated": True, "user": known.user.info(), "audiences": list(known.audiences)}
 
 
-_ANSWERS: dict[str, Callable[[JsonObject, Asking], JsonObject]] = {
+_ANSWERS: dict[str, Callable[[JsonObject, ReviewContext], JsonObject]] = {
     "SelfSubjectReview": _self_subject_review,
     "SelfSubjectAccessReview": _self_access,
     "SubjectAccessReview": _subject_access,

@@ -26,7 +26,7 @@ from kube32_sim.blocking.telling import moment, of_event, section
 from kube32_sim.blocking.waiting import Running, Wait, in_real_time
 from kube32_sim.client import EVENTS, NODES
 from kube32_sim.local_client import LocalClient
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 
 JsonObject = dict[str, Any]
 Objects = list[JsonObject]
@@ -36,7 +36,7 @@ MANAGER = "kube32-test"
 log = logging.getLogger("kube32_sim")
 
 
-class Acts:
+class ClusterOperations:
     def __init__(self, cluster: Running) -> None:
         self.cluster = cluster
 
@@ -45,7 +45,7 @@ class Acts:
         return self.cluster.client.of(MANAGER)
 
     async def _rested(self) -> None:
-        await self.cluster.clock.rested()
+        await self.cluster.clock.wait_until_idle()
 
     def _named(self, reference: str, namespace: str) -> Reference:
         return read_named(self.cluster.registry.table, reference, namespace)
@@ -105,7 +105,7 @@ class Acts:
         if not isinstance(name, str):
             raise ValueError(f"{row.kind}: metadata.name is missing; create makes names of generateName")
         place = self._place(obj, namespace) if row.namespaced else ""
-        asked = Asked(row, place, name, manager=MANAGER)
+        asked = WriteRequest(row, place, name, manager=MANAGER)
         await self._rested()
         configuration = Configuration(orjson.dumps(obj), row, strictness.STRICT)
         result = await self.cluster.registry.apply(asked, configuration, force=True)

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from kube32_sim.api.errors import ApiError
-from kube32_sim.blocking.acting import Acts
+from kube32_sim.blocking.acting import ClusterOperations
 from kube32_sim.blocking.loop import BackgroundLoop, lease, release
 from kube32_sim.blocking.waiting import Running
 from kube32_sim.kubeconfig import full_path, write_kubeconfig
@@ -28,7 +28,7 @@ ANSWERS = (AssertionError, TimeoutError, ApiError, ValueError)
 
 
 def _blocking(
-    act: Callable[Concatenate[Acts, P], Coroutine[Any, Any, T]],
+    act: Callable[Concatenate[ClusterOperations, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[BlockingCluster, P], T]:
     @wraps(act)
     def method(self: BlockingCluster, *args: P.args, **kwargs: P.kwargs) -> T:
@@ -42,7 +42,7 @@ def _blocking(
 
 
 def _elsewhere(
-    act: Callable[Concatenate[Acts, P], Coroutine[Any, Any, T]],
+    act: Callable[Concatenate[ClusterOperations, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[AsyncCluster, P], Coroutine[Any, Any, T]]:
     @wraps(act)
     async def method(self: AsyncCluster, *args: P.args, **kwargs: P.kwargs) -> T:
@@ -86,7 +86,7 @@ class BlockingClient:
 class AsyncCluster:
     """The methods of `BlockingCluster` for an event loop of asyncio that must go on meanwhile."""
 
-    def __init__(self, acts: Acts, loop: BackgroundLoop) -> None:
+    def __init__(self, acts: ClusterOperations, loop: BackgroundLoop) -> None:
         self.acts, self._loop = acts, loop
 
     async def run(self, work: Coroutine[Any, Any, T]) -> T:
@@ -98,20 +98,20 @@ class AsyncCluster:
             raise RuntimeError("this event loop is not asyncio's: use the methods without aio, in a thread") from None
         return await asyncio.wrap_future(self._loop.submit(work))
 
-    settle = _elsewhere(Acts.settle)
-    advance = _elsewhere(Acts.advance)
-    get = _elsewhere(Acts.get)
-    list = _elsewhere(Acts.list)
-    create = _elsewhere(Acts.create)
-    apply = _elsewhere(Acts.apply)
-    patch = _elsewhere(Acts.patch)
-    delete = _elsewhere(Acts.delete)
-    events = _elsewhere(Acts.events)
-    fault = _elsewhere(Acts.fault)
-    heal = _elsewhere(Acts.heal)
-    wait_for = _elsewhere(Acts.wait_for)
-    wait_for_watch = _elsewhere(Acts.wait_for_watch)
-    assert_object = _elsewhere(Acts.assert_object)
+    settle = _elsewhere(ClusterOperations.settle)
+    advance = _elsewhere(ClusterOperations.advance)
+    get = _elsewhere(ClusterOperations.get)
+    list = _elsewhere(ClusterOperations.list)
+    create = _elsewhere(ClusterOperations.create)
+    apply = _elsewhere(ClusterOperations.apply)
+    patch = _elsewhere(ClusterOperations.patch)
+    delete = _elsewhere(ClusterOperations.delete)
+    events = _elsewhere(ClusterOperations.events)
+    fault = _elsewhere(ClusterOperations.fault)
+    heal = _elsewhere(ClusterOperations.heal)
+    wait_for = _elsewhere(ClusterOperations.wait_for)
+    wait_for_watch = _elsewhere(ClusterOperations.wait_for_watch)
+    assert_object = _elsewhere(ClusterOperations.assert_object)
 
 
 class BlockingCluster:
@@ -125,7 +125,7 @@ class BlockingCluster:
     def __init__(self, cluster: Running) -> None:
         """Start it; raises what `Cluster.start` raises, and leaves nothing running."""
         self.cluster = cluster
-        self.acts = Acts(cluster)
+        self.acts = ClusterOperations(cluster)
         self._folder: str | None = None
         self._closed = False
         self._loop = lease()
@@ -195,20 +195,20 @@ class BlockingCluster:
             write_kubeconfig(Path(folder) / "kubeconfig", self.cluster.access)
         return Path(self._folder) / "kubeconfig"
 
-    settle = _blocking(Acts.settle)
-    advance = _blocking(Acts.advance)
-    get = _blocking(Acts.get)
-    list = _blocking(Acts.list)
-    create = _blocking(Acts.create)
-    apply = _blocking(Acts.apply)
-    patch = _blocking(Acts.patch)
-    delete = _blocking(Acts.delete)
-    events = _blocking(Acts.events)
-    fault = _blocking(Acts.fault)
-    heal = _blocking(Acts.heal)
-    wait_for = _blocking(Acts.wait_for)
-    wait_for_watch = _blocking(Acts.wait_for_watch)
-    assert_object = _blocking(Acts.assert_object)
+    settle = _blocking(ClusterOperations.settle)
+    advance = _blocking(ClusterOperations.advance)
+    get = _blocking(ClusterOperations.get)
+    list = _blocking(ClusterOperations.list)
+    create = _blocking(ClusterOperations.create)
+    apply = _blocking(ClusterOperations.apply)
+    patch = _blocking(ClusterOperations.patch)
+    delete = _blocking(ClusterOperations.delete)
+    events = _blocking(ClusterOperations.events)
+    fault = _blocking(ClusterOperations.fault)
+    heal = _blocking(ClusterOperations.heal)
+    wait_for = _blocking(ClusterOperations.wait_for)
+    wait_for_watch = _blocking(ClusterOperations.wait_for_watch)
+    assert_object = _blocking(ClusterOperations.assert_object)
 
 
 def entered(cluster: Running) -> BlockingCluster:

@@ -51,9 +51,9 @@ class Running(Protocol):
 async def in_real_time(condition: Callable[[], object], seconds: float) -> bool:
     """Whether it comes true within so many seconds of a person's clock."""
     real = RealClock()
-    until = real.steady() + seconds
+    until = real.monotonic() + seconds
     while not condition():
-        if real.steady() >= until:
+        if real.monotonic() >= until:
             return False
         await real.step(real.now() + GLANCE)
     return True
@@ -74,8 +74,8 @@ class Driver:
         if self._clock.mode != VirtualClock.mode or not self._cluster.watchers():
             self._since = None
             return await self._clock.step(until)
-        began, real = self._since = self._since or (self._clock.now(), self._real.steady())
-        may = began + PACE * (self._real.steady() - real)
+        began, real = self._since = self._since or (self._clock.now(), self._real.monotonic())
+        may = began + PACE * (self._real.monotonic() - real)
         if await self._clock.step(min(until, may)):
             return True
         await self._real.step(self._real.now() + GLANCE)

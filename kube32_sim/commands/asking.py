@@ -7,7 +7,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
 
 from kube32_sim.api.errors import ApiError
-from kube32_sim.client import Client, Unreachable
+from kube32_sim.client import Client, UnreachableError
 from kube32_sim.http_client import HttpClient
 from kube32_sim.kubeconfig import Access
 from kube32_sim.options import CommandError
@@ -40,7 +40,7 @@ async def _asked(
     async with HttpClient(access, timeout=timeout) as client:
         try:
             return await work(client)
-        except Unreachable as error:
+        except UnreachableError as error:
             raise CommandError(f"cannot reach the simulator: {error}") from error
         except ApiError as error:
             raise CommandError(in_words(error) or f"{access.server}: {error.message}") from error

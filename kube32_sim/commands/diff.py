@@ -10,7 +10,7 @@ import asyncio
 from pathlib import Path
 
 from kube32_sim.api.errors import ApiError
-from kube32_sim.client import FORKS, Unreachable
+from kube32_sim.client import FORKS, UnreachableError
 from kube32_sim.clock import parse_time
 from kube32_sim.commands.answering import as_document, say
 from kube32_sim.commands.fork import access_of
@@ -62,7 +62,7 @@ async def _fork(name: str, access: Access) -> State:
     async with HttpClient(access, timeout=None) as client:
         try:
             fork = await client.get(FORKS, "", name)
-        except Unreachable as error:
+        except UnreachableError as error:
             raise CommandError(f"{name}: there is no such file, and no simulator to ask for a fork: {error}") from error
         except ApiError as error:
             if error.code != 404:
@@ -86,7 +86,7 @@ async def _read(name: str, access: Access) -> State:
         async with HttpClient(access, timeout=None) as client:
             try:
                 return await of_server(name, client, show)
-            except Unreachable as error:
+            except UnreachableError as error:
                 raise CommandError(f"{name}: cannot reach the server: {error}") from error
             except ApiError as error:
                 where = name if name == access.server else f"{name}: {access.server}"

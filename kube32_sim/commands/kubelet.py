@@ -36,10 +36,10 @@ def _prepare(parsed: argparse.Namespace) -> Callable[[], Coroutine[Any, Any, Non
     servers = find_servers(parsed.server, parsed.kubeconfig, context=parsed.context)
 
     async def work() -> None:
-        from kube32_sim.kubelet.agent import Pace
+        from kube32_sim.kubelet.agent import HeartbeatConfig
         from kube32_sim.kubelet.process import run_boards
 
-        await run_boards(servers, names, board, Pace(lease, report))
+        await run_boards(servers, names, board, HeartbeatConfig(lease, report))
 
     return work
 

@@ -8,15 +8,15 @@ import signal
 import sys
 
 from kube32_sim.api.errors import ApiError
-from kube32_sim.client import Unreachable
+from kube32_sim.client import UnreachableError
 from kube32_sim.clock import RealClock
 from kube32_sim.http_client import HttpClient
 from kube32_sim.ids import Ids
 from kube32_sim.kubeconfig import Access, find_access
 from kube32_sim.options import CommandError
-from kube32_sim.replaying.taking import Taken, Taking
+from kube32_sim.replaying.taking import RecordingClient, Taken
 from kube32_sim.snapshot import files
-from kube32_sim.snapshot.saving import Expired
+from kube32_sim.snapshot.saving import RevisionExpiredError
 from kube32_sim.terminal import tell
 
 
@@ -25,9 +25,9 @@ def run(parsed: argparse.Namespace) -> int:
     access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
     try:
         taken = asyncio.run(_record(access, parsed.file, parsed.lasts))
-    except Unreachable as error:
+    except UnreachableError as error:
         raise CommandError(f"cannot reach the server: {error}") from error
-    except Expired as error:
+    except RevisionExpiredError as error:
         raise CommandError(f"{access.server} forgets what it was faster than it can be read; try again") from error
     except ApiError as error:
         if error.code == 404:
@@ -45,14 +45,14 @@ async def _record(access: Access, file: str, lasts: float | None) -> Taken:
     if sys.platform != "win32":
         for number in (signal.SIGINT, signal.SIGTERM):
             loop.add_signal_handler(number, stopped.set)
-    begun = real.steady()
+    begun = real.monotonic()
 
     def is_over() -> bool:
-        return stopped.is_set() or (lasts is not None and real.steady() - begun >= lasts)
+        return stopped.is_set() or (lasts is not None and real.monotonic() - begun >= lasts)
 
     async with HttpClient(access, timeout=None) as client:
         with files.writing(file) as writer:
-            taking = Taking(client, f"record-{Ids().suffix(10)}", writer.write)
+            taking = RecordingClient(client, f"record-{Ids().suffix(10)}", writer.write)
             await taking.begin()
             for warning in taking.taken.warnings:
                 tell(f"kube32-sim: {warning}")

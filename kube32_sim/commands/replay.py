@@ -17,7 +17,7 @@ from kube32_sim.options import CommandError, OptionError
 from kube32_sim.progress import progress_bar
 from kube32_sim.recording.history import BOUND, Difference, Step, compare
 from kube32_sim.replaying.files import Recording, read, read_steps, step_line
-from kube32_sim.replaying.playing import Played, options_of, play
+from kube32_sim.replaying.playing import ReplayResult, options_of, play
 from kube32_sim.snapshot import files
 from kube32_sim.snapshot import reading as snapshots
 from kube32_sim.terminal import counted, printable, tell
@@ -32,7 +32,7 @@ class Outcome:
     """compared: whether there was anything to compare with.  took: seconds of real time."""
 
     recording: Recording
-    played: Played
+    played: ReplayResult
     differences: Sequence[Difference]
     compared: bool
     took: float
@@ -44,10 +44,10 @@ def run(parsed: argparse.Namespace) -> int:
     expected = read_steps(parsed.golden) if parsed.golden else recording.steps
     options = options_of(recording, **{name: getattr(parsed, name, None) for name in _OPTIONS})
     real = RealClock()
-    begun = real.steady()
+    begun = real.monotonic()
     with progress_bar(len(recording.entries), "requests") as progress:
         played = asyncio.run(play(recording, Cluster(options), speed=parsed.speed, progress=progress))
-    took = real.steady() - begun
+    took = real.monotonic() - begun
     for note in played.notes:
         tell(f"kube32-sim: {note}")
     if parsed.write_golden:

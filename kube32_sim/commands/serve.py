@@ -38,11 +38,11 @@ def _prepare(parsed: argparse.Namespace) -> Callable[[], Coroutine[Any, Any, Non
 
     async def work() -> None:
         from kube32_sim.serving import serve
-        from kube32_sim.storage.interface import StoreError, Unavailable
+        from kube32_sim.storage.interface import StoreError, StoreUnavailableError
 
         try:
             await serve(options)
-        except (StoreError, Unavailable) as error:
+        except (StoreError, StoreUnavailableError) as error:
             raise CommandError(str(error)) from error
         except OSError as error:
             import socket

@@ -10,7 +10,7 @@ import asyncio
 import sys
 
 from kube32_sim.api.errors import ApiError
-from kube32_sim.client import Unreachable
+from kube32_sim.client import UnreachableError
 from kube32_sim.http_client import HttpClient
 from kube32_sim.ids import Ids
 from kube32_sim.kubeconfig import Access, find_access
@@ -19,7 +19,7 @@ from kube32_sim.progress import progress_bar
 from kube32_sim.snapshot import files
 from kube32_sim.snapshot.loading import Loaded, Options, load
 from kube32_sim.snapshot.reading import Objects, read
-from kube32_sim.snapshot.saving import ATTEMPTS, SECRETS, Expired, Saved, Saving, save
+from kube32_sim.snapshot.saving import ATTEMPTS, SECRETS, RevisionExpiredError, Saved, SnapshotSaver, save
 from kube32_sim.terminal import printable, tell
 
 
@@ -29,14 +29,14 @@ def run(parsed: argparse.Namespace) -> int:
     try:
         if parsed.action == "save":
             without = frozenset((SECRETS,)) if parsed.without_secrets else frozenset()
-            _report_saved(asyncio.run(_save(access, parsed.file, Saving, without)), parsed.file)
+            _report_saved(asyncio.run(_save(access, parsed.file, SnapshotSaver, without)), parsed.file)
         else:
             objects = read(parsed.files)
             options = Options(parsed.on_conflict.capitalize(), parsed.strict, parsed.leave_nodes, parsed.dry_run)
             loaded = asyncio.run(_load(access, objects, options))
             _report_loaded(loaded, options)
             _check_any(loaded, objects, options)
-    except Unreachable as error:
+    except UnreachableError as error:
         raise CommandError(f"cannot reach the server: {error}") from error
     except ApiError as error:
         raise CommandError(_refusal(access.server, parsed.action, error)) from error
@@ -51,18 +51,18 @@ def _refusal(server: str, action: str, error: ApiError) -> str:
     return f"{server}: {error.message}"
 
 
-async def _save(access: Access, file: str, reading: type[Saving], without: frozenset) -> Saved:  # type: ignore[type-arg]
+async def _save(access: Access, file: str, reading: type[SnapshotSaver], without: frozenset) -> Saved:  # type: ignore[type-arg]
     async with HttpClient(access, timeout=None) as client:
         for _ in range(ATTEMPTS):
             try:
                 return await _saved(reading(client, without), file)
-            except Expired:
+            except RevisionExpiredError:
                 if files.is_stream(file):
                     break
         raise CommandError(f"{access.server} forgets what it was faster than it can be read; try again when it is calm")
 
 
-async def _saved(saving: Saving, file: str) -> Saved:
+async def _saved(saving: SnapshotSaver, file: str) -> Saved:
     with files.writing(file) as writer, progress_bar(100, "percent of all types") as progress:
         shown = 0
 

@@ -8,13 +8,13 @@ import sys
 from typing import TYPE_CHECKING, Any
 
 from kube32_sim.api.errors import ApiError
-from kube32_sim.client import Unreachable
+from kube32_sim.client import UnreachableError
 from kube32_sim.commands.answering import as_document, check_output, say
 from kube32_sim.http_client import HttpClient
 from kube32_sim.kubeconfig import Access, find_access
 from kube32_sim.options import CommandError
-from kube32_sim.top.following import Following
-from kube32_sim.top.picture import Picture
+from kube32_sim.top.following import ClusterWatcher
+from kube32_sim.top.picture import ClusterCache
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -31,11 +31,11 @@ def run(parsed: argparse.Namespace) -> int:
 async def _work(access: Access, parsed: argparse.Namespace) -> None:
     console = None if parsed.once or parsed.output else _terminal()
     async with HttpClient(access) as client:
-        picture = Picture(parsed.namespace)
-        following = Following(client, picture)
+        picture = ClusterCache(parsed.namespace)
+        following = ClusterWatcher(client, picture)
         try:
             await following.begin()
-        except Unreachable as error:
+        except UnreachableError as error:
             raise CommandError(f"cannot reach the simulator: {error}") from error
         except ApiError as error:
             raise CommandError(f"{access.server}: {error.message}") from error
@@ -57,7 +57,7 @@ def _terminal() -> Console | None:
     return None if console.is_dumb_terminal else console
 
 
-def _rendered(picture: Picture, following: Following, sort: str, output: str) -> str:
+def _rendered(picture: ClusterCache, following: ClusterWatcher, sort: str, output: str) -> str:
     if not output:
         from kube32_sim.top.drawing import plain
 
@@ -65,7 +65,7 @@ def _rendered(picture: Picture, following: Following, sort: str, output: str) ->
     return as_document(_document(picture, following, sort), output)
 
 
-def _document(picture: Picture, following: Following, sort: str) -> dict[str, Any]:
+def _document(picture: ClusterCache, following: ClusterWatcher, sort: str) -> dict[str, Any]:
     """Amounts are bytes, or pieces of what is counted."""
     boards = [
         {

@@ -18,7 +18,7 @@ from kube32_sim.options import CommandError
 from kube32_sim.recording import audit
 from kube32_sim.snapshot.files import STANDARD, content
 from kube32_sim.snapshot.reading import Source, read
-from kube32_sim.snapshot.saving import ATTEMPTS, Asking, Expired, Saving
+from kube32_sim.snapshot.saving import ATTEMPTS, Asking, RevisionExpiredError, SnapshotSaver
 
 JsonObject = dict[str, Any]
 
@@ -119,7 +119,7 @@ def _check(obj: JsonObject, source: Source) -> None:
 async def of_server(name: str, client: Asking, progress: Callable[[int, int], None]) -> State:
     """As of one revision.  progress: told (types in all, types done).  Raises ApiError, Unreachable, CommandError."""
     for _ in range(ATTEMPTS):
-        saving = Saving(client)
+        saving = SnapshotSaver(client)
         try:
             saved, types, revision = await saving.begin()
             state = State(name, parse_time(saved.header["spec"]["time"]))
@@ -128,6 +128,6 @@ async def of_server(name: str, client: Asking, progress: Callable[[int, int], No
                 async for page in saving.objects(one, revision):
                     state.take(page)
             return state
-        except Expired:
+        except RevisionExpiredError:
             continue
     raise CommandError(f"{name} forgets what it was faster than it can be read; try again when it is calm")

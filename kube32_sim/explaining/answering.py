@@ -13,9 +13,9 @@ from kube32_sim.api.users import User
 from kube32_sim.causes import Ref
 from kube32_sim.clock import rfc3339, rfc3339_micro
 from kube32_sim.explaining.leftovers import of_events, of_object, together
-from kube32_sim.explaining.notes import Notes
+from kube32_sim.explaining.notes import JournalIndex
 from kube32_sim.explaining.story import Link, causes_of
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.journal import CREATED, PODS, Journal
 from kube32_sim.registry.own import demand_reading
 from kube32_sim.registry.registry import Registry
@@ -38,7 +38,7 @@ class Scheduler(Protocol):
         """Of each node by its name why the pod does not fit there now; "" where it does."""
 
 
-class Explaining:
+class ExplanationResource:
     """scheduler: None where it is switched off."""
 
     def __init__(self, registry: Registry, journal: Journal, scheduler: Scheduler | None) -> None:
@@ -46,7 +46,7 @@ class Explaining:
         self._journal = journal
         self._scheduler = scheduler
 
-    def answer(self, asked: Asked, obj: JsonObject) -> JsonObject:
+    def answer(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
         """The Explanation with its status.
 
         ApiError 422 for what names no pod, 403 for one that who asks may not get, 404 for one that nobody knows.
@@ -54,7 +54,7 @@ class Explaining:
         wanted = self._wanted(obj)
         pod_read = Attributes("get", "", "v1", "pods", "", wanted.namespace, wanted.name)
         demand_reading(self._registry.authorizer, asked, pod_read, "an explanation")
-        notes = Notes(self._journal)
+        notes = JournalIndex(self._journal)
         about, stored = self._found(asked.user, wanted, notes)
         pod = stored.object() if stored is not None else None
         links, notices = self._links(about, pod, notes)
@@ -91,7 +91,7 @@ class Explaining:
 
     # which pod
 
-    def _found(self, user: User, wanted: Ref, notes: Notes) -> tuple[Ref, StoredObject | None]:
+    def _found(self, user: User, wanted: Ref, notes: JournalIndex) -> tuple[Ref, StoredObject | None]:
         """The pod, with its uid, and what is stored of it."""
         stored = self._registry.store.get(PODS, f"{wanted.namespace}/{wanted.name}")
         if stored is not None and wanted.uid in ("", stored.uid):
@@ -117,7 +117,7 @@ class Explaining:
     def _may_list(self, user: User, plural: str, namespace: str = "") -> bool:
         return self._registry.authorizer.decide(user, Attributes("list", "", "v1", plural, "", namespace)).allowed
 
-    def _not_found(self, user: User, wanted: Ref, notes: Notes) -> errors.ApiError:
+    def _not_found(self, user: User, wanted: Ref, notes: JournalIndex) -> errors.ApiError:
         """With the nearest names: of pods that are there, and of those that were; of those that the user may list."""
         names: list[str] = []
         if self._may_list(user, "pods", wanted.namespace):
@@ -140,7 +140,7 @@ class Explaining:
 
     # why
 
-    def _links(self, about: Ref, pod: JsonObject | None, notes: Notes) -> tuple[list[Link], list[str]]:
+    def _links(self, about: Ref, pod: JsonObject | None, notes: JournalIndex) -> tuple[list[Link], list[str]]:
         links = causes_of(notes, about.uid)
         made = next((one for one in notes.of(about.uid) if one.noted.did == CREATED), None)
         if made is not None:

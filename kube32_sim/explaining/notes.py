@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from kube32_sim.api.steering import FAULT
 from kube32_sim.causes import Cause, Ref
-from kube32_sim.registry.journal import CHANGED, CREATED, DELETED, PODS, REMOVED, Noted
+from kube32_sim.registry.journal import CHANGED, CREATED, DELETED, PODS, REMOVED, JournalEntry
 from kube32_sim.storage.interface import Storage
 
 NODES = ("", "nodes")
@@ -36,16 +36,16 @@ class Placed(NamedTuple):
     """A write, and where in the journal it stands."""
 
     place: int
-    noted: Noted
+    noted: JournalEntry
 
 
-Matching = Callable[[Noted], bool]
+Matching = Callable[[JournalEntry], bool]
 
 
-class Notes:
+class JournalIndex:
     """What a journal says, indexed; made for one explanation, or for many at the same moment."""
 
-    def __init__(self, journal: Iterable[Noted]) -> None:
+    def __init__(self, journal: Iterable[JournalEntry]) -> None:
         self._by_uid: dict[str, list[Placed]] = {}
         self._by_name: dict[tuple[Storage, str, str], list[Placed]] = {}
         self._owned: dict[str, list[Placed]] = {}
@@ -168,39 +168,39 @@ def _taken(left: deque[Placed], new: Placed, resized: Sequence[int]) -> Placed |
             return one
 
 
-def _reason(noted: Noted) -> str:
+def _reason(noted: JournalEntry) -> str:
     return noted.cause.reason if noted.cause is not None else ""
 
 
-def _about_fault(noted: Noted) -> bool:
+def _about_fault(noted: JournalEntry) -> bool:
     return any(detail.field == FAULT for detail in noted.details)
 
 
-def _resized(noted: Noted) -> bool:
+def _resized(noted: JournalEntry) -> bool:
     return any(detail.field == REPLICAS for detail in noted.details)
 
 
-def _made(noted: Noted) -> bool:
+def _made(noted: JournalEntry) -> bool:
     return noted.did == CREATED
 
 
-def _made_or_changed(noted: Noted) -> bool:
+def _made_or_changed(noted: JournalEntry) -> bool:
     return noted.did == CREATED or bool(noted.details)
 
 
-def _made_or_resized(noted: Noted) -> bool:
+def _made_or_resized(noted: JournalEntry) -> bool:
     return noted.did == CREATED or _resized(noted)
 
 
-def _made_or_templated(noted: Noted) -> bool:
+def _made_or_templated(noted: JournalEntry) -> bool:
     return noted.did == CREATED or any(detail.field.startswith(TEMPLATE) for detail in noted.details)
 
 
-def _going(noted: Noted) -> bool:
+def _going(noted: JournalEntry) -> bool:
     return noted.did in (DELETED, REMOVED) and noted.first
 
 
-def _tainted(noted: Noted) -> bool:
+def _tainted(noted: JournalEntry) -> bool:
     return _reason(noted) in ("Tainted", "LeaseExpired")
 
 

@@ -12,8 +12,8 @@ from typing import NamedTuple
 
 from kube32_sim.causes import Ref
 from kube32_sim.explaining import wording
-from kube32_sim.explaining.notes import KINDS, Notes, Placed
-from kube32_sim.registry.journal import CHANGED, CREATED, PODS, Noted
+from kube32_sim.explaining.notes import KINDS, JournalIndex, Placed
+from kube32_sim.registry.journal import CHANGED, CREATED, PODS, JournalEntry
 
 RECORDED, EVENT, OBJECT = "Recorded", "Event", "Object"
 """Where a link is from: the journal, an event, or what the pod itself says."""
@@ -47,7 +47,7 @@ class _Part(NamedTuple):
     part: int
 
 
-def causes_of(notes: Notes, uid: str) -> list[Link]:
+def causes_of(notes: JournalIndex, uid: str) -> list[Link]:
     """The chain of the pod with this uid, as far as it was noted; empty where nothing was.
 
     Its own links tell of it, by `about.uid`; a creation comes first among them, unless it was not noted.
@@ -67,12 +67,12 @@ def causes_of(notes: Notes, uid: str) -> list[Link]:
     return [_link(notes, parts[part], part, order) for part in order]
 
 
-def _parts(noted: Noted) -> Sequence[int]:
+def _parts(noted: JournalEntry) -> Sequence[int]:
     put = noted.did == CREATED and (noted.placement is not None or (noted.storage == PODS and noted.node))
     return (0, 1) if put else (0,)
 
 
-def _link(notes: Notes, placed: Placed, part: _Part, order: dict[_Part, int]) -> Link:
+def _link(notes: JournalIndex, placed: Placed, part: _Part, order: dict[_Part, int]) -> Link:
     noted = placed.noted
     about = Ref(KINDS[noted.storage], noted.namespace, noted.name, noted.uid, noted.revision)
     if part.part:

@@ -5,21 +5,21 @@ from __future__ import annotations
 from kube32_sim.api.steering import FAULT
 from kube32_sim.causes import Placement
 from kube32_sim.explaining.notes import KUBELET, REPLICAS, TEMPLATE
-from kube32_sim.registry.journal import CREATED, DELETED, PODS, REMOVED, Noted
+from kube32_sim.registry.journal import CREATED, DELETED, PODS, REMOVED, JournalEntry
 
 Words = tuple[str, str, str]
 
 
-def who(noted: Noted) -> str:
+def who(noted: JournalEntry) -> str:
     """The component that decided, or the user who asked."""
     return noted.cause.by if noted.cause is not None else noted.user
 
 
-def client(noted: Noted) -> str:
+def client(noted: JournalEntry) -> str:
     return f"{noted.manager} as {noted.user}" if noted.manager else noted.user
 
 
-def of_write(noted: Noted, predecessor: Noted | None) -> Words:
+def of_write(noted: JournalEntry, predecessor: JournalEntry | None) -> Words:
     """predecessor: of a new pod, the end of the one whose place it takes."""
     actor = who(noted)
     if noted.did == CREATED:
@@ -36,7 +36,7 @@ def of_write(noted: Noted, predecessor: Noted | None) -> Words:
     return actor, *_changed(noted)
 
 
-def _created(noted: Noted, predecessor: Noted | None) -> tuple[str, str]:
+def _created(noted: JournalEntry, predecessor: JournalEntry | None) -> tuple[str, str]:
     if noted.cause is None:
         return "Created", f"created by {client(noted)}"
     instead = ""
@@ -45,7 +45,7 @@ def _created(noted: Noted, predecessor: Noted | None) -> tuple[str, str]:
     return noted.cause.reason, f"{noted.cause.message}{instead}"
 
 
-def _ended(noted: Noted) -> tuple[str, str]:
+def _ended(noted: JournalEntry) -> tuple[str, str]:
     if noted.cause is not None:
         return noted.cause.reason, noted.cause.message
     if noted.did == REMOVED and not noted.first:
@@ -60,14 +60,14 @@ def _ended(noted: Noted) -> tuple[str, str]:
     return "Deleted", f"deleted{how} by {client(noted)}"
 
 
-def _bound(noted: Noted) -> tuple[str, str]:
+def _bound(noted: JournalEntry) -> tuple[str, str]:
     cause = noted.cause
     if cause is not None and cause.placement is not None:
         return cause.reason, where(cause.placement)
     return "Bound", f"bound to {noted.node} by {client(noted)}"
 
 
-def _taken_off(noted: Noted) -> tuple[str, str]:
+def _taken_off(noted: JournalEntry) -> tuple[str, str]:
     if noted.cause is not None:
         return noted.cause.reason, noted.cause.message
     return "Unbound", f"taken off {noted.before} by {client(noted)}"
@@ -81,7 +81,7 @@ _SPECIAL = {
 }
 
 
-def _changed(noted: Noted) -> tuple[str, str]:
+def _changed(noted: JournalEntry) -> tuple[str, str]:
     fields = [detail.field for detail in noted.details]
     reason = next((_SPECIAL[field] for field in fields if field in _SPECIAL), "Changed")
     if any(field.startswith(TEMPLATE) for field in fields):
@@ -93,7 +93,7 @@ def _changed(noted: Noted) -> tuple[str, str]:
 # where to
 
 
-def of_placement(noted: Noted) -> Words:
+def of_placement(noted: JournalEntry) -> Words:
     """Of a pod that was put somewhere in its create request."""
     if noted.placement is None:
         return who(noted), "NodeNamed", f"its spec names the node {noted.node}"

@@ -10,7 +10,7 @@ from collections.abc import Collection, Mapping
 from enum import StrEnum
 
 from kube32_sim.api.customs.naming import DEFINITIONS
-from kube32_sim.importing.judging import Judged
+from kube32_sim.importing.judging import ValidatedObject
 from kube32_sim.storage.interface import Storage
 from kube32_sim.storage.objects import StoredObject
 
@@ -21,7 +21,7 @@ class OnConflict(StrEnum):
     REPLACE = "Replace"
 
 
-class Fate(StrEnum):
+class ConflictResolution(StrEnum):
     """What becomes of an object for which there is another one."""
 
     FAIL = "fail"
@@ -54,13 +54,13 @@ _ADDRESSES, _EVENTS, _NODES, _LEASES = (
 _NODE_LEASES = "kube-node-lease"
 
 
-def fate(new: Judged, there: StoredObject, policy: OnConflict, played: Collection[str]) -> Fate:
+def fate(new: ValidatedObject, there: StoredObject, policy: OnConflict, played: Collection[str]) -> ConflictResolution:
     """played: names of the nodes that the simulator's boards run."""
     if new.row.storage == DEFINITIONS and _same_spec(new, there):
-        return Fate.SAME
+        return ConflictResolution.SAME
     if _gives_way(there, played):
-        return Fate.REPLACE
-    return Fate(policy.value.lower())
+        return ConflictResolution.REPLACE
+    return ConflictResolution(policy.value.lower())
 
 
 def _gives_way(there: StoredObject, played: Collection[str]) -> bool:
@@ -78,7 +78,7 @@ def _gives_way(there: StoredObject, played: Collection[str]) -> bool:
     return storage[0] == group and there.labels.get(label) == value
 
 
-def _same_spec(new: Judged, there: StoredObject) -> bool:
+def _same_spec(new: ValidatedObject, there: StoredObject) -> bool:
     import orjson
 
     return bool(orjson.loads(new.raw).get("spec") == there.object().get("spec"))

@@ -21,9 +21,9 @@ from kube32_sim.api.meta import field_reader, object_key
 from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.api.strategies.base import Context, Lookup
 from kube32_sim.api.validation.meta import validate_metadata
-from kube32_sim.limits import DEFAULTS
+from kube32_sim.limits import DEFAULT_LIMITS
 from kube32_sim.storage.interface import Storage
-from kube32_sim.storage.objects import NO_LABELS, Ready, ready
+from kube32_sim.storage.objects import NO_LABELS, EncodedObject, ready
 
 JsonObject = dict[str, Any]
 GroupVersionKind = tuple[str, str, str]
@@ -45,7 +45,7 @@ MOST_LABELS, MOST_SHARED = 16, 4096
 """Of an object whose labels others may have; and sets of labels that are known."""
 
 
-class Judged(NamedTuple):
+class ValidatedObject(NamedTuple):
     """An object as it is going to be stored, but for what follows from others.
 
     raw: its JSON without apiVersion, kind and resourceVersion.  line: where it stood in the snapshot, from 0.
@@ -58,14 +58,14 @@ class Judged(NamedTuple):
     raw: bytes
     line: int
     owners: tuple[str, ...] = ()
-    ready: Ready | None = None
+    ready: EncodedObject | None = None
 
     @property
     def title(self) -> str:
         return f"{self.row.kind} {self.key}"
 
 
-class Problem(Exception):
+class InvalidObjectError(Exception):
     """What keeps an object from being stored: failures whose fields are its own."""
 
     def __init__(self, failures: list[FieldError]) -> None:
@@ -73,7 +73,7 @@ class Problem(Exception):
         self.failures = failures
 
 
-class LeftOut(Exception):
+class SkippedObjectError(Exception):
     """An object that is not stored, and no problem.  what: of which kind it is; why: so that it is told once a kind."""
 
     def __init__(self, what: str, why: str) -> None:
@@ -83,14 +83,14 @@ class LeftOut(Exception):
 
 
 @dataclass(slots=True)
-class Judge:
+class ImportValidator:
     """Of one load.  now: RFC 3339, for what has no time.  computed: types that follow from others."""
 
     table: ResourceTable
     cluster: Lookup
     now: str
     computed: frozenset[Storage] = frozenset()
-    max_bytes: int = DEFAULTS.max_object_bytes
+    max_bytes: int = DEFAULT_LIMITS.max_object_bytes
     custom: dict[GroupVersionKind, ResourceType] = field(default_factory=dict)
     """Rows of the definitions in the snapshot itself, which are served only when it is stored."""
     _rows: dict[tuple[str, str], ResourceType] = field(default_factory=dict)
@@ -101,12 +101,12 @@ class Judge:
     unknown: dict[str, int] = field(default_factory=dict)
     """Fields that a kind does not have, and how often they occurred; they are not stored."""
 
-    def judge(self, data: bytes, line: int) -> tuple[Judged, JsonObject]:
-        """(what is stored, the same decoded) of a line of JSON; raises Problem and LeftOut."""
+    def judge(self, data: bytes, line: int) -> tuple[ValidatedObject, JsonObject]:
+        """(what is stored, the same decoded) of a line of JSON; raises Problem and SkippedObjectError."""
         try:
             value = jsontext.loads(data)
         except jsontext.JsonError as error:
-            raise Problem([FieldError("FieldValueInvalid", "", str(error))]) from None
+            raise InvalidObjectError([FieldError("FieldValueInvalid", "", str(error))]) from None
         api_version, kind = _type_of(value)
         row = self._row(api_version, kind)
         del value["apiVersion"], value["kind"]
@@ -126,14 +126,14 @@ class Judge:
             labels = self._labels(metadata.get("labels"))
             known = ready(obj, labels, self._values(stored, obj), jsontext.check_extent)
         except jsontext.JsonError as error:
-            raise Problem([FieldError("FieldValueInvalid", "", str(error))]) from None
+            raise InvalidObjectError([FieldError("FieldValueInvalid", "", str(error))]) from None
         raw = known.content
         if len(raw) > self.max_bytes:
             why = f"the object has {len(raw)} bytes, more than {self.max_bytes} (--max-object-bytes)"
-            raise Problem([FieldError("FieldValueTooLong", "", why)])
+            raise InvalidObjectError([FieldError("FieldValueTooLong", "", why)])
         key = object_key(row, metadata.get("namespace", ""), metadata["name"])
         whole = known if row.custom is None else None  # of a custom type others say which fields can be selected
-        return Judged(stored, key, known.uid, raw, line, known.owners, whole), obj
+        return ValidatedObject(stored, key, known.uid, raw, line, known.owners, whole), obj
 
     def _values(self, row: ResourceType, obj: JsonObject) -> tuple[str, ...]:
         read = self._readers.get(row.storage)
@@ -162,11 +162,11 @@ class Judge:
         if row is None:
             others = [row.version for row in self.table.rows(group) if row.kind == kind]
             more = f", only in {' and '.join(others)}" if others else ""
-            raise LeftOut(f"{kind} ({api_version})", f"the simulator does not serve this type{more}")
+            raise SkippedObjectError(f"{kind} ({api_version})", f"the simulator does not serve this type{more}")
         if not row.stored:
-            raise LeftOut(f"{kind} ({api_version})", "nothing of this type is stored")
+            raise SkippedObjectError(f"{kind} ({api_version})", "nothing of this type is stored")
         if row.storage in self.computed:
-            raise LeftOut(f"{kind} ({api_version})", "they are computed from Services and Pods")
+            raise SkippedObjectError(f"{kind} ({api_version})", "they are computed from Services and Pods")
         return row
 
     def _decoded(self, value: JsonObject, kind: str, row: ResourceType) -> JsonObject:
@@ -176,9 +176,13 @@ class Judge:
             else:
                 obj, unknown = decode_custom(value, kind, row)
         except DecodeError as error:
-            raise Problem([FieldError("FieldValueInvalid", "", f"{_called(kind, value)}: {error}")]) from None
+            raise InvalidObjectError(
+                [FieldError("FieldValueInvalid", "", f"{_called(kind, value)}: {error}")]
+            ) from None
         except errors.ApiError as error:
-            raise Problem([FieldError("FieldValueInvalid", "", f"{_called(kind, value)}: {error.message}")]) from None
+            raise InvalidObjectError(
+                [FieldError("FieldValueInvalid", "", f"{_called(kind, value)}: {error.message}")]
+            ) from None
         for path in unknown:
             told = f"{row.kind} ({row.api_version}): {strictness.unknown_field(path)}"
             self.unknown[told] = self.unknown.get(told, 0) + 1
@@ -194,7 +198,7 @@ class Judge:
             context = Context(row, "", metadata["name"], self.now, self.cluster)
             failures = errors.failures_of(lambda: row.strategy.validate(obj, context))
         if failures:
-            raise Problem(failures[:_MOST_SHOWN])
+            raise InvalidObjectError(failures[:_MOST_SHOWN])
 
     def _learn(self, crd: JsonObject) -> None:
         from kube32_sim.api.customs.rows import rows_of  # with all that knows schemas
@@ -207,7 +211,7 @@ class Judge:
 
 def _type_of(value: Any) -> tuple[str, str]:
     if not isinstance(value, dict):
-        raise Problem([FieldError("FieldValueInvalid", "", "it is no object")])
+        raise InvalidObjectError([FieldError("FieldValueInvalid", "", "it is no object")])
     api_version, kind = value.get("apiVersion"), value.get("kind")
     named = isinstance(api_version, str) and isinstance(kind, str) and api_version and kind
     if named and isinstance(value.get("metadata"), dict):
@@ -222,7 +226,7 @@ def _type_of(value: Any) -> tuple[str, str]:
     if metadata is not None and not isinstance(metadata, dict):
         failures.append(errors.invalid_value("metadata", metadata, "must be an object"))
     if failures:
-        raise Problem(failures)
+        raise InvalidObjectError(failures)
     return value["apiVersion"], value["kind"]
 
 

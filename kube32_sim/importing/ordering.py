@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from kube32_sim.api.customs.naming import DEFINITIONS
 from kube32_sim.api.resources import ResourceType
-from kube32_sim.importing.judging import Judged
+from kube32_sim.importing.judging import ValidatedObject
 from kube32_sim.importing.translating import NODES
 from kube32_sim.storage.interface import Storage
 
@@ -34,7 +34,7 @@ def rank(row: ResourceType) -> int:
     return 1 + _REST + _LAST.index(row.storage) if row.storage in _LAST else _REST
 
 
-def waves(objects: Sequence[Judged]) -> list[list[Judged]]:
+def waves(objects: Sequence[ValidatedObject]) -> list[list[ValidatedObject]]:
     """Those that may be stored at the same time: each after its owners, and after what is of a lesser rank.
 
     Of owners that own each other in a circle one has to come first.
@@ -42,7 +42,7 @@ def waves(objects: Sequence[Judged]) -> list[list[Judged]]:
     by_uid = {judged.uid: judged for judged in objects if judged.uid}
     levels: dict[str, int] = {}
 
-    def level(judged: Judged) -> int:
+    def level(judged: ValidatedObject) -> int:
         owners = (levels[uid] for uid in judged.owners if uid in levels)
         return max(rank(judged.row), 1 + max(owners, default=-1))
 
@@ -56,7 +56,7 @@ def waves(objects: Sequence[Judged]) -> list[list[Judged]]:
             else:
                 levels[current.uid] = level(current)
                 path.popitem()
-    found: dict[int, list[Judged]] = {}
+    found: dict[int, list[ValidatedObject]] = {}
     for judged in objects:
         found.setdefault(levels[judged.uid] if judged.uid else level(judged), []).append(judged)
     return [found[each] for each in sorted(found)]

@@ -19,18 +19,24 @@ from kube32_sim.api.errors import ApiError, FieldError
 from kube32_sim.api.own import API_VERSION, GROUP
 from kube32_sim.clock import END, RealClock, VirtualClock, parse_time
 from kube32_sim.importing.conflicts import OnConflict
-from kube32_sim.importing.judging import JsonObject, Judge, Judged, LeftOut, Problem
-from kube32_sim.importing.storing import MOST_TOLD, How, Outcome, Storing
+from kube32_sim.importing.judging import (
+    ImportValidator,
+    InvalidObjectError,
+    JsonObject,
+    SkippedObjectError,
+    ValidatedObject,
+)
+from kube32_sim.importing.storing import MOST_TOLD, ImportOptions, ImportResult, ImportTransaction
 from kube32_sim.importing.translating import Translator
-from kube32_sim.limits import DEFAULTS
-from kube32_sim.registry.asked import Asked, Hooks
+from kube32_sim.limits import DEFAULT_LIMITS
+from kube32_sim.registry.asked import Hooks, WriteRequest
 from kube32_sim.registry.registry import Registry
 from kube32_sim.storage.collector import without_collector
 from kube32_sim.storage.interface import Storage
-from kube32_sim.storage.objects import Ready
+from kube32_sim.storage.objects import EncodedObject
 
 KIND, PLURAL = "Snapshot", "snapshots"
-Alone = Callable[[Callable[[], Awaitable[Outcome]]], Awaitable[Outcome]]
+Alone = Callable[[Callable[[], Awaitable[ImportResult]]], Awaitable[ImportResult]]
 MOST_LOADS = 4
 """Begun at a time: another one takes the place of the longest begun."""
 MOST_BYTES = 1 << 30
@@ -47,9 +53,9 @@ PATIENCE = 600.0
 class _Load:
     """What has come of one load.  broken: it had a problem, and is only looked at to the end."""
 
-    judge: Judge
+    judge: ImportValidator
     translator: Translator = field(default_factory=Translator)
-    objects: list[Judged] = field(default_factory=list)
+    objects: list[ValidatedObject] = field(default_factory=list)
     lines: int = 0
     parts: int = 0
     kept: int = 0
@@ -79,21 +85,23 @@ class _Load:
             try:
                 judged, obj = self.judge.judge(line, number)
                 self._keep(judged, obj)
-            except LeftOut as left:
+            except SkippedObjectError as left:
                 self.left_out[left.what, left.why] += 1
-            except Problem as problem:
+            except InvalidObjectError as problem:
                 failures += [_placed(number, failure) for failure in problem.failures]
         if failures:
             self.broken = True
             self.objects, self.kept = [], 0
         return failures
 
-    def _keep(self, judged: Judged, obj: JsonObject) -> None:
+    def _keep(self, judged: ValidatedObject, obj: JsonObject) -> None:
         place = (judged.row.storage, judged.key)
         if place in self.keys:
-            raise Problem([FieldError("FieldValueDuplicate", "metadata.name", f"{judged.title} is there twice")])
+            raise InvalidObjectError(
+                [FieldError("FieldValueDuplicate", "metadata.name", f"{judged.title} is there twice")]
+            )
         if judged.uid and judged.uid in self.uids:
-            raise Problem([errors.duplicate("metadata.uid", judged.uid)])
+            raise InvalidObjectError([errors.duplicate("metadata.uid", judged.uid)])
         self.keys.add(place)
         self.uids.add(judged.uid)
         self.known += len(judged.key) + len(judged.uid) + BYTES_OF_NAMES
@@ -125,7 +133,7 @@ class Snapshots:
         alone: Alone,
         computed: Collection[Storage],
         played: Collection[str] = (),
-        max_bytes: int = DEFAULTS.max_object_bytes,
+        max_bytes: int = DEFAULT_LIMITS.max_object_bytes,
     ) -> None:
         self._registry = registry
         self._hooks = hooks
@@ -137,7 +145,7 @@ class Snapshots:
         self._real = RealClock()
         self._under_way: set[asyncio.Task[JsonObject]] = set()
 
-    async def post(self, asked: Asked, obj: JsonObject) -> JsonObject:
+    async def post(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
         metadata, spec = obj.get("metadata") or {}, obj.get("spec") or {}
         name = metadata.get("name", "")
         if not name:
@@ -153,7 +161,7 @@ class Snapshots:
             self._forget(name)
             raise errors.too_large(f"loads together have more than {MOST_BYTES} bytes; load less at a time")
         if spec.get("more"):
-            return _answer(name, "Staged", Outcome())
+            return _answer(name, "Staged", ImportResult())
         self._forget(name)
         if load.broken:
             raise errors.conflict(GROUP, PLURAL, name, "a part of it had a problem; nothing was loaded")
@@ -172,7 +180,9 @@ class Snapshots:
             while len(self._loads) >= MOST_LOADS:
                 self._forget(next(iter(self._loads)))
             registry = self._registry
-            judge = Judge(registry.table, registry.lookup, registry.clock.timestamp(), self._computed, self._max_bytes)
+            judge = ImportValidator(
+                registry.table, registry.lookup, registry.clock.timestamp(), self._computed, self._max_bytes
+            )
             self._loads[name] = _Load(judge)
         load = self._loads.get(name)
         if load is None or load.parts != part:
@@ -190,9 +200,9 @@ class Snapshots:
             load.call_off()
 
     async def _finish(
-        self, asked: Asked, spec: JsonObject, load: _Load, policy: OnConflict, time: float | None
+        self, asked: WriteRequest, spec: JsonObject, load: _Load, policy: OnConflict, time: float | None
     ) -> JsonObject:
-        how = How(
+        how = ImportOptions(
             policy,
             complete=bool(spec.get("complete")),
             foreign=bool(spec.get("foreign")),
@@ -204,7 +214,7 @@ class Snapshots:
         if not asked.dry_run:
             notes += await self._set_clock(time)
             self._registry.ids.turn_off(load.digest)  # the snapshot may be of a simulator with the same seed
-        storing = Storing(self._registry, self._hooks, load.objects, load.translator, how)
+        storing = ImportTransaction(self._registry, self._hooks, load.objects, load.translator, how)
         load.objects = []
         try:
             outcome = await (storing.run() if asked.dry_run else self._alone(storing.run))
@@ -228,7 +238,7 @@ class Snapshots:
         return [f"the virtual clock was set to {clock.timestamp()}, the time of the snapshot"]
 
 
-def _room_of(known: Ready) -> int:
+def _room_of(known: EncodedObject) -> int:
     return BYTES_OF_TEXT * (len(known.labels) + len(known.values)) + len("".join(known.values))
 
 
@@ -265,6 +275,6 @@ def _time(name: str, spec: JsonObject) -> float | None:
     return time
 
 
-def _answer(name: str, phase: str, outcome: Outcome) -> JsonObject:
+def _answer(name: str, phase: str, outcome: ImportResult) -> JsonObject:
     status = {"phase": phase, "loaded": outcome.loaded, "replaced": outcome.replaced, "notes": outcome.notes}
     return {"kind": KIND, "apiVersion": API_VERSION, "metadata": {"name": name}, "status": status}

@@ -19,16 +19,16 @@ import orjson
 from kube32_sim.api import errors
 from kube32_sim.api.customs.naming import DEFINITIONS
 from kube32_sim.api.errors import ApiError, FieldError
-from kube32_sim.importing.conflicts import Fate, OnConflict, fate
-from kube32_sim.importing.judging import JsonObject, Judged
+from kube32_sim.importing.conflicts import ConflictResolution, OnConflict, fate
+from kube32_sim.importing.judging import JsonObject, ValidatedObject
 from kube32_sim.importing.ordering import NAMESPACES, rank, waves
 from kube32_sim.importing.translating import NODES, Translator, adopt, index_external_board_pods
-from kube32_sim.registry.asked import Asked, Hooks
+from kube32_sim.registry.asked import Hooks, WriteRequest
 from kube32_sim.registry.registry import Registry
 from kube32_sim.registry.service_addresses import held_by
 from kube32_sim.registry.waiting import ATTEMPTS
 from kube32_sim.storage.collector import without_collector
-from kube32_sim.storage.interface import KeyExists, KeyMissing, Outrun, Storage
+from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, Storage, TransactionConflictError
 from kube32_sim.storage.objects import StoredObject
 
 SERVICES: Storage = ("", "services")
@@ -42,7 +42,7 @@ MOST_TOLD = 20
 
 
 @dataclass(frozen=True, slots=True)
-class How:
+class ImportOptions:
     """See the fields of `SnapshotSpec`.  played: the nodes that boards run already."""
 
     policy: OnConflict = OnConflict.FAIL
@@ -54,7 +54,7 @@ class How:
 
 
 @dataclass(slots=True)
-class Outcome:
+class ImportResult:
     loaded: int = 0
     replaced: int = 0
     off: list[str] = field(default_factory=list)
@@ -64,10 +64,17 @@ class Outcome:
     notes: list[str] = field(default_factory=list)
 
 
-class Storing:
+class ImportTransaction:
     """Stores one load.  objects: in the order of the snapshot; taken by `run`."""
 
-    def __init__(self, registry: Registry, hooks: Hooks, objects: list[Judged], translator: Translator, how: How):
+    def __init__(
+        self,
+        registry: Registry,
+        hooks: Hooks,
+        objects: list[ValidatedObject],
+        translator: Translator,
+        how: ImportOptions,
+    ):
         self._registry = registry
         self._store = registry.store
         self._hooks = hooks
@@ -85,9 +92,9 @@ class Storing:
         self._dangling: Counter[str] = Counter()
         self._skipped: Counter[str] = Counter()
         """Kinds of what others wrote meanwhile, and is left as it is."""
-        self._outcome = Outcome()
+        self._outcome = ImportResult()
 
-    async def run(self) -> Outcome:
+    async def run(self) -> ImportResult:
         """Raises ApiError; `way_on` says then what is to be done."""
         self._objects.sort(key=lambda judged: rank(judged.row))
         wanted = self._checked(self._objects)
@@ -102,7 +109,7 @@ class Storing:
             if definitions:  # others had their turns meanwhile
                 self._giving_way.clear()
                 wanted = self._checked(self._of_served_types(wanted))
-            with without_collector(), self._store.together():
+            with without_collector(), self._store.atomic():
                 await self._put_all(made, wanted)
         elif wanted:
             self._outcome.loaded = len(wanted) + len(made)
@@ -116,23 +123,23 @@ class Storing:
 
     # looking
 
-    def _checked(self, objects: Sequence[Judged]) -> list[Judged]:
+    def _checked(self, objects: Sequence[ValidatedObject]) -> list[ValidatedObject]:
         """Those to store; raises ApiError 409 where others are in the way."""
-        how, kept, clashes = self._how, list[Judged](), list[FieldError]()
+        how, kept, clashes = self._how, list[ValidatedObject](), list[FieldError]()
         skipped: Counter[str] = Counter()
         served = frozenset(self._registry.table.storages())
         for judged in objects:
             there = self._store.get(judged.row.storage, judged.key) if judged.row.storage in served else None
             what = fate(judged, there, how.policy, how.played) if there is not None else None
-            if there is None or what is Fate.REPLACE:
+            if there is None or what is ConflictResolution.REPLACE:
                 kept.append(judged)
                 if there is not None and there.uid != judged.uid and judged.row.storage != DEFINITIONS:
                     self._giving_way[judged.row.storage, judged.key] = there.uid
-            elif what is Fate.FAIL:
+            elif what is ConflictResolution.FAIL:
                 clashes.append(FieldError("FieldValueDuplicate", f"spec.lines[{judged.line}]", _in_the_way(judged)))
             else:
                 self._call(judged, there.uid)
-                if what is Fate.SKIP:
+                if what is ConflictResolution.SKIP:
                     skipped[judged.row.kind] += 1
         if clashes and self._outcome.loaded:
             raise ApiError(409, "Conflict", f"{clashes[0].message} meanwhile")
@@ -143,7 +150,7 @@ class Storing:
             self._know(judged)
         return kept
 
-    def _check_addresses(self, objects: Sequence[Judged]) -> None:
+    def _check_addresses(self, objects: Sequence[ValidatedObject]) -> None:
         """Two Services cannot have the same address; raises ApiError 409."""
         services = [judged for judged in objects if judged.row.storage == SERVICES]
         if not services:
@@ -160,14 +167,14 @@ class Storing:
         if clashes:
             raise refusal(clashes, 409, "addresses belong to others; nothing was loaded")
 
-    def _of_served_types(self, objects: Sequence[Judged]) -> list[Judged]:
+    def _of_served_types(self, objects: Sequence[ValidatedObject]) -> list[ValidatedObject]:
         """A definition whose names others have is not served, and nor are its objects."""
         served = frozenset(self._registry.table.storages())
         lost = Counter(judged.row.kind for judged in objects if judged.row.storage not in served)
         self._outcome.notes += [f"{kind}: {n} left out: their type has names of another" for kind, n in lost.items()]
         return [judged for judged in objects if judged.row.storage in served] if lost else list(objects)
 
-    def _know(self, judged: Judged) -> None:
+    def _know(self, judged: ValidatedObject) -> None:
         """Note the uid that an object has in the snapshot; where that is somebody else's here, it gets another."""
         uid = judged.uid
         if not uid:
@@ -182,7 +189,7 @@ class Storing:
         ):
             self._uids.setdefault(uid, self._registry.ids.uid())
 
-    def _missing_namespaces(self, objects: Sequence[Judged]) -> list[str]:
+    def _missing_namespaces(self, objects: Sequence[ValidatedObject]) -> list[str]:
         made = {judged.key for judged in objects if judged.row.storage == NAMESPACES}
         used = {judged.key.partition("/")[0] for judged in objects if judged.row.namespaced}
         missing = [name for name in sorted(used - made) if self._store.get(NAMESPACES, name) is None]
@@ -192,7 +199,7 @@ class Storing:
 
     # storing
 
-    async def _define(self, judged: Judged) -> None:
+    async def _define(self, judged: ValidatedObject) -> None:
         """A definition, so that its type is served; one that is there with another spec takes this one's."""
         obj = self._finished(judged)
         store, storage = self._store, DEFINITIONS
@@ -207,13 +214,13 @@ class Storing:
         self._outcome.loaded += 1
         await self._hooks.settled(judged.row, stored)
 
-    async def _put_all(self, namespaces: Sequence[str], objects: list[Judged]) -> None:
+    async def _put_all(self, namespaces: Sequence[str], objects: list[ValidatedObject]) -> None:
         """Takes the objects out of the list: what is stored needs no room twice."""
         for storage, key in self._giving_way:
-            with suppress(KeyMissing):
+            with suppress(KeyNotFoundError):
                 await self._store.delete(storage, key, lambda current: None)
         for name in namespaces:
-            with suppress(KeyExists):
+            with suppress(KeyExistsError):
                 await self._store.create(NAMESPACES, name, _new_namespace(name, self._registry.ids.uid(), self._now))
                 self._outcome.loaded += 1
         if not self._store.optimistic:
@@ -228,7 +235,7 @@ class Storing:
                     if failure is not None:
                         raise failure
 
-    async def _put_here(self, judged: Judged) -> None:
+    async def _put_here(self, judged: ValidatedObject) -> None:
         """Where no others write."""
         storage, known = judged.row.storage, judged.ready
         if known is None or not self._stays(judged) or self._store.get(storage, judged.key) is not None:
@@ -238,7 +245,7 @@ class Storing:
         self._outcome.loaded += 1
         self._outcome.replaced += (storage, judged.key) in self._giving_way
 
-    def _stays(self, judged: Judged) -> bool:
+    def _stays(self, judged: ValidatedObject) -> bool:
         """Whether it is stored as it was judged: nothing of it follows from others, and it needs no addresses."""
         row, uids, owners = judged.row, self._uids, judged.owners
         if not judged.uid or judged.uid in uids or row.storage in _CHANGED:
@@ -247,46 +254,46 @@ class Storing:
             return False
         return all(uid not in uids and (self._how.complete or uid in self._here) for uid in owners)
 
-    async def _put_shared(self, judged: Judged) -> None:
+    async def _put_shared(self, judged: ValidatedObject) -> None:
         """As `_put`, where others may be quicker."""
         pristine = orjson.dumps(self._prepared(judged))
         await self._persist(judged, lambda: self._put(judged, orjson.loads(pristine)))
 
-    async def _persist(self, judged: Judged, write: Callable[[], Awaitable[None]]) -> None:
+    async def _persist(self, judged: ValidatedObject, write: Callable[[], Awaitable[None]]) -> None:
         """Write, and decide anew wherever others were quicker."""
         for _ in range(ATTEMPTS):
             if await self._tried(judged, write):
                 return
         raise _was_quicker(judged)
 
-    async def _tried(self, judged: Judged, write: Callable[[], Awaitable[None]]) -> bool:
+    async def _tried(self, judged: ValidatedObject, write: Callable[[], Awaitable[None]]) -> bool:
         there = self._store.get(judged.row.storage, judged.key)
         what = fate(judged, there, self._how.policy, self._how.played) if there is not None else None
-        if what is Fate.FAIL:
+        if what is ConflictResolution.FAIL:
             raise _was_quicker(judged)
-        if there is not None and what is not Fate.REPLACE:
+        if there is not None and what is not ConflictResolution.REPLACE:
             self._call(judged, there.uid)
             self._skipped[judged.row.kind] += 1
             return True
         try:
             await write()
-        except (KeyExists, KeyMissing, Outrun):
+        except (KeyExistsError, KeyNotFoundError, TransactionConflictError):
             return False
         return True
 
-    def _call(self, judged: Judged, uid: str) -> None:
+    def _call(self, judged: ValidatedObject, uid: str) -> None:
         """What the snapshot says of an object is said of the one that is there."""
         if judged.uid:
             self._uids[judged.uid] = uid
 
-    def _prepared(self, judged: Judged) -> JsonObject:
+    def _prepared(self, judged: ValidatedObject) -> JsonObject:
         obj = self._finished(judged)
         if judged.row.storage == NODES and not self._how.leave_nodes:
             self._take_node(obj)
         return obj
 
-    async def _put(self, judged: Judged, obj: JsonObject) -> None:
-        """Raises KeyExists, KeyMissing and Outrun where others write too."""
+    async def _put(self, judged: ValidatedObject, obj: JsonObject) -> None:
+        """Raises KeyExistsError, KeyNotFoundError and TransactionConflictError where others write too."""
         storage, uid = judged.row.storage, obj["metadata"]["uid"]
         there = self._store.get(storage, judged.key)
         if there is not None and there.uid == uid:
@@ -298,7 +305,7 @@ class Storing:
         self._outcome.loaded += 1
         self._outcome.replaced += there is not None or (storage, judged.key) in self._giving_way
 
-    async def _create(self, judged: Judged, obj: JsonObject) -> None:
+    async def _create(self, judged: ValidatedObject, obj: JsonObject) -> None:
         """A Service with addresses that no other has; whoever decides on room or quotas has to know of any object."""
         row, store = judged.row, self._store
         subjects = self._hooks.decides(row, judged.key.partition("/")[0]) if store.optimistic else ()
@@ -310,20 +317,20 @@ class Storing:
             try:
                 await self._reserve(judged, obj)
                 await store.create(row.storage, judged.key, obj)
-            except Outrun:
+            except TransactionConflictError:
                 self._hooks.release(row, obj)
                 raise
 
-    async def _reserve(self, judged: Judged, service: JsonObject) -> None:
+    async def _reserve(self, judged: ValidatedObject, service: JsonObject) -> None:
         """The addresses of a Service are its own; one that was never stored has none yet."""
         spec = service.setdefault("spec", {})
         if not spec.get("clusterIP") and spec.get("type") != "ExternalName":
             namespace, _, name = judged.key.partition("/")
-            context = self._registry.context(Asked(judged.row, namespace, name))
+            context = self._registry.context(WriteRequest(judged.row, namespace, name))
             self._hooks.before_create(judged.row, service, context)
         await self._hooks.reserve(judged.row, service, None, self._now)
 
-    def _finished(self, judged: Judged) -> JsonObject:
+    def _finished(self, judged: ValidatedObject) -> JsonObject:
         """The object as it is stored: with a uid, and owners that are there."""
         obj: JsonObject = orjson.loads(judged.raw)
         if self._translator is not None:
@@ -371,12 +378,12 @@ class Storing:
             notes.append(f"nodes that were not Ready are switched off (sim.kube32.io/fault): {some(self._outcome.off)}")
 
 
-def _was_quicker(judged: Judged) -> ApiError:
+def _was_quicker(judged: ValidatedObject) -> ApiError:
     why = f"{judged.title} was written by others meanwhile"
     return errors.conflict(judged.row.group, judged.row.plural, judged.key, why)
 
 
-def _in_the_way(judged: Judged) -> str:
+def _in_the_way(judged: ValidatedObject) -> str:
     return f"{judged.title} is there already"
 
 
@@ -401,11 +408,11 @@ def _new_namespace(name: str, uid: str, now: str) -> JsonObject:
 
 
 def _require_uid(uid: str) -> Callable[[StoredObject], None]:
-    """A check that it is that object; raises KeyExists for any other."""
+    """A check that it is that object; raises KeyExistsError for any other."""
 
     def check(current: StoredObject) -> None:
         if current.uid != uid:
-            raise KeyExists(current.key)
+            raise KeyExistsError(current.key)
 
     return check
 

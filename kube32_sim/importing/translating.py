@@ -22,7 +22,7 @@ from kube32_sim.api.node_state import reports_free, simulated
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.api.rollouts import ROLLED_OUT
 from kube32_sim.api.steering import FAULT, RUNS_AS
-from kube32_sim.importing.judging import Judged
+from kube32_sim.importing.judging import ValidatedObject
 from kube32_sim.kubelet.node_keeper import is_ready
 from kube32_sim.kubelet.played import description
 
@@ -133,7 +133,7 @@ def _without_hash(template: JsonObject) -> JsonObject:
     return {**template, "metadata": {**metadata, "labels": labels}}
 
 
-def index_external_board_pods(objects: Sequence[Judged]) -> dict[str, list[bytes]]:
+def index_external_board_pods(objects: Sequence[ValidatedObject]) -> dict[str, list[bytes]]:
     """Group the encoded pods of non-simulated boards by node name. Pods are decoded only if there is such a board."""
     nodes = (orjson.loads(one.raw) for one in objects if one.row.storage == NODES)
     pods = {node["metadata"]["name"]: list[bytes]() for node in nodes if reports_free(node) and not simulated(node)}

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from kube32_sim.kestrel.affinity import AffinityIndex, Relations
 from kube32_sim.kestrel.models import Node, PodSpec
 from kube32_sim.kestrel.nodes import NodeTable
-from kube32_sim.kestrel.profiles import Profile
+from kube32_sim.kestrel.profiles import SchedulingPolicy
 
 
 @dataclass(slots=True, eq=False)
@@ -46,7 +46,7 @@ def eviction_order(pod: Pod) -> tuple[int, int]:
 class Bindings:
     """table: the nodes, with what pods leave free.  affinity: who is bound where, as far as affinity asks."""
 
-    def __init__(self, profile: Profile) -> None:
+    def __init__(self, profile: SchedulingPolicy) -> None:
         self.table = NodeTable(profile)
         self.affinity = AffinityIndex()
         self._pods_on: dict[str, dict[str, Pod]] = {}

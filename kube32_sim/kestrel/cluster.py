@@ -13,7 +13,7 @@ from kube32_sim.kestrel.bindings import Bindings, Pod, dearest_first, eviction_o
 from kube32_sim.kestrel.choosing import Chooser
 from kube32_sim.kestrel.models import Node, PodSpec
 from kube32_sim.kestrel.preemption import Preemption
-from kube32_sim.kestrel.profiles import KESTREL, Profile
+from kube32_sim.kestrel.profiles import KESTREL, SchedulingPolicy
 
 
 class Outcome(NamedTuple):
@@ -29,7 +29,7 @@ class Cluster:
     Preconditions of its methods (a name is free, a pod exists) are the caller's to check.
     """
 
-    def __init__(self, profile: Profile = KESTREL) -> None:
+    def __init__(self, profile: SchedulingPolicy = KESTREL) -> None:
         self.profile = profile
         self._bindings = Bindings(profile)
         self.table = self._bindings.table

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from kube32_sim.kestrel.models import Labels, Node, Request, Taint, Toleration
-from kube32_sim.kestrel.profiles import Profile
+from kube32_sim.kestrel.profiles import SchedulingPolicy
 from kube32_sim.kestrel.score import mean, percent
 
 WRONG_NAME = "node(s) didn't match the requested node name"
@@ -40,7 +40,7 @@ def untolerated(taints: Iterable[Taint], tolerations: tuple[Toleration, ...]) ->
     return None
 
 
-def static_reason(profile: Profile, request: Request, node: Node) -> str:
+def static_reason(profile: SchedulingPolicy, request: Request, node: Node) -> str:
     """Why a node will not do whatever runs on it, or ""; `Columns` has the same filters for all nodes at once."""
     if node.barred:
         return node.barred
@@ -53,7 +53,7 @@ def static_reason(profile: Profile, request: Request, node: Node) -> str:
     return ""
 
 
-def static_ok(profile: Profile, request: Request, node: Node) -> bool:
+def static_ok(profile: SchedulingPolicy, request: Request, node: Node) -> bool:
     return not static_reason(profile, request, node)
 
 
@@ -66,13 +66,13 @@ def shortage(request: Request, node: Node) -> str:
     return ""
 
 
-def evaluate(profile: Profile, request: Request, node: Node) -> int | str:
+def evaluate(profile: SchedulingPolicy, request: Request, node: Node) -> int | str:
     """The score of a node for a request, or the reason of the first filter that it fails."""
     reason = static_reason(profile, request, node) or shortage(request, node)
     return reason or mean(*percentages(profile, request, node))
 
 
-def percentages(profile: Profile, request: Request, node: Node) -> tuple[int, int]:
+def percentages(profile: SchedulingPolicy, request: Request, node: Node) -> tuple[int, int]:
     """What would be left of the two scored resources with the pod on the node."""
     first, second = profile.scored_places
     free, taken, capacity = node.free, request.amounts, node.capacity

@@ -17,7 +17,7 @@ _SEED_FACTOR, _SEED_STEP = 2862933555777941757, 3037000493
 _FACTOR, _STEP = 6364136223846793005, 1442695040888963407
 
 
-class InvalidParams(ValueError):
+class InvalidParamsError(ValueError):
     """Parameters of a bulk operation that are none; the message names the field."""
 
 
@@ -54,18 +54,18 @@ def pod_params(value: Any) -> PodParams:
     _fields(value, {"count": 0, "seed": 0, "groups": 1, "cpu": 1, "mem": 1}, "priorities")
     priorities = value["priorities"]
     if type(priorities) is not list or not priorities or not all(type(one) is int for one in priorities):
-        raise InvalidParams("priorities: not a list of at least one int")
+        raise InvalidParamsError("priorities: not a list of at least one int")
     return PodParams(**{**value, "priorities": tuple(priorities)})
 
 
 def _fields(value: Any, least: dict[str, int], *others: str) -> None:
     if type(value) is not dict or value.keys() != {"prefix", *least, *others}:
-        raise InvalidParams(f"not an object of exactly {', '.join(('prefix', *least, *others))}")
+        raise InvalidParamsError(f"not an object of exactly {', '.join(('prefix', *least, *others))}")
     if type(value["prefix"]) is not str or not value["prefix"]:
-        raise InvalidParams("prefix: not a non-empty string")
+        raise InvalidParamsError("prefix: not a non-empty string")
     for name, bound in least.items():
         if type(value[name]) is not int or value[name] < bound:
-            raise InvalidParams(f"{name}: not an int of at least {bound}")
+            raise InvalidParamsError(f"{name}: not an int of at least {bound}")
 
 
 def nodes(params: NodeParams) -> Iterator[Node]:

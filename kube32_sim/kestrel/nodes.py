@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 
 from kube32_sim.kestrel.models import Amounts, Node
-from kube32_sim.kestrel.profiles import Profile
+from kube32_sim.kestrel.profiles import SchedulingPolicy
 
 KEPT = 1024
 """Changes that the journal keeps at least, beside some for each node, half of them for sure."""
@@ -22,7 +22,7 @@ class NodeTable:
     layout: counts additions and removals of nodes, and moves to another zone; it stands still while figures change.
     """
 
-    def __init__(self, profile: Profile) -> None:
+    def __init__(self, profile: SchedulingPolicy) -> None:
         self.profile = profile
         self.nodes: dict[str, Node] = {}
         self.barred: Counter[str] = Counter()

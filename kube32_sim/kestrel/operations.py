@@ -12,8 +12,8 @@ from typing import Any
 from kube32_sim.kestrel import generator
 from kube32_sim.kestrel.bindings import Pod
 from kube32_sim.kestrel.cluster import Cluster
-from kube32_sim.kestrel.generator import InvalidParams, fingerprint
-from kube32_sim.kestrel.specs import InvalidSpec, parse_node, parse_pod
+from kube32_sim.kestrel.generator import InvalidParamsError, fingerprint
+from kube32_sim.kestrel.specs import InvalidSpecError, parse_node, parse_pod
 
 Progress = Callable[[int], None]
 """Told how many pods, nodes or other operations have been worked on since it was last told."""
@@ -30,7 +30,7 @@ STEP = 256
 """Pods of a bulk operation between two reports of progress."""
 
 
-class Refused(Exception):
+class OperationError(Exception):
     """An operation that changes nothing; the message is its result."""
 
 
@@ -56,7 +56,7 @@ def _size(operation: Any) -> int:
                 return max(1, generator.node_params(operation[1]).count)
             if operation[0] == "bulk_submit":
                 return max(1, generator.pod_params(operation[1]).count)
-        except InvalidParams:
+        except InvalidParamsError:
             return 1
     return 1
 
@@ -79,7 +79,7 @@ class Replay:
             return INVALID_ARGUMENTS
         try:
             result = work(self, *arguments)
-        except Refused as refused:
+        except OperationError as refused:
             result = str(refused)
         if work not in BULK:
             self._progress(1)
@@ -91,10 +91,10 @@ class Replay:
         _check_name(name)
         try:
             node = parse_node(name, spec)
-        except InvalidSpec:
-            raise Refused(INVALID_NODE) from None
+        except InvalidSpecError:
+            raise OperationError(INVALID_NODE) from None
         if name in self._cluster.table.nodes:
-            raise Refused(NODE_EXISTS)
+            raise OperationError(NODE_EXISTS)
         self._cluster.add_node(node)
         return True
 
@@ -102,10 +102,10 @@ class Replay:
         _check_name(name)
         try:
             parsed = parse_pod(spec)
-        except InvalidSpec:
-            raise Refused(INVALID_POD) from None
+        except InvalidSpecError:
+            raise OperationError(INVALID_POD) from None
         if name in self._cluster.pods:
-            raise Refused(POD_EXISTS)
+            raise OperationError(POD_EXISTS)
         outcome = self._cluster.submit(name, parsed)
         return outcome.node.name if outcome is not None else UNSCHEDULABLE
 
@@ -125,13 +125,13 @@ class Replay:
     def node_status(self, name: Any) -> dict[str, Any]:
         node = self._cluster.table.nodes.get(name) if isinstance(name, str) else None
         if node is None:
-            raise Refused(NO_NODE)
+            raise OperationError(NO_NODE)
         cpu, mem = (capacity - free for capacity, free in zip(node.capacity, node.free, strict=True))
         return {"cpu_used": cpu, "mem_used": mem, "pods": sorted(self._cluster.pods_on(name))}
 
     def events(self, count: Any) -> list[str]:
         if type(count) is not int or count < 0:
-            raise Refused(INVALID_ARGUMENTS)
+            raise OperationError(INVALID_ARGUMENTS)
         log = self._cluster.log
         return log[max(0, len(log) - count) :]
 
@@ -143,10 +143,10 @@ class Replay:
     def bulk_nodes(self, value: Any) -> int:
         try:
             params = generator.node_params(value)
-        except InvalidParams:
-            raise Refused(INVALID_ARGUMENTS) from None
+        except InvalidParamsError:
+            raise OperationError(INVALID_ARGUMENTS) from None
         if _any_taken(params.prefix, params.count, self._cluster.table.nodes):
-            raise Refused(NODE_EXISTS)
+            raise OperationError(NODE_EXISTS)
         for node in generator.nodes(params):
             self._cluster.add_node(node)
         self._progress(max(1, params.count))
@@ -155,11 +155,11 @@ class Replay:
     def bulk_submit(self, value: Any) -> dict[str, Any]:
         try:
             params = generator.pod_params(value)
-        except InvalidParams:
-            raise Refused(INVALID_ARGUMENTS) from None
+        except InvalidParamsError:
+            raise OperationError(INVALID_ARGUMENTS) from None
         cluster = self._cluster
         if _any_taken(params.prefix, params.count, cluster.pods):
-            raise Refused(POD_EXISTS)
+            raise OperationError(POD_EXISTS)
         evictions = cluster.evictions
         results = self._submit_all(params)
         bound = sum(result != UNSCHEDULABLE for _, result in results)
@@ -188,7 +188,7 @@ class Replay:
     def _pod(self, name: Any) -> Pod:
         pod = self._cluster.pods.get(name) if isinstance(name, str) else None
         if pod is None:
-            raise Refused(NO_POD)
+            raise OperationError(NO_POD)
         return pod
 
 
@@ -210,7 +210,7 @@ OPERATIONS: dict[str, tuple[Callable[..., Any], int]] = {
 
 def _check_name(name: Any) -> None:
     if not isinstance(name, str) or not name:
-        raise Refused(INVALID_ARGUMENTS)
+        raise OperationError(INVALID_ARGUMENTS)
 
 
 def _any_taken(prefix: str, count: int, names: dict[str, Any]) -> bool:

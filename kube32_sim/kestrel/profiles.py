@@ -13,7 +13,7 @@ from types import MappingProxyType
 
 
 @dataclass(frozen=True)
-class Profile:
+class SchedulingPolicy:
     """A way to schedule.
 
     fitted: resources that a pod has to fit into, in the order in which they are looked at; amounts are tuples in this
@@ -36,9 +36,9 @@ class Profile:
         return self.fitted.index(first), self.fitted.index(second)
 
 
-KESTREL = Profile("kestrel", ("cpu", "mem"), ("cpu", "mem"), taints=True, affinity=True, preemption=True)
+KESTREL = SchedulingPolicy("kestrel", ("cpu", "mem"), ("cpu", "mem"), taints=True, affinity=True, preemption=True)
 
-KUBE32 = Profile(
+KUBE32 = SchedulingPolicy(
     "kube32",
     (
         "memory",

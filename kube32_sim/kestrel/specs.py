@@ -35,7 +35,7 @@ _NODE_KEYS, _NODE_REQUIRED = frozenset(("cpu", "mem", "zone", "labels", "taints"
 _POD_KEYS = frozenset(("requests", "limits", "priority", "selector", "labels", "tolerations", "affinity", "preemption"))
 
 
-class InvalidSpec(ValueError):
+class InvalidSpecError(ValueError):
     """A spec that is none; the message names the field."""
 
 
@@ -96,9 +96,9 @@ def _toleration(value: Any) -> Toleration:
         _one_of(fields.get("effect", ""), "tolerations.effect", ("", *EFFECTS)),
     )
     if toleration.operator == "Equal" and not toleration.key:
-        raise InvalidSpec("tolerations.key: may be empty with operator Exists only")
+        raise InvalidSpecError("tolerations.key: may be empty with operator Exists only")
     if toleration.operator == "Exists" and toleration.value:
-        raise InvalidSpec("tolerations.value: has to be empty with operator Exists")
+        raise InvalidSpecError("tolerations.value: has to be empty with operator Exists")
     return toleration
 
 
@@ -109,42 +109,42 @@ def _term(value: Any) -> Term:
 
 def _object(value: Any, field: str, keys: frozenset[str], required: tuple[str, ...] = ()) -> dict[str, Any]:
     if type(value) is not dict:
-        raise InvalidSpec(f"{field}: not an object")
+        raise InvalidSpecError(f"{field}: not an object")
     if not value.keys() <= keys:
-        raise InvalidSpec(f"{field}: unknown key {min(value.keys() - keys)!r}")
+        raise InvalidSpecError(f"{field}: unknown key {min(value.keys() - keys)!r}")
     for key in required:
         if key not in value:
-            raise InvalidSpec(f"{field}: {key!r} is missing")
+            raise InvalidSpecError(f"{field}: {key!r} is missing")
     return value
 
 
 def _list(fields: dict[str, Any], key: str) -> list[Any]:
     value = fields.get(key, [])
     if type(value) is not list:
-        raise InvalidSpec(f"{key}: not a list")
+        raise InvalidSpecError(f"{key}: not a list")
     return value
 
 
 def _labels(fields: dict[str, Any], key: str) -> Labels:
     value = fields.get(key, {})
     if type(value) is not dict or not all(type(text) is str for text in value.values()):
-        raise InvalidSpec(f"{key}: not an object of strings")
+        raise InvalidSpecError(f"{key}: not an object of strings")
     return tuple(sorted(value.items()))
 
 
 def _int(value: Any, field: str, least: int | None) -> int:
     if type(value) is not int or (least is not None and value < least):
-        raise InvalidSpec(f"{field}: not an int, or too small")  # the bound may have too many digits to be printed
+        raise InvalidSpecError(f"{field}: not an int, or too small")  # the bound may have too many digits to be printed
     return value
 
 
 def _text(value: Any, field: str, *, empty: bool = True) -> str:
     if type(value) is not str or not (value or empty):
-        raise InvalidSpec(f"{field}: not a {'' if empty else 'non-empty '}string")
+        raise InvalidSpecError(f"{field}: not a {'' if empty else 'non-empty '}string")
     return value
 
 
 def _one_of(value: Any, field: str, allowed: tuple[str, ...]) -> str:
     if type(value) is not str or value not in allowed:
-        raise InvalidSpec(f"{field}: none of {', '.join(map(repr, allowed))}")
+        raise InvalidSpecError(f"{field}: none of {', '.join(map(repr, allowed))}")
     return value

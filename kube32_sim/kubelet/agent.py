@@ -2,7 +2,7 @@
 
 Three tasks follow and renew; they only note what they see and wake the fourth, `_work`, which does everything else,
 one thing at a time: pods first, then the report on the node, so that what the report counts as running is written
-down already.  The Node and its Lease are `NodeKeeper`'s, the pods `PodKeeper`'s.
+down already.  The Node and its Lease are `NodeStatusManager`'s, the pods `PodManager`'s.
 
 The API server is only ever spoken to through a `Client`: in process and over HTTP this is the same code.
 """
@@ -15,13 +15,13 @@ from dataclasses import dataclass
 from typing import Any
 
 from kube32_sim.api.steering import NO_FAULT, Fault
-from kube32_sim.client import PODS, Client, Unreachable, WatchEvent
-from kube32_sim.clock import Clock, turn
+from kube32_sim.client import PODS, Client, UnreachableError, WatchEvent
+from kube32_sim.clock import Clock, yield_to_loop
 from kube32_sim.ids import Ids
-from kube32_sim.kubelet.boards import Profile
+from kube32_sim.kubelet.boards import NodeType
 from kube32_sim.kubelet.follow import attempt, follow
-from kube32_sim.kubelet.node_keeper import NodeKeeper
-from kube32_sim.kubelet.pod_keeper import FIRST_RETRY, LONGEST_RETRY, Entry, PodKeeper
+from kube32_sim.kubelet.node_keeper import NodeStatusManager
+from kube32_sim.kubelet.pod_keeper import FIRST_RETRY, LONGEST_RETRY, Entry, PodManager
 from kube32_sim.runtime.recorder import Recorder
 
 JsonObject = dict[str, Any]
@@ -73,14 +73,14 @@ class Resets:
 
 
 @dataclass(frozen=True, slots=True)
-class Pace:
+class HeartbeatConfig:
     """lease: seconds that a node's Lease lasts.  report: seconds between two reports when nothing changes."""
 
     lease: int = 15
     report: float = 10.0
 
 
-class Board:
+class Kubelet:
     """`start` registers the board and lets it live on the clock; `stop` ends it, its objects stay as they are.
 
     registered: set when the Node is there.  tried: set by then, too, or when that was refused; refusal: why, or "".
@@ -90,10 +90,10 @@ class Board:
     """
 
     def __init__(
-        self, client: Client, clock: Clock, ids: Ids, name: str, profile: Profile, pace: Pace | None = None
+        self, client: Client, clock: Clock, ids: Ids, name: str, profile: NodeType, pace: HeartbeatConfig | None = None
     ) -> None:
         self.name = name
-        self._pace = pace or Pace()
+        self._pace = pace or HeartbeatConfig()
         self._renew_every = self._pace.lease / RENEWALS
         self._mine = f"spec.nodeName={name}"
         self._recorder = Recorder(client, clock, host=name)
@@ -101,8 +101,8 @@ class Board:
         self._clock = clock
         self._ids = ids
         self._wake, self._renewal = clock.signal(), clock.signal()
-        self._node = NodeKeeper(client, clock, self._recorder, name, profile, self._wake.set, self._pace.lease)
-        self._pods = PodKeeper(client, clock, self._recorder, name, profile)
+        self._node = NodeStatusManager(client, clock, self._recorder, name, profile, self._wake.set, self._pace.lease)
+        self._pods = PodManager(client, clock, self._recorder, name, profile)
         self._report_at, self._report_pause = 0.0, FIRST_RETRY
         self._told = False
         """Whether the last report arrived, or none was needed."""
@@ -158,13 +158,13 @@ class Board:
                     break  # it has changed while a slow board was late
                 await self._tend(entry)
                 if number % STRIDE == 0:
-                    await turn()
+                    await yield_to_loop()
             await self._report()
 
     async def _try_to_register(self) -> None:
         try:
             await self._register()
-        except Unreachable:
+        except UnreachableError:
             raise
         except Exception as error:
             self.refusal = str(error)
@@ -271,7 +271,7 @@ class Board:
     async def _tend(self, entry: Entry) -> None:
         await self._node.lag()
         silent = self._node.silent
-        if await attempt(lambda: self._pods.tend(entry, silent=silent), f"pod on {self.name}"):
+        if await attempt(lambda: self._pods.sync(entry, silent=silent), f"pod on {self.name}"):
             entry.pause = FIRST_RETRY
         else:
             entry.look_again(self._clock.now() + entry.pause)

@@ -14,7 +14,7 @@ INPUT_SECONDS = 2.0
 
 
 @dataclass(frozen=True, slots=True)
-class Behaviour:
+class PodBehavior:
     """run_seconds: when containers end by themselves (None: never)."""
 
     run_seconds: float | None = None
@@ -22,22 +22,22 @@ class Behaviour:
     ready_after: float = 0.0
 
 
-PLAIN = Behaviour()
+PLAIN = PodBehavior()
 
 
-def behaviour_of(pod: JsonObject) -> Behaviour:
+def behaviour_of(pod: JsonObject) -> PodBehavior:
     """Read from the annotations as they are now; one that makes no sense counts as absent."""
     annotations = pod["metadata"].get("annotations")
     if not annotations:
         return PLAIN
-    return Behaviour(
+    return PodBehavior(
         seconds(annotations.get(RUN_SECONDS, "")),
         exit_code(annotations.get(EXIT_CODE, "")) or 0,
         seconds(annotations.get(READY_AFTER_SECONDS, "")) or 0.0,
     )
 
 
-def lasts(pod: JsonObject, container: JsonObject, behaviour: Behaviour) -> float | None:
+def lasts(pod: JsonObject, container: JsonObject, behaviour: PodBehavior) -> float | None:
     """Seconds that a run of a container takes to its end; None: it has none.
 
     A container with `stdinOnce` ends with its first client, and `kubectl run -i --restart=Never` waits for that end.

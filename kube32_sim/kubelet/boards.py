@@ -59,7 +59,7 @@ class Chip:
 
 
 @dataclass(frozen=True, slots=True)
-class Profile:
+class NodeType:
     """One kind of node.  memory, system and storage are bytes; system is the part of memory that no pod can have.
 
     instance_type: the label node.kubernetes.io/instance-type.  os, os_image, kernel: as nodeInfo has them.
@@ -105,19 +105,19 @@ class Profile:
 
 
 @lru_cache
-def profiles() -> dict[str, Profile]:
+def profiles() -> dict[str, NodeType]:
     """All profiles by name."""
     return boards() | machines()
 
 
 @lru_cache
-def boards() -> dict[str, Profile]:
+def boards() -> dict[str, NodeType]:
     """Those with a chip."""
     return {name: _board(name, row) for name, row in _table("boards.toml").items() if name != "capabilities"}
 
 
 @lru_cache
-def machines() -> dict[str, Profile]:
+def machines() -> dict[str, NodeType]:
     """Those without: ordinary nodes."""
     return {name: _machine(name, row) for name, row in _table("machines.toml").items()}
 
@@ -126,8 +126,8 @@ def _table(file: str) -> dict[str, dict[str, Any]]:
     return tomllib.loads(Path(__file__).with_name(file).read_text(encoding="utf-8"))
 
 
-def _board(name: str, row: dict[str, Any]) -> Profile:
-    return Profile(
+def _board(name: str, row: dict[str, Any]) -> NodeType:
+    return NodeType(
         name=name,
         instance_type=row["module"],
         arch=row["arch"],
@@ -158,8 +158,8 @@ def _chip(row: dict[str, Any]) -> Chip:
     )
 
 
-def _machine(name: str, row: dict[str, Any]) -> Profile:
-    return Profile(
+def _machine(name: str, row: dict[str, Any]) -> NodeType:
+    return NodeType(
         name=name,
         instance_type=row["instance-type"],
         arch=row["arch"],

@@ -14,7 +14,7 @@ from typing import Any
 
 from kube32_sim.api import quantity
 from kube32_sim.api.requests import Amounts, declared, pod_totals
-from kube32_sim.kubelet.boards import COUNTED, HARDWARE, KIB, PSRAM, Profile
+from kube32_sim.kubelet.boards import COUNTED, HARDWARE, KIB, PSRAM, NodeType
 
 JsonObject = dict[str, Any]
 
@@ -103,7 +103,7 @@ def _counts(wanted: Amounts) -> Amounts:
     return counts
 
 
-def free(profile: Profile, requests: Iterable[Amounts]) -> Amounts:
+def free(profile: NodeType, requests: Iterable[Amounts]) -> Amounts:
     """Return `status.allocatable`: constant on an ordinary node, net of `requests` (at least 0) on a board."""
     rest = profile.allocatable()
     if not profile.reports_free:
@@ -118,7 +118,7 @@ def free(profile: Profile, requests: Iterable[Amounts]) -> Amounts:
     return rest | {name: min(rest[name], channels) for name in RMT}
 
 
-def admit(pod: JsonObject, profile: Profile, running: Iterable[Amounts]) -> Rejection | None:
+def admit(pod: JsonObject, profile: NodeType, running: Iterable[Amounts]) -> Rejection | None:
     """Whether the board takes a pod on beside those that run on it; None is yes.
 
     First, in order of the resources' names, capabilities the board lacks and named units that it does not have or that
@@ -139,7 +139,7 @@ def admit(pod: JsonObject, profile: Profile, running: Iterable[Amounts]) -> Reje
 
 
 def _unit_shortage(
-    name: str, unit: Unit, wanted: Amounts, profile: Profile, others: Sequence[Amounts]
+    name: str, unit: Unit, wanted: Amounts, profile: NodeType, others: Sequence[Amounts]
 ) -> Rejection | None:
     """Nobody shares a unit, under whatever name: not with another pod, nor with another container."""
     used = sum(1 for other in others if _of_unit(other, unit) > 0)
@@ -150,7 +150,7 @@ def _of_unit(wanted: Amounts, unit: Unit) -> int:
     return sum(amount for name, amount in wanted.items() if amount > 0 and named_unit(name) == unit)
 
 
-def _counts_fit(wanted: Amounts, profile: Profile, used: Amounts) -> Rejection | None:
+def _counts_fit(wanted: Amounts, profile: NodeType, used: Amounts) -> Rejection | None:
     allocatable = profile.allocatable()
     for name in sorted(wanted):
         if wanted[name] > 0 and name not in IGNORED and not name.startswith(HARDWARE):
@@ -170,7 +170,7 @@ def _shortage(name: str, requested: int, used: int, capacity: int) -> Rejection 
     return Rejection(f"OutOf{name}", message)
 
 
-def _has_unit(profile: Profile, counted: str, number: int) -> bool:
+def _has_unit(profile: NodeType, counted: str, number: int) -> bool:
     """Pins go by their number; everything else is counted from 0, but UARTs from 1, as UART0 is the console."""
     if profile.chip is None:
         return False

@@ -8,7 +8,7 @@ from contextlib import AbstractAsyncContextManager
 from typing import Any
 
 from kube32_sim.api.errors import ApiError
-from kube32_sim.client import Client, Resource, Unreachable, WatchEvent
+from kube32_sim.client import Client, Resource, UnreachableError, WatchEvent
 from kube32_sim.clock import Clock
 
 JsonObject = dict[str, Any]
@@ -49,7 +49,7 @@ async def follow(
             revision = await _watch(stream, resource, revision, on_event)
             if clock.now() - started >= 1.0:
                 pause = FIRST_PAUSE
-        except (ApiError, Unreachable) as error:
+        except (ApiError, UnreachableError) as error:
             log.debug("following %s (%s): %s", resource.plural, field_selector, error)
             revision = ""
         except Exception:
@@ -81,7 +81,7 @@ async def attempt(work: Callable[[], Awaitable[None]], what: str) -> bool:
     """Whether it went well.  A failure of any kind is logged and otherwise left to the caller's next try."""
     try:
         await work()
-    except (ApiError, Unreachable) as error:
+    except (ApiError, UnreachableError) as error:
         log.debug("%s: %s", what, error)
         return False
     except Exception:

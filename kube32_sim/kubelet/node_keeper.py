@@ -13,7 +13,7 @@ from kube32_sim.api.requests import Amounts
 from kube32_sim.api.steering import FAULT, NO_FAULT, Fault, problems
 from kube32_sim.client import LEASES, NODES, Client, WatchEvent
 from kube32_sim.clock import Clock, parse_time, rfc3339, rfc3339_micro
-from kube32_sim.kubelet.boards import Profile
+from kube32_sim.kubelet.boards import NodeType
 from kube32_sim.kubelet.follow import follow
 from kube32_sim.kubelet.node_object import (
     CONDITIONS,
@@ -30,7 +30,7 @@ from kube32_sim.kubelet.node_object import (
 )
 from kube32_sim.runtime.actions import Emit, reference
 from kube32_sim.runtime.recorder import Recorder
-from kube32_sim.storage.interface import Pulse
+from kube32_sim.storage.interface import HeartbeatWriter
 from kube32_sim.storage.objects import Heartbeat
 
 JsonObject = dict[str, Any]
@@ -41,7 +41,7 @@ EARLIEST = "1970-01-01T00:00:00Z"
 log = logging.getLogger(__name__)
 
 
-class NodeKeeper:
+class NodeStatusManager:
     """node: as last seen, None while there is none.  changed: called when the report should be looked at again."""
 
     def __init__(
@@ -50,7 +50,7 @@ class NodeKeeper:
         clock: Clock,
         recorder: Recorder,
         name: str,
-        profile: Profile,
+        profile: NodeType,
         changed: Callable[[], None],
         lease_seconds: int,
     ) -> None:
@@ -74,8 +74,8 @@ class NodeKeeper:
         """It has been reset, and says nothing until it has booted."""
         self._boot_id = ""
         """Of the last reset, until it is reported."""
-        self._node_pulse: Pulse | None = None
-        self._lease_pulse: Pulse | None = None
+        self._node_pulse: HeartbeatWriter | None = None
+        self._lease_pulse: HeartbeatWriter | None = None
         self._complaints: list[str] = []
         """What is wrong with the Node's annotations, as far as it has been told."""
 

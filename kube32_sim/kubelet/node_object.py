@@ -12,7 +12,7 @@ from typing import Any
 from kube32_sim.api import quantity
 from kube32_sim.clock import parse_time, rfc3339, rfc3339_micro
 from kube32_sim.kubelet import addresses
-from kube32_sim.kubelet.boards import HARDWARE, PSRAM, Profile, profiles
+from kube32_sim.kubelet.boards import HARDWARE, PSRAM, NodeType, profiles
 from kube32_sim.version import GIT_VERSION, PROVIDER, VERSION
 
 JsonObject = dict[str, Any]
@@ -28,7 +28,7 @@ CONDITIONS = (
 )
 
 
-def node_labels(name: str, profile: Profile) -> dict[str, str]:
+def node_labels(name: str, profile: NodeType) -> dict[str, str]:
     """Where a pod may ask to go: the usual labels, and of a board what it is, its chip and what it can do."""
     labels = {
         "kubernetes.io/hostname": name,
@@ -57,7 +57,7 @@ def kind_of(node: JsonObject) -> str:
     return kind if kind in profiles() else ""
 
 
-def label_changes(node: JsonObject, name: str, profile: Profile) -> dict[str, str | None]:
+def label_changes(node: JsonObject, name: str, profile: NodeType) -> dict[str, str | None]:
     """What a merge patch of a Node's labels has to say: the board's own, and no more those of another kind of board."""
     there, wanted = _labels(node), node_labels(name, profile)
     before = profiles().get(kind_of(node))
@@ -70,14 +70,14 @@ def _labels(node: JsonObject) -> JsonObject:
     return node["metadata"].get("labels") or {}
 
 
-def resources_gone(node: JsonObject, profile: Profile) -> JsonObject:
+def resources_gone(node: JsonObject, profile: NodeType) -> JsonObject:
     """What only other kinds of boards have, of a Node that says it of itself: a strategic merge patch of its status."""
     ours = {name for each in profiles().values() for name in each.capacity()} - profile.capacity().keys()
     status = node.get("status") or {}
     return {field: dict.fromkeys(ours & (status.get(field) or {}).keys()) for field in _AMOUNTS}
 
 
-def node_object(name: str, profile: Profile, free: Mapping[str, int], now: float) -> JsonObject:
+def node_object(name: str, profile: NodeType, free: Mapping[str, int], now: float) -> JsonObject:
     """What a node registers itself with."""
     cidr = addresses.pod_cidr(addresses.node_number(name))
     return {
@@ -90,7 +90,7 @@ def node_object(name: str, profile: Profile, free: Mapping[str, int], now: float
 
 
 def node_status(
-    name: str, profile: Profile, free: Mapping[str, int], node: JsonObject | None, now: float
+    name: str, profile: NodeType, free: Mapping[str, int], node: JsonObject | None, now: float
 ) -> JsonObject:
     """The whole report.  `node`: the Node as it is, whose transition times are kept where a status stays the same."""
     return {
@@ -157,7 +157,7 @@ def amounts(values: Mapping[str, int]) -> dict[str, str]:
     }
 
 
-def node_info(name: str, profile: Profile) -> JsonObject:
+def node_info(name: str, profile: NodeType) -> JsonObject:
     kind = profile.chip.name if profile.chip else profile.name
     identity = hashlib.sha256(f"{kind}/{name}".encode()).hexdigest()
     uuid = _uuid(identity)

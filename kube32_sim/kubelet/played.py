@@ -18,7 +18,7 @@ from kube32_sim.api.node_state import reports_free
 from kube32_sim.api.pod_state import finished, is_unsettled
 from kube32_sim.api.requests import Amounts
 from kube32_sim.api.steering import RUNS_AS
-from kube32_sim.kubelet.boards import Profile, profiles
+from kube32_sim.kubelet.boards import NodeType, profiles
 from kube32_sim.kubelet.claims import IGNORED, pod_requests, usage
 from kube32_sim.kubelet.node_object import kind_of
 
@@ -26,7 +26,7 @@ JsonObject = dict[str, Any]
 
 
 @dataclass(frozen=True)
-class PlayedProfile(Profile):
+class ImportedNodeType(NodeType):
     """What a node of another cluster has, by its own report: total, and for pods.
 
     Of what no pod is refused for, such as cpu, the Node goes on saying what it says.
@@ -69,12 +69,12 @@ def description(node: JsonObject, pods: Iterable[JsonObject] = ()) -> str:
     return orjson.dumps(allocatable).decode()
 
 
-def profile_of(node: JsonObject) -> Profile | None:
+def profile_of(node: JsonObject) -> NodeType | None:
     """As what a node is run by its annotation; None where it has none that can be read."""
     return described_by((node["metadata"].get("annotations") or {}).get(RUNS_AS, ""), node)
 
 
-def described_by(text: str, node: JsonObject) -> Profile | None:
+def described_by(text: str, node: JsonObject) -> NodeType | None:
     """As what a node is run by such a description; None where it cannot be read."""
     known = profiles().get(text)
     if known is not None:
@@ -85,7 +85,7 @@ def described_by(text: str, node: JsonObject) -> Profile | None:
     status = node.get("status") or {}
     info = status.get("nodeInfo") or {}
     total = {name: quantity.value(amount) for name, amount in (status.get("capacity") or {}).items()}
-    return PlayedProfile(
+    return ImportedNodeType(
         name="played",
         instance_type="",
         arch=info.get("architecture", ""),

@@ -16,9 +16,19 @@ from kube32_sim.api.steering import problems
 from kube32_sim.client import PODS, Client, WatchEvent
 from kube32_sim.clock import Clock
 from kube32_sim.kubelet import addresses
-from kube32_sim.kubelet.boards import Profile
+from kube32_sim.kubelet.boards import NodeType
 from kube32_sim.kubelet.claims import admit, free, pod_requests
-from kube32_sim.kubelet.pod_life import Advanced, Happening, PodLife, advance, begin, killing, lose, refuse, reset
+from kube32_sim.kubelet.pod_life import (
+    Advanced,
+    PodLifecycleEvent,
+    PodState,
+    advance,
+    begin,
+    killing,
+    lose,
+    refuse,
+    reset,
+)
 from kube32_sim.kubelet.pod_status import pod_status, resume, status_patch
 from kube32_sim.runtime.actions import Emit, reference
 from kube32_sim.runtime.recorder import Recorder
@@ -44,9 +54,9 @@ class Entry:
     pod: JsonObject
     requests: Amounts
     due: float | None = 0.0
-    life: PodLife | None = None
+    life: PodState | None = None
     ip: str = ""
-    untold: list[Happening] = field(default_factory=list)
+    untold: list[PodLifecycleEvent] = field(default_factory=list)
     complaints: list[str] = field(default_factory=list)
     deleted: bool = False
     pause: float = FIRST_RETRY
@@ -72,10 +82,10 @@ class Entry:
             self.due = at
 
 
-class PodKeeper:
+class PodManager:
     """All pods bound to one board.  Only `tend` talks to the API server."""
 
-    def __init__(self, client: Client, clock: Clock, recorder: Recorder, name: str, profile: Profile) -> None:
+    def __init__(self, client: Client, clock: Clock, recorder: Recorder, name: str, profile: NodeType) -> None:
         self._client = client
         self._clock = clock
         self._recorder = recorder
@@ -165,7 +175,7 @@ class PodKeeper:
             self._follow(entry, entry.life)  # what it was told before holds until now
         entry.pod, entry.due = pod, 0.0
 
-    def _follow(self, entry: Entry, life: PodLife) -> Advanced:
+    def _follow(self, entry: Entry, life: PodState) -> Advanced:
         """Its life up to now."""
         step = advance(entry.pod, life, self._clock.now())
         entry.life = step.life
@@ -175,7 +185,7 @@ class PodKeeper:
     def _forget(self, key: Key) -> None:
         self._addresses.discard(self._entries.pop(key).ip)
 
-    async def tend(self, entry: Entry, *, silent: bool = False) -> None:
+    async def sync(self, entry: Entry, *, silent: bool = False) -> None:
         """Bring one pod up to date: its life, then what the API server knows of it.
 
         silent: the board is cut off; the pod goes on, and what there is to tell waits.
@@ -191,7 +201,7 @@ class PodKeeper:
             return
         _complain(entry)
         step = self._follow(entry, entry.life)
-        entry.look_again(step.again_at)
+        entry.look_again(step.requeue_at)
         if not silent:
             await self._tell(entry, step.life, step.gone)
 
@@ -222,7 +232,7 @@ class PodKeeper:
     def _others(self, entry: Entry) -> Iterator[Entry]:
         return (other for other in self._entries.values() if other is not entry and other.holds)
 
-    async def _tell(self, entry: Entry, life: PodLife, gone: bool) -> None:
+    async def _tell(self, entry: Entry, life: PodState, gone: bool) -> None:
         """Write the status where it differs, then the events, then remove a pod that has stopped."""
         if entry.deleted:
             return
@@ -238,7 +248,7 @@ class PodKeeper:
             if error.code != 404:
                 raise  # a conflict too: the newer pod comes by watch, or the next try sees it
 
-    async def _write_status(self, entry: Entry, life: PodLife) -> None:
+    async def _write_status(self, entry: Entry, life: PodState) -> None:
         pod, meta = entry.pod, entry.pod["metadata"]
         old = pod.get("status") or {}
         changes = status_patch(old, pod_status(pod, life, self._host_ip, entry.ip))
@@ -265,7 +275,7 @@ def _complain(entry: Entry) -> None:
     """Note what is newly wrong with the pod's annotations."""
     found = problems("Pod", entry.pod["metadata"])
     new = (problem for problem in found if problem not in entry.complaints)
-    entry.untold.extend(Happening("Warning", "InvalidAnnotation", problem) for problem in new)
+    entry.untold.extend(PodLifecycleEvent("Warning", "InvalidAnnotation", problem) for problem in new)
     entry.complaints = found
 
 

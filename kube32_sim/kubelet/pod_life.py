@@ -1,6 +1,6 @@
 """The life of a pod on a board, as a pure state machine: what its containers have done, and what is due next.
 
-A `PodLife` is what a kubelet remembers of a pod.  `begin` starts one, `advance` moves it on to a point in time, from
+A `PodState` is what a kubelet remembers of a pod.  `begin` starts one, `advance` moves it on to a point in time, from
 due moment to due moment, so that it comes to the same whether it is looked at often or once.  `pod_status.py` prints
 a life as `status` (and reads one back); `agent.py` keeps the lives of one board and talks to the API server.
 
@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from kube32_sim.durations import format_duration
-from kube32_sim.kubelet.behaviour import Behaviour, behaviour_of, lasts
+from kube32_sim.kubelet.behaviour import PodBehavior, behaviour_of, lasts
 from kube32_sim.kubelet.claims import Rejection
 
 JsonObject = dict[str, Any]
@@ -35,7 +35,7 @@ LOST = Rejection("Terminated", "The board was switched off, and nothing is left 
 
 
 @dataclass(frozen=True, slots=True)
-class Ended:
+class TerminatedState:
     """One finished run of a container.  message: what is known of its end besides."""
 
     code: int
@@ -45,7 +45,7 @@ class Ended:
 
 
 @dataclass(frozen=True, slots=True)
-class ContainerLife:
+class ContainerState:
     """running: since when.  ended: the run that was the final one.  last: the latest run before a restart.
 
     waiting_until: when the back-off ends; None unless in back-off.  back_off: seconds that the latest restart waited,
@@ -55,15 +55,15 @@ class ContainerLife:
 
     name: str
     running: float | None = None
-    ended: Ended | None = None
-    last: Ended | None = None
+    ended: TerminatedState | None = None
+    last: TerminatedState | None = None
     restarts: int = 0
     back_off: float | None = None
     waiting_until: float | None = None
 
 
 @dataclass(frozen=True, slots=True)
-class PodLife:
+class PodState:
     """seen: how far the life has been followed.  stopping: since when the pod is being deleted.
 
     failed: why the pod as a whole failed: refused at admission, past its deadline, or lost with its board.
@@ -71,8 +71,8 @@ class PodLife:
 
     started: float
     seen: float
-    init: tuple[ContainerLife, ...]
-    containers: tuple[ContainerLife, ...]
+    init: tuple[ContainerState, ...]
+    containers: tuple[ContainerState, ...]
     stopping: float | None = None
     failed: Rejection | None = None
 
@@ -83,7 +83,7 @@ class PodLife:
 
 
 @dataclass(frozen=True, slots=True)
-class Happening:
+class PodLifecycleEvent:
     """Something to tell as an event.  field: path of the container concerned, "" for the pod itself."""
 
     type: str
@@ -94,43 +94,43 @@ class Happening:
 
 @dataclass(frozen=True, slots=True)
 class Advanced:
-    """again_at: when to look again though nothing changes.  gone: stopped, the object can be removed."""
+    """requeue_at: when to look again though nothing changes.  gone: stopped, the object can be removed."""
 
-    life: PodLife
-    happenings: tuple[Happening, ...] = ()
-    again_at: float | None = None
+    life: PodState
+    happenings: tuple[PodLifecycleEvent, ...] = ()
+    requeue_at: float | None = None
     gone: bool = False
 
 
-def begin(pod: JsonObject, now: float) -> tuple[PodLife, tuple[Happening, ...]]:
+def begin(pod: JsonObject, now: float) -> tuple[PodState, tuple[PodLifecycleEvent, ...]]:
     """A pod that the board takes on: its init containers are done, the others run."""
     spec = pod["spec"]
-    happenings: list[Happening] = []
+    happenings: list[PodLifecycleEvent] = []
     init = []
     for container in spec.get("initContainers") or ():
         happenings.extend(_starting(pod, container))
         if is_sidecar(container):
-            init.append(ContainerLife(container["name"], running=now))
+            init.append(ContainerState(container["name"], running=now))
         else:
-            init.append(ContainerLife(container["name"], ended=Ended(0, now, now)))
+            init.append(ContainerState(container["name"], ended=TerminatedState(0, now, now)))
     for container in spec["containers"]:
         happenings.extend(_starting(pod, container))
-    containers = tuple(ContainerLife(container["name"], running=now) for container in spec["containers"])
-    return PodLife(now, now, tuple(init), containers), tuple(happenings)
+    containers = tuple(ContainerState(container["name"], running=now) for container in spec["containers"])
+    return PodState(now, now, tuple(init), containers), tuple(happenings)
 
 
-def refuse(pod: JsonObject, now: float, why: Rejection) -> tuple[PodLife, tuple[Happening, ...]]:
+def refuse(pod: JsonObject, now: float, why: Rejection) -> tuple[PodState, tuple[PodLifecycleEvent, ...]]:
     """A pod that the board does not take on: it has failed, and no container was started."""
     spec = pod["spec"]
-    init = tuple(ContainerLife(container["name"]) for container in spec.get("initContainers") or ())
-    containers = tuple(ContainerLife(container["name"]) for container in spec["containers"])
+    init = tuple(ContainerState(container["name"]) for container in spec.get("initContainers") or ())
+    containers = tuple(ContainerState(container["name"]) for container in spec["containers"])
     message = why.message.removeprefix("Pod was rejected: ")
-    return PodLife(now, now, init, containers, failed=why), (Happening("Warning", why.reason, message),)
+    return PodState(now, now, init, containers, failed=why), (PodLifecycleEvent("Warning", why.reason, message),)
 
 
-def advance(pod: JsonObject, life: PodLife, now: float) -> Advanced:
+def advance(pod: JsonObject, life: PodState, now: float) -> Advanced:
     """Follow a life up to `now`."""
-    happenings: list[Happening] = []
+    happenings: list[PodLifecycleEvent] = []
     behaviour = behaviour_of(pod)
     if life.stopping is None and pod["metadata"].get("deletionTimestamp"):
         life = replace(life, stopping=now)
@@ -144,7 +144,7 @@ def advance(pod: JsonObject, life: PodLife, now: float) -> Advanced:
     return Advanced(life, tuple(happenings), min(moments, default=None))
 
 
-def lose(life: PodLife, off: float, now: float) -> tuple[PodLife, Happening]:
+def lose(life: PodState, off: float, now: float) -> tuple[PodState, PodLifecycleEvent]:
     """The board was off since `off` and is back: it knows nothing of its pods any more, and they are to be removed."""
     lost = replace(
         life,
@@ -154,34 +154,36 @@ def lose(life: PodLife, off: float, now: float) -> tuple[PodLife, Happening]:
         failed=LOST,
         seen=now,
     )
-    return lost, Happening("Warning", LOST.reason, LOST.message)
+    return lost, PodLifecycleEvent("Warning", LOST.reason, LOST.message)
 
 
-def _lost(container: ContainerLife, off: float) -> ContainerLife:
+def _lost(container: ContainerState, off: float) -> ContainerState:
     if container.running is None:
         return _stopped(container, off)
-    ended = Ended(POWER_LOST, container.running, max(off, container.running))
+    ended = TerminatedState(POWER_LOST, container.running, max(off, container.running))
     return replace(container, running=None, ended=ended)
 
 
-def reset(pod: JsonObject, life: PodLife, off: float, now: float) -> tuple[PodLife, tuple[Happening, ...]]:
+def reset(pod: JsonObject, life: PodState, off: float, now: float) -> tuple[PodState, tuple[PodLifecycleEvent, ...]]:
     """The chip was reset at `off` and has booted: what ran is started again where the pod's policy has it so.
 
     `life` has been followed up to `off`.  As with a kubelet's machine that was restarted, back-off begins anew.
     """
     if life.over:
         return life, ()
-    happenings = [Happening("Normal", "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.")]
+    happenings = [
+        PodLifecycleEvent("Normal", "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.")
+    ]
     spec = pod["spec"]
 
-    def again(container: JsonObject, before: ContainerLife) -> ContainerLife:
-        ended = before.last if before.running is None else Ended(POWER_LOST, before.running, off, BROWNOUT)
+    def again(container: JsonObject, before: ContainerState) -> ContainerState:
+        ended = before.last if before.running is None else TerminatedState(POWER_LOST, before.running, off, BROWNOUT)
         if before.ended is not None or ended is None:
             return before
         if not (is_sidecar(container) or runs_again(pod, container, ended.code)) or life.stopping is not None:
             return replace(before, running=None, waiting_until=None, ended=ended, last=None)
         happenings.extend(_starting(pod, container))
-        return ContainerLife(before.name, running=now, last=ended, restarts=before.restarts + 1)
+        return ContainerState(before.name, running=now, last=ended, restarts=before.restarts + 1)
 
     init = tuple(again(*pair) for pair in zip(spec.get("initContainers") or (), life.init, strict=True))
     containers = tuple(again(*pair) for pair in zip(spec["containers"], life.containers, strict=True))
@@ -196,12 +198,12 @@ def is_sidecar(container: JsonObject) -> bool:
     return container.get("restartPolicy") == "Always"
 
 
-def _due(pod: JsonObject, life: PodLife, behaviour: Behaviour) -> float | None:
+def _due(pod: JsonObject, life: PodState, behaviour: PodBehavior) -> float | None:
     """When the next thing happens in this life."""
     return None if life.over else min(_moments(pod, life, behaviour), default=None)
 
 
-def _moments(pod: JsonObject, life: PodLife, behaviour: Behaviour) -> Iterator[float]:
+def _moments(pod: JsonObject, life: PodState, behaviour: PodBehavior) -> Iterator[float]:
     if life.stopping is not None:
         yield life.stopping + _pre_stop_seconds(pod)
     deadline = _deadline(pod, life)
@@ -215,12 +217,12 @@ def _moments(pod: JsonObject, life: PodLife, behaviour: Behaviour) -> Iterator[f
             yield container.running + seconds
 
 
-def _next_ready(life: PodLife, behaviour: Behaviour) -> float | None:
+def _next_ready(life: PodState, behaviour: PodBehavior) -> float | None:
     moments = [c.running + behaviour.ready_after for c in life.containers if c.running is not None]
     return min((moment for moment in moments if moment > life.seen), default=None)
 
 
-def _deadline(pod: JsonObject, life: PodLife) -> float | None:
+def _deadline(pod: JsonObject, life: PodState) -> float | None:
     seconds = pod["spec"].get("activeDeadlineSeconds")
     return None if seconds is None else life.started + float(seconds)
 
@@ -235,14 +237,16 @@ def _pre_stop_seconds(pod: JsonObject) -> float:
     return min(float(grace), max(sleeps))
 
 
-def _step(pod: JsonObject, life: PodLife, behaviour: Behaviour, now: float, happenings: list[Happening]) -> PodLife:
+def _step(
+    pod: JsonObject, life: PodState, behaviour: PodBehavior, now: float, happenings: list[PodLifecycleEvent]
+) -> PodState:
     """What is due at one moment."""
     if life.stopping is not None and life.stopping + _pre_stop_seconds(pod) <= now:
         return _stop(life, now)
     deadline = _deadline(pod, life)
     if deadline is not None and deadline <= now:
         message = "Pod was active on the node longer than the specified deadline"
-        happenings.append(Happening("Normal", "DeadlineExceeded", message))
+        happenings.append(PodLifecycleEvent("Normal", "DeadlineExceeded", message))
         happenings.extend(killing(pod, life))
         return replace(_stop(life, now), failed=Rejection("DeadlineExceeded", message))
     containers = tuple(
@@ -256,18 +260,18 @@ def _step(pod: JsonObject, life: PodLife, behaviour: Behaviour, now: float, happ
 def _container_step(
     pod: JsonObject,
     spec: JsonObject,
-    container: ContainerLife,
-    behaviour: Behaviour,
+    container: ContainerState,
+    behaviour: PodBehavior,
     now: float,
-    happenings: list[Happening],
-) -> ContainerLife:
+    happenings: list[PodLifecycleEvent],
+) -> ContainerState:
     if container.waiting_until is not None and container.waiting_until <= now:
         happenings.extend(_starting(pod, spec))
         return replace(container, running=now, waiting_until=None, restarts=container.restarts + 1)
     seconds = lasts(pod, spec, behaviour)
     if container.running is None or seconds is None or container.running + seconds > now:
         return container
-    ended = Ended(behaviour.exit_code, container.running, now)
+    ended = TerminatedState(behaviour.exit_code, container.running, now)
     if runs_again(pod, spec, ended.code):
         return _restart(pod, spec, container, ended, happenings)
     return replace(container, running=None, ended=ended)
@@ -293,25 +297,29 @@ def _applies(rule: JsonObject, code: int) -> bool:
 
 
 def _restart(
-    pod: JsonObject, spec: JsonObject, container: ContainerLife, ended: Ended, happenings: list[Happening]
-) -> ContainerLife:
+    pod: JsonObject,
+    spec: JsonObject,
+    container: ContainerState,
+    ended: TerminatedState,
+    happenings: list[PodLifecycleEvent],
+) -> ContainerState:
     """Start a container again, at once or after its back-off."""
     wait = _back_off(container, ended.finished - ended.started)
     if wait == 0.0:
         happenings.extend(_starting(pod, spec))
         return replace(container, running=ended.finished, last=ended, restarts=container.restarts + 1, back_off=wait)
     message = f"Back-off restarting failed container {container.name} in pod {pod_title(pod)}"
-    happenings.append(Happening("Warning", "BackOff", message, _field(pod, spec)))
+    happenings.append(PodLifecycleEvent("Warning", "BackOff", message, _field(pod, spec)))
     return replace(container, running=None, last=ended, waiting_until=ended.finished + wait, back_off=wait)
 
 
-def _back_off(container: ContainerLife, ran: float) -> float:
+def _back_off(container: ContainerState, ran: float) -> float:
     if container.back_off is None or ran > BACK_OFF_FORGOTTEN:
         return 0.0
     return min(MAX_BACK_OFF, container.back_off * 2 or BACK_OFF)
 
 
-def _stop(life: PodLife, now: float) -> PodLife:
+def _stop(life: PodState, now: float) -> PodState:
     """End what still runs.  A container that waits for its restart has ended already: that run was its last."""
     return replace(
         life,
@@ -321,30 +329,30 @@ def _stop(life: PodLife, now: float) -> PodLife:
     )
 
 
-def _stopped(container: ContainerLife, now: float) -> ContainerLife:
+def _stopped(container: ContainerState, now: float) -> ContainerState:
     if container.running is not None:
-        return replace(container, running=None, ended=Ended(KILLED, container.running, now))
+        return replace(container, running=None, ended=TerminatedState(KILLED, container.running, now))
     if container.waiting_until is not None:
         return replace(container, waiting_until=None, ended=container.last, last=None)
     return container
 
 
-def _starting(pod: JsonObject, spec: JsonObject) -> Iterator[Happening]:
+def _starting(pod: JsonObject, spec: JsonObject) -> Iterator[PodLifecycleEvent]:
     field = _field(pod, spec)
     present = f'Container image "{spec.get("image", "")}" already present on machine and can be accessed by the pod'
-    yield Happening("Normal", "Pulled", present, field)
-    yield Happening("Normal", "Created", "Container created", field)
-    yield Happening("Normal", "Started", "Container started", field)
+    yield PodLifecycleEvent("Normal", "Pulled", present, field)
+    yield PodLifecycleEvent("Normal", "Created", "Container created", field)
+    yield PodLifecycleEvent("Normal", "Started", "Container started", field)
 
 
-def killing(pod: JsonObject, life: PodLife) -> Iterator[Happening]:
+def killing(pod: JsonObject, life: PodState) -> Iterator[PodLifecycleEvent]:
     """What is told of a pod whose containers are being stopped."""
     spec = pod["spec"]
     specs = (*(spec.get("initContainers") or ()), *spec["containers"])
     for container, life_of_it in zip(specs, (*life.init, *life.containers), strict=True):
         if life_of_it.running is not None:
             message = f"Stopping container {container['name']}"
-            yield Happening("Normal", "Killing", message, _field(pod, container))
+            yield PodLifecycleEvent("Normal", "Killing", message, _field(pod, container))
 
 
 def _field(pod: JsonObject, spec: JsonObject) -> str:
@@ -358,7 +366,7 @@ def pod_title(pod: JsonObject) -> str:
     return f"{meta['name']}_{meta.get('namespace', '')}({meta.get('uid', '')})"
 
 
-def back_off_message(pod: JsonObject, container: ContainerLife) -> str:
+def back_off_message(pod: JsonObject, container: ContainerState) -> str:
     """status message of a container that waits to be restarted."""
     wait = format_duration(container.back_off or 0.0)
     return f"back-off {wait} restarting failed container={container.name} pod={pod_title(pod)}"

@@ -12,13 +12,13 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from kube32_sim.clock import parse_time, rfc3339
-from kube32_sim.kubelet.behaviour import Behaviour, behaviour_of
+from kube32_sim.kubelet.behaviour import PodBehavior, behaviour_of
 from kube32_sim.kubelet.pod_life import (
     BACK_OFF,
     MAX_BACK_OFF,
-    ContainerLife,
-    Ended,
-    PodLife,
+    ContainerState,
+    PodState,
+    TerminatedState,
     back_off_message,
     is_sidecar,
 )
@@ -36,7 +36,7 @@ class Condition:
     message: str = ""
 
 
-def pod_status(pod: JsonObject, life: PodLife, host_ip: str, pod_ip: str) -> JsonObject:
+def pod_status(pod: JsonObject, life: PodState, host_ip: str, pod_ip: str) -> JsonObject:
     """The whole status: the pod's own with the kubelet's fields brought up to date.  `life` says what time it is."""
     behaviour = behaviour_of(pod)
     spec, old = pod["spec"], pod.get("status") or {}
@@ -65,7 +65,7 @@ def status_patch(old: JsonObject, new: JsonObject) -> JsonObject:
     return {key: value for key, value in new.items() if old.get(key) != value}
 
 
-def resume(pod: JsonObject, now: float) -> PodLife | None:
+def resume(pod: JsonObject, now: float) -> PodState | None:
     """The life of a pod that runs (or has run) already, as its status tells; None for one that was never started.
 
     One that is being deleted stops since it was asked to, and not anew.
@@ -78,7 +78,7 @@ def resume(pod: JsonObject, now: float) -> PodLife | None:
     inits = _by_name(status.get("initContainerStatuses"))
     meta = pod["metadata"]
     end = _time(meta.get("deletionTimestamp"), now)
-    life = PodLife(
+    life = PodState(
         started=_time(status.get("startTime"), now),
         seen=now,
         init=tuple(
@@ -93,16 +93,16 @@ def resume(pod: JsonObject, now: float) -> PodLife | None:
     return _finished(life, now) if phase in ("Succeeded", "Failed") else life
 
 
-def _finished(life: PodLife, now: float) -> PodLife:
+def _finished(life: PodState, now: float) -> PodState:
     """Nothing of a pod in a final phase runs, whatever its container statuses say."""
     ended = tuple(
-        container if container.ended else ContainerLife(container.name, ended=Ended(0, life.started, now))
+        container if container.ended else ContainerState(container.name, ended=TerminatedState(0, life.started, now))
         for container in life.containers
     )
     return replace(life, init=tuple(replace(c, running=None) for c in life.init), containers=ended)
 
 
-def _phase(life: PodLife) -> str:
+def _phase(life: PodState) -> str:
     if life.failed is not None:
         return "Failed"
     if not life.over:
@@ -110,12 +110,12 @@ def _phase(life: PodLife) -> str:
     return "Failed" if any(c.ended is not None and c.ended.code != 0 for c in life.containers) else "Succeeded"
 
 
-def _started(life: PodLife) -> bool:
+def _started(life: PodState) -> bool:
     """Not refused at admission."""
     return any(c.running is not None or c.ended is not None or c.last is not None for c in life.containers)
 
 
-def _ready(container: ContainerLife, behaviour: Behaviour, life: PodLife) -> bool:
+def _ready(container: ContainerState, behaviour: PodBehavior, life: PodState) -> bool:
     return container.running is not None and container.running + behaviour.ready_after <= life.seen
 
 
@@ -127,7 +127,7 @@ def _with_generation(pod: JsonObject, status: JsonObject) -> JsonObject:
 
 
 def _container_status(
-    pod: JsonObject, spec: JsonObject, container: ContainerLife, ready: bool, life: PodLife
+    pod: JsonObject, spec: JsonObject, container: ContainerState, ready: bool, life: PodState
 ) -> JsonObject:
     image = spec.get("image", "")
     status: JsonObject = {
@@ -147,7 +147,7 @@ def _container_status(
     return status
 
 
-def _state(pod: JsonObject, container: ContainerLife, runs: int) -> JsonObject:
+def _state(pod: JsonObject, container: ContainerState, runs: int) -> JsonObject:
     if container.running is not None:
         return {"running": {"startedAt": rfc3339(container.running)}}
     if container.ended is not None:
@@ -155,7 +155,7 @@ def _state(pod: JsonObject, container: ContainerLife, runs: int) -> JsonObject:
     return {"waiting": {"reason": "CrashLoopBackOff", "message": back_off_message(pod, container)}}
 
 
-def _terminated(pod: JsonObject, name: str, ended: Ended, run: int) -> JsonObject:
+def _terminated(pod: JsonObject, name: str, ended: TerminatedState, run: int) -> JsonObject:
     return {
         "exitCode": ended.code,
         "reason": "Completed" if ended.code == 0 else "Error",
@@ -174,7 +174,7 @@ def _digest(*parts: str) -> str:
     return hashlib.sha256("/".join(parts).encode()).hexdigest()
 
 
-def _conditions(pod: JsonObject, life: PodLife, behaviour: Behaviour) -> Iterator[Condition]:
+def _conditions(pod: JsonObject, life: PodState, behaviour: PodBehavior) -> Iterator[Condition]:
     """In the order in which a kubelet writes them.  Reasons and messages are a kubelet's."""
     yield Condition("PodReadyToStartContainers", not life.over)
     if life.over:
@@ -249,15 +249,17 @@ def _time(text: Any, default: float) -> float:
         return default
 
 
-def _resumed(spec: JsonObject, status: JsonObject | None, now: float, runs_on: bool) -> ContainerLife:
+def _resumed(spec: JsonObject, status: JsonObject | None, now: float, runs_on: bool) -> ContainerState:
     """A container as its status tells.  One that no status speaks of was started just now (or is done, by init)."""
     name = spec["name"]
     if status is None:
-        return ContainerLife(name, running=now) if runs_on else ContainerLife(name, ended=Ended(0, now, now))
+        return (
+            ContainerState(name, running=now) if runs_on else ContainerState(name, ended=TerminatedState(0, now, now))
+        )
     state = status.get("state") or {}
     restarts = int(status.get("restartCount") or 0)
     last = _ended((status.get("lastState") or {}).get("terminated"), now)
-    container = ContainerLife(name, last=last, restarts=restarts, back_off=_waited(restarts) if restarts else None)
+    container = ContainerState(name, last=last, restarts=restarts, back_off=_waited(restarts) if restarts else None)
     if state.get("terminated"):
         return replace(container, ended=_ended(state["terminated"], now))
     if state.get("waiting") and last is not None:
@@ -266,11 +268,11 @@ def _resumed(spec: JsonObject, status: JsonObject | None, now: float, runs_on: b
     return replace(container, running=_time((state.get("running") or {}).get("startedAt"), now))
 
 
-def _ended(terminated: Any, now: float) -> Ended | None:
+def _ended(terminated: Any, now: float) -> TerminatedState | None:
     if not terminated:
         return None
     started = _time(terminated.get("startedAt"), now)
-    return Ended(
+    return TerminatedState(
         int(terminated.get("exitCode") or 0),
         started,
         _time(terminated.get("finishedAt"), now),

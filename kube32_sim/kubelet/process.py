@@ -8,12 +8,12 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
 
 from kube32_sim.api.errors import ApiError
-from kube32_sim.client import CLOCKS, Client, JsonObject, Unreachable
-from kube32_sim.clock import Clock, RealClock, VirtualClock, turn
+from kube32_sim.client import CLOCKS, Client, JsonObject, UnreachableError
+from kube32_sim.clock import Clock, RealClock, VirtualClock, yield_to_loop
 from kube32_sim.ids import Ids
 from kube32_sim.kubeconfig import Access
-from kube32_sim.kubelet.agent import RENEWALS, Board, Pace
-from kube32_sim.kubelet.boards import Profile, profiles
+from kube32_sim.kubelet.agent import RENEWALS, HeartbeatConfig, Kubelet
+from kube32_sim.kubelet.boards import NodeType, profiles
 from kube32_sim.kubelet.played import profile_of
 
 START_EVERY = 0.003
@@ -31,7 +31,7 @@ PROGRAM = "kubelet"
 log = logging.getLogger(__name__)
 
 
-class Boards:
+class KubeletGroup:
     """Boards by (node name, profile) that live on one clock.  client_of: the client of a node by its name."""
 
     def __init__(
@@ -40,7 +40,7 @@ class Boards:
         clock: Clock,
         ids: Ids,
         boards: Sequence[tuple[str, str]],
-        pace: Pace | None = None,
+        pace: HeartbeatConfig | None = None,
     ) -> None:
         self._client_of = client_of
         self._clock = clock
@@ -48,8 +48,8 @@ class Boards:
         self._pace = pace
         self._boards = [self._board(name, profiles()[profile]) for name, profile in boards]
 
-    def _board(self, name: str, profile: Profile) -> Board:
-        return Board(self._client_of(name), self._clock, self._ids, name, profile, self._pace)
+    def _board(self, name: str, profile: NodeType) -> Kubelet:
+        return Kubelet(self._client_of(name), self._clock, self._ids, name, profile, self._pace)
 
     async def start(self) -> None:
         """Answers when all are registered; or have tried to, and go on trying."""
@@ -71,7 +71,7 @@ class Boards:
         await self._begin(new)
         return len(new)
 
-    async def resume(self, nodes: Iterable[tuple[str, Profile]]) -> None:
+    async def resume(self, nodes: Iterable[tuple[str, NodeType]]) -> None:
         """Go on with nodes where others have left them a moment ago; nothing is written for that.
 
         Answers when all have begun to: some at a time, for they may be many.
@@ -81,9 +81,9 @@ class Boards:
             self._boards.append(board)
             board.start(resumes=True)
             if number % RESUMED == 0:
-                await turn()
+                await yield_to_loop()
 
-    async def _begin(self, boards: Sequence[Board]) -> None:
+    async def _begin(self, boards: Sequence[Kubelet]) -> None:
         """Who starts them must not depend on what others make of their writes: webhooks, policies, quotas."""
         for board in boards:
             board.start()
@@ -115,14 +115,14 @@ class Boards:
         await asyncio.gather(*(board.stop() for board in self._boards))
 
 
-async def run_boards(servers: Sequence[Access], names: Sequence[str], profile: str, pace: Pace) -> None:
+async def run_boards(servers: Sequence[Access], names: Sequence[str], profile: str, pace: HeartbeatConfig) -> None:
     """Run boards over HTTP until cancelled.  A server that is not there (yet) is waited for.
 
     servers: one, or several of one cluster, of which another is used when one is lost.
     """
     clock = RealClock()
     async with _connect(servers, clock, pace) as client:
-        boards = Boards(lambda _: client, clock, Ids(), [(name, profile) for name in names], pace)
+        boards = KubeletGroup(lambda _: client, clock, Ids(), [(name, profile) for name in names], pace)
         log.info("boards of kind %s for %s: %s", profile, ", ".join(each.server for each in servers), _named(names))
         await _look_at_server(client)
         try:
@@ -135,7 +135,7 @@ async def run_boards(servers: Sequence[Access], names: Sequence[str], profile: s
             await boards.stop()
 
 
-def _tell_refused(boards: Sequence[Board]) -> None:
+def _tell_refused(boards: Sequence[Kubelet]) -> None:
     missing = [board for board in boards if not board.registered.is_set()]
     if missing:
         why = next((board.refusal for board in missing if board.refusal), "no answer yet")
@@ -148,25 +148,25 @@ def _tell_refused(boards: Sequence[Board]) -> None:
         )
 
 
-def _connect(servers: Sequence[Access], clock: Clock, pace: Pace) -> AbstractAsyncContextManager[Client]:
+def _connect(servers: Sequence[Access], clock: Clock, pace: HeartbeatConfig) -> AbstractAsyncContextManager[Client]:
     """Where there are several, a call may take as long as there is between two renewals of a lease.
 
     So there is still time for a renewal at the next server when the one in use has become silent.
     """
     from kube32_sim.http_client import HttpClient
-    from kube32_sim.kubelet.servers import Servers
+    from kube32_sim.kubelet.servers import FailoverClient
 
     if len(servers) == 1:
         return HttpClient(servers[0], tells=True, program=PROGRAM)
     timeout = pace.lease / RENEWALS
-    return Servers([HttpClient(access, timeout=timeout, program=PROGRAM) for access in servers], clock)
+    return FailoverClient([HttpClient(access, timeout=timeout, program=PROGRAM) for access in servers], clock)
 
 
 async def _look_at_server(client: Client) -> None:
     """Warn of one whose clock is driven: these boards cannot keep up with it."""
     try:
         clock = await client.get(CLOCKS, "", "cluster")
-    except (ApiError, Unreachable):
+    except (ApiError, UnreachableError):
         return  # it is no simulator, or not there yet
     if clock["status"]["mode"] == VirtualClock.mode:
         log.warning(

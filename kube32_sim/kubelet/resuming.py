@@ -7,7 +7,7 @@ from typing import Any
 
 from kube32_sim.api.steering import RUNS_AS
 from kube32_sim.clock import parse_time
-from kube32_sim.kubelet.boards import Profile, profiles
+from kube32_sim.kubelet.boards import NodeType, profiles
 from kube32_sim.kubelet.node_keeper import fault_of
 from kube32_sim.kubelet.node_object import LEASE_NAMESPACE, kind_of
 from kube32_sim.kubelet.played import described_by, description
@@ -18,7 +18,7 @@ JsonObject = dict[str, Any]
 NODES, PODS, LEASES = ("", "nodes"), ("", "pods"), ("coordination.k8s.io", "leases")
 
 
-def running_nodes(store: Store, now: float) -> Iterator[tuple[str, Profile]]:
+def running_nodes(store: Store, now: float) -> Iterator[tuple[str, NodeType]]:
     """(name, profile) of each, in the order of their names.
 
     A node is run where its lease is good, where it is in a snapshot that the simulator plays, and where its board has
@@ -33,7 +33,7 @@ def running_nodes(store: Store, now: float) -> Iterator[tuple[str, Profile]]:
                 yield stored.name, profile
 
 
-def _profile(store: Store, node: JsonObject) -> Profile | None:
+def _profile(store: Store, node: JsonObject) -> NodeType | None:
     annotations = node["metadata"].get("annotations") or {}
     pods = (stored.object() for stored in store.by_field(PODS, "spec.nodeName", node["metadata"]["name"]))
     return profiles().get(kind_of(node)) or described_by(annotations.get(RUNS_AS) or description(node, pods), node)

@@ -15,9 +15,9 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from kube32_sim.api.errors import ApiError
-from kube32_sim.client import JsonObject, ListResult, Resource, Unreachable, WatchEvent
+from kube32_sim.client import JsonObject, ListResult, Resource, UnreachableError, WatchEvent
 from kube32_sim.clock import Clock
-from kube32_sim.storage.interface import Pulse
+from kube32_sim.storage.interface import HeartbeatWriter
 from kube32_sim.storage.objects import Heartbeat
 
 if TYPE_CHECKING:
@@ -33,7 +33,7 @@ LONG_PATIENCE = 30.0
 log = logging.getLogger(__name__)
 
 
-class Servers:
+class FailoverClient:
     """A `client.Client`.  A server is used until it is lost, then the next of the row, the first after the last.
 
     A call that fails because a server is lost is made again at the next, and may so be done twice, with which boards
@@ -48,7 +48,7 @@ class Servers:
         self._use(0)
 
     def _use(self, at: int) -> None:
-        now = self._clock.steady()
+        now = self._clock.monotonic()
         self._at = at
         self._heard = now
         """When it last answered anything."""
@@ -69,10 +69,10 @@ class Servers:
     async def _ask(self, call: Callable[[HttpClient], Awaitable[T]], *, reads: bool = False) -> T:
         broken: set[int] = set()
         for _ in range(2 * len(self._clients) - 1):
-            at, since = self._at, self._clock.steady()
+            at, since = self._at, self._clock.monotonic()
             try:
                 answer = await call(self._clients[at])
-            except (ApiError, Unreachable) as error:
+            except (ApiError, UnreachableError) as error:
                 if not self._failed(at, reads, since, error, broken):
                     raise
             else:
@@ -80,7 +80,7 @@ class Servers:
                 return answer
         return await call(self._clients[self._at])
 
-    def _failed(self, at: int, reads: bool, since: float, error: ApiError | Unreachable, broken: set[int]) -> bool:
+    def _failed(self, at: int, reads: bool, since: float, error: ApiError | UnreachableError, broken: set[int]) -> bool:
         """Whether the call is to be made again.  since: when it was made.  broken: where a connection broke in it."""
         if isinstance(error, ApiError):
             self._answered(at, reads, good=error.code < 500)
@@ -104,7 +104,7 @@ class Servers:
     def _answered(self, at: int, reads: bool, *, good: bool) -> None:
         if at != self._at:
             return
-        self._heard = self._clock.steady()
+        self._heard = self._clock.monotonic()
         if not good:
             return
         self._good[reads] = self._heard
@@ -117,7 +117,7 @@ class Servers:
     def _too_long(self, reads: bool, since: float) -> bool:
         begun = self._failing.setdefault(reads, max(since, self._good[reads]))
         nobody_could = len(self._lost | {self._at}) == len(self._clients)
-        return self._clock.steady() - begun >= (LONG_PATIENCE if nobody_could else PATIENCE)
+        return self._clock.monotonic() - begun >= (LONG_PATIENCE if nobody_could else PATIENCE)
 
     def _leave(self, why: str) -> None:
         """The one in use, for the next; watches of it end."""
@@ -186,7 +186,9 @@ class Servers:
     async def update(self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "") -> JsonObject:
         return await self._ask(lambda client: client.update(resource, namespace, obj, subresource=subresource))
 
-    def pulse(self, resource: Resource, namespace: str, name: str, version: str, heartbeat: Heartbeat) -> Pulse | None:
+    def pulse(
+        self, resource: Resource, namespace: str, name: str, version: str, heartbeat: Heartbeat
+    ) -> HeartbeatWriter | None:
         return None
 
     async def patch(
@@ -209,12 +211,12 @@ class Servers:
         return await self._ask(lambda client: client.delete(resource, namespace, name, options=options))
 
 
-def _why(error: ApiError | Unreachable) -> str:
+def _why(error: ApiError | UnreachableError) -> str:
     """Without what was asked: it is lost for everything."""
     return error.message if isinstance(error, ApiError) else str(error).partition(": ")[2] or str(error)
 
 
-def _in_time(error: Unreachable) -> bool:
+def _in_time(error: UnreachableError) -> bool:
     """Whether it was known before the time for a call was over: a connection that was refused, or broke."""
     return not isinstance(error.__cause__, TimeoutError)
 
@@ -223,7 +225,7 @@ async def _until_broken(events: AsyncIterator[WatchEvent]) -> AsyncIterator[Watc
     try:
         async for event in events:
             yield event
-    except Unreachable as error:
+    except UnreachableError as error:
         if error.__cause__ is None:
             raise  # it said what makes no sense
         log.debug("%s", error)

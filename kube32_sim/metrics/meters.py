@@ -12,7 +12,7 @@ from typing import Any, Protocol
 
 from kube32_sim.clock import RealClock
 
-stopwatch = RealClock().steady
+stopwatch = RealClock().monotonic
 """Seconds since some moment, of the machine's time."""
 
 REQUEST_SECONDS = (

@@ -14,7 +14,7 @@ from kube32_sim.clock import Clock, RealClock
 from kube32_sim.metrics.meters import Histogram, Meters
 from kube32_sim.metrics.traffic import Traffic
 from kube32_sim.storage.interface import Store
-from kube32_sim.storage.watching import Hub
+from kube32_sim.storage.watching import WatchBroadcaster
 from kube32_sim.version import GIT_VERSION, VERSION
 
 if TYPE_CHECKING:
@@ -38,7 +38,7 @@ class Metrics:
     def __init__(
         self,
         store: Store,
-        hub: Hub,
+        hub: WatchBroadcaster,
         clock: Clock,
         traffic: Traffic,
         meters: Meters,

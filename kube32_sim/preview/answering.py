@@ -24,9 +24,9 @@ from kube32_sim.preview.manifests import Manifest, ManifestError, manifests_of
 from kube32_sim.preview.placements import ClusterState, JsonObject, Placer, PreviewError, WantedPod
 from kube32_sim.preview.placing import MOST_VERDICTS, made_by_nobody, place_all
 from kube32_sim.preview.printing import document
-from kube32_sim.preview.remembered import Remembered
+from kube32_sim.preview.remembered import TranslationCache
 from kube32_sim.preview.workloads import wanted_pods
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.identity import fit_namespace
 from kube32_sim.registry.own import demand_reading
 from kube32_sim.registry.registry import Registry
@@ -67,11 +67,11 @@ class Previews:
     def __init__(self, registry: Registry, scheduler: Scheduler | None) -> None:
         self._registry = registry
         self._scheduler = scheduler
-        self._remembered: Remembered | None = None
+        self._remembered: TranslationCache | None = None
         self._real = RealClock()
         self._call_off: Callable[[], object] = lambda: None
 
-    def answer(self, asked: Asked, obj: JsonObject) -> JsonObject:
+    def answer(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
         """The object with its status, apiVersion and kind.  Raises ApiError 403 and 422."""
         for plural in ("nodes", "pods"):
             demand_reading(self._registry.authorizer, asked, Attributes("list", "", "v1", plural), "a preview")
@@ -106,9 +106,9 @@ class Previews:
         of_kubernetes = request.profile == KestrelPlacer.profile
         return wanted_pods(request.manifests, state, of_kubernetes=of_kubernetes, most=most)
 
-    def _look(self) -> Remembered:
+    def _look(self) -> TranslationCache:
         """What there is, in Kestrel's terms; kept for a while, unless it is much."""
-        remembered = self._remembered or Remembered(self._registry.store)
+        remembered = self._remembered or TranslationCache(self._registry.store)
         remembered.look()
         self._forget()
         if remembered.size <= MOST_KEPT:

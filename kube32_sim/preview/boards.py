@@ -11,7 +11,7 @@ from functools import cache
 from typing import TYPE_CHECKING
 
 from kube32_controllers.scheduler_cache import SchedulerCache
-from kube32_controllers.scheduler_figures import node_figures
+from kube32_controllers.scheduler_figures import node_resources
 
 from kube32_sim.api.node_state import reports_free, simulated
 from kube32_sim.api.pod_state import finished, is_unsettled
@@ -20,7 +20,7 @@ from kube32_sim.preview.placements import ClusterState, JsonObject
 
 if TYPE_CHECKING:
     from kube32_sim.api.requests import Amounts
-    from kube32_sim.kubelet.boards import Profile
+    from kube32_sim.kubelet.boards import NodeType
 
 BOARD_LABEL = "esp32.io/board"
 
@@ -89,7 +89,7 @@ def reporting_anew(node: JsonObject, gone: Iterable[JsonObject], revision: int) 
     from kube32_sim.kubelet.claims import pod_requests, usage
 
     freed = usage(map(pod_requests, gone))
-    before = zip(KUBE32.fitted, node_figures(node).free, strict=True)
+    before = zip(KUBE32.fitted, node_resources(node).free, strict=True)
     more = {name: str(free + freed[name]) for name, free in before if freed.get(name)}
     status = node["status"]
     allocatable = {**(status.get("allocatable") or status.get("capacity") or {}), **more}
@@ -108,7 +108,7 @@ class Firewalls:
     ) -> None:
         self._node_of = node_of
         self._pods_on = pods_on
-        self._boards: dict[str, Profile | None] = {}
+        self._boards: dict[str, NodeType | None] = {}
         self._counted: dict[str, Amounts] = {}
         self._naming: dict[str, list[Amounts]] = {}
 
@@ -120,7 +120,7 @@ class Firewalls:
             pods.setdefault(pod["spec"].get("nodeName", ""), []).append(pod)
         return cls(nodes.get, lambda name: pods.get(name, ()))
 
-    def _board(self, name: str) -> Profile | None:
+    def _board(self, name: str) -> NodeType | None:
         """What a node's board is like; None of a node that is no board that is known."""
         if name not in self._boards:
             node = self._node_of(name)
@@ -176,7 +176,7 @@ class Firewalls:
 
 
 @cache
-def _profiles() -> dict[str, Profile]:
+def _profiles() -> dict[str, NodeType]:
     from kube32_sim.kubelet.boards import profiles
 
     return profiles()

@@ -14,7 +14,7 @@ from math import gcd
 from kube32_sim.api.quantity import QuantityError
 from kube32_sim.kestrel.models import PodSpec
 from kube32_sim.preview.placements import ClusterState, JsonObject, PreviewError, WantedPod
-from kube32_sim.preview.trials import KestrelTrial, Stay, Trial, lacking, totals, trial_of
+from kube32_sim.preview.trials import KestrelSimulation, SchedulingSimulation, Stay, lacking, totals, trial_of
 from kube32_sim.translation.amounts import most_pods
 
 MOST = 50_000
@@ -152,7 +152,7 @@ class Filling:
         progress: Callable[[int], object] = int,
     ) -> None:
         self.state, self.templates = state, tuple(templates)
-        self.trial: Trial = trial_of(state, profile, [template.pod for template in templates])
+        self.trial: SchedulingSimulation = trial_of(state, profile, [template.pod for template in templates])
         self._progress = progress
         self.before = _frees(self.trial)
         common = gcd(*(template.count for template in templates)) or 1
@@ -235,7 +235,7 @@ class Filling:
     def _takes_something(self, template: Template) -> bool:
         if any(self.trial.request(template.pod.obj).amounts):
             return True
-        spec: PodSpec | None = self.trial.spec(template.pod.obj) if isinstance(self.trial, KestrelTrial) else None
+        spec: PodSpec | None = self.trial.spec(template.pod.obj) if isinstance(self.trial, KestrelSimulation) else None
         return spec is not None and bool(spec.anti_terms)
 
     def _why(self, template: Template, refusal: str) -> Stop:
@@ -279,7 +279,7 @@ class Filling:
         return [f"node {which} gets more pods than its `pods` allows, which the profile {profile} does not count"]
 
 
-def _frees(trial: Trial) -> dict[str, tuple[int, ...]]:
+def _frees(trial: SchedulingSimulation) -> dict[str, tuple[int, ...]]:
     zeros = (0,) * len(trial.resources)
     return {
         name: zeros if node.barred else tuple(max(0, amount) for amount in node.free)

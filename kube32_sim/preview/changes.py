@@ -16,7 +16,7 @@ from kube32_sim.api.pod_state import SCHEDULER_NAMES
 from kube32_sim.api.requests import DEFAULT_MEMORY, declared
 from kube32_sim.kestrel.filters import untolerated
 from kube32_sim.preview.placements import ClusterState, JsonObject
-from kube32_sim.preview.trials import KestrelTrial, Kube32Trial, Trial
+from kube32_sim.preview.trials import KestrelSimulation, Kube32Simulation, SchedulingSimulation
 from kube32_sim.translation.amounts import STEPS
 from kube32_sim.translation.beyond import REQUIRED, only_node
 from kube32_sim.translation.terms import name_of
@@ -73,13 +73,13 @@ def of_pod(edit: Callable[[JsonObject], JsonObject]) -> Edit:
     return lambda state, pod: (state, edit(pod))
 
 
-def pod_changes(trial: Trial, pod: JsonObject) -> Iterator[Change]:
+def pod_changes(trial: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
     """Each by itself makes the pod reach a node of the trial."""
     yield from reductions(trial, pod)
     for change in relaxations(trial, pod):
         if trial.reachable(change.edit(_NO_STATE, pod)[1]):
             yield change
-    if isinstance(trial, KestrelTrial):
+    if isinstance(trial, KestrelSimulation):
         yield from _priority(trial, pod)
 
 
@@ -109,7 +109,7 @@ class Asked:
         return f"spec.{self.kind}[{self.index}].resources.requests[{self.resource}]"
 
     def shown(self, amount: int) -> str:
-        return shown(self.resource, amount)
+        return format_quantity(self.resource, amount)
 
     def set(self, pod: JsonObject, amount: int) -> JsonObject:
         """The pod with another amount; of what only some nodes have also the limit, which has to be the same."""
@@ -128,7 +128,7 @@ class Asked:
         return {**pod, "spec": {**pod["spec"], self.kind: containers}}
 
 
-def shown(resource: str, amount: int) -> str:
+def format_quantity(resource: str, amount: int) -> str:
     """A quantity, of an amount in the resource's units."""
     form = quantity.BINARY_SI if resource in BYTES else quantity.DECIMAL_SI
     return quantity.from_nanos(amount * _unit(resource), form).text
@@ -158,13 +158,13 @@ def asked(pod: JsonObject, *, defaults: bool) -> list[Asked]:
     return found
 
 
-def reductions(trial: Trial, pod: JsonObject, only: str = "") -> Iterator[Change]:
+def reductions(trial: SchedulingSimulation, pod: JsonObject, only: str = "") -> Iterator[Change]:
     """For each resource the smallest amount less, in one container, with which the pod reaches a node.
 
     only: of this resource.  That less never closes a node makes halving exact.
     """
     best: dict[str, Change] = {}
-    for one in asked(pod, defaults=isinstance(trial, Kube32Trial)):
+    for one in asked(pod, defaults=isinstance(trial, Kube32Simulation)):
         if only and one.resource != only:
             continue
         most = _most(trial, one, pod)
@@ -176,7 +176,7 @@ def reductions(trial: Trial, pod: JsonObject, only: str = "") -> Iterator[Change
     yield from best.values()
 
 
-def _most(trial: Trial, one: Asked, pod: JsonObject) -> int | None:
+def _most(trial: SchedulingSimulation, one: Asked, pod: JsonObject) -> int | None:
     """The largest amount below what is asked that reaches a node."""
     if not trial.reachable(one.set(pod, 0)):
         return None
@@ -205,13 +205,13 @@ def _reduction(pod: JsonObject, one: Asked, amount: int) -> Change:
     )
 
 
-def growth(trial: Trial, pod: JsonObject) -> list[tuple[Asked, int]]:
+def growth(trial: SchedulingSimulation, pod: JsonObject) -> list[tuple[Asked, int]]:
     """Of a pod that reaches a node: up to which amount of each resource it still does, the tightest first.
 
     What nothing bounds is left out.
     """
     found = []
-    for one in asked(pod, defaults=isinstance(trial, Kube32Trial)):
+    for one in asked(pod, defaults=isinstance(trial, Kube32Simulation)):
         low, high = one.amount, 2 * one.amount
         while high < _NOWHERE_NEAR and trial.reachable(one.set(pod, high)):
             low, high = high, 2 * high
@@ -227,13 +227,13 @@ def growth(trial: Trial, pod: JsonObject) -> list[tuple[Asked, int]]:
 # conditions
 
 
-def relaxations(trial: Trial, pod: JsonObject) -> Iterator[Change]:
+def relaxations(trial: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
     """Conditions that can be dropped, and taints that can be tolerated, whether that helps or not."""
     of, spec = f"pod/{name_of(pod)}", pod["spec"]
     for key, value in sorted((spec.get("nodeSelector") or {}).items()):
         edit = of_pod(partial(_without_selector, key=key))
         yield Change("selector", of, f"spec.nodeSelector[{key}]", value, None, f"without selector {key}={value}", edit)
-    if isinstance(trial, KestrelTrial):
+    if isinstance(trial, KestrelSimulation):
         yield from _terms(of, pod)
         yield from _tolerations(trial, of, pod)
     else:
@@ -276,7 +276,7 @@ def _without_term(pod: JsonObject, kind: str, index: int) -> JsonObject:
     return _with_spec(pod, affinity={**affinity, kind: {**affinity[kind], REQUIRED: terms}})
 
 
-def _tolerations(trial: KestrelTrial, of: str, pod: JsonObject) -> Iterator[Change]:
+def _tolerations(trial: KestrelSimulation, of: str, pod: JsonObject) -> Iterator[Change]:
     borne = trial.request(pod).tolerations
     taints = {taint for node in trial.table.nodes.values() for taint in node.taints}
     given = pod["spec"].get("tolerations") or []
@@ -309,7 +309,7 @@ def _left_alone(of: str, pod: JsonObject) -> Iterator[Change]:
         yield Change("scheduling", of, "spec.schedulerName", name, "default-scheduler", text, edit)
 
 
-def _priority(trial: KestrelTrial, pod: JsonObject) -> Iterator[Change]:
+def _priority(trial: KestrelSimulation, pod: JsonObject) -> Iterator[Change]:
     """The lowest priority with which the pod may evict those in its way."""
     spec = trial.spec(pod)
     if not spec.preempts:

@@ -14,7 +14,7 @@ from kube32_sim.preview.changes import Change, asked, growth, of_pod, pod_change
 from kube32_sim.preview.node_changes import cures, more_boards, removals, with_cures
 from kube32_sim.preview.placements import ClusterState, JsonObject, Placement, PreviewError, WantedPod
 from kube32_sim.preview.placing import make_placer
-from kube32_sim.preview.trials import Trial, trial_of
+from kube32_sim.preview.trials import SchedulingSimulation, trial_of
 from kube32_sim.translation.kubernetes import Reading, Translations
 from kube32_sim.translation.terms import name_of
 
@@ -110,7 +110,9 @@ def _bound(pod: JsonObject, node: str) -> JsonObject:
     return {**pod, "spec": {**pod["spec"], "nodeName": node}, "status": {"phase": "Pending"}}
 
 
-def _candidates(state: ClusterState, trial: Trial, pod: JsonObject) -> Iterator[tuple[int | None, Iterator[Change]]]:
+def _candidates(
+    state: ClusterState, trial: SchedulingSimulation, pod: JsonObject
+) -> Iterator[tuple[int | None, Iterator[Change]]]:
     """(how many of them are told, None for all, and the changes), one sort after the other."""
     yield None, pod_changes(trial, pod)
     found = list(cures(state, trial, pod))
@@ -120,7 +122,7 @@ def _candidates(state: ClusterState, trial: Trial, pod: JsonObject) -> Iterator[
     yield 1, more_boards(state, trial, pod)
 
 
-def _limits(trial: Trial, pod: JsonObject) -> Iterator[Limit]:
+def _limits(trial: SchedulingSimulation, pod: JsonObject) -> Iterator[Limit]:
     for one, most in growth(trial, pod):
         yield Limit(one.field, one.resource, one.shown(one.amount), one.shown(most))
 
@@ -128,7 +130,9 @@ def _limits(trial: Trial, pod: JsonObject) -> Iterator[Limit]:
 class Proving:
     """Runs the placer on what changes make of a state and a pod."""
 
-    def __init__(self, state: ClusterState, wanted: WantedPod, profile: str, trial: Trial, reading: Reading) -> None:
+    def __init__(
+        self, state: ClusterState, wanted: WantedPod, profile: str, trial: SchedulingSimulation, reading: Reading
+    ) -> None:
         self._reading = reading
         self._state, self._wanted, self._profile, self._trial = state, wanted, profile, trial
 

@@ -18,8 +18,8 @@ from kube32_sim.kestrel.nodes import NodeTable
 from kube32_sim.kestrel.profiles import KESTREL
 from kube32_sim.preview.boards import at_rest
 from kube32_sim.preview.details import detail
-from kube32_sim.preview.placements import ClusterState, Placement, Verdict, Victim, WantedPod, shared
-from kube32_sim.preview.start import Resident, start
+from kube32_sim.preview.placements import ClusterState, NodeResult, Placement, Victim, WantedPod, shared
+from kube32_sim.preview.start import BoundPod, start
 from kube32_sim.translation.amounts import RESOURCES, STEPS, most_pods
 from kube32_sim.translation.kubernetes import Reading, translation
 from kube32_sim.translation.terms import name_of
@@ -52,7 +52,7 @@ class KestrelPlacer:
         self._cluster = Cluster(KESTREL)
         self._filters = Filters(self._cluster.table)
         self._most_pods = {node["metadata"]["name"]: most_pods(node) for node in state.nodes}
-        self._residents: dict[str, Resident] = {}
+        self._residents: dict[str, BoundPod] = {}
         self._keys: list[str] = []
         self._evicted: dict[str, str] = {}
         for node in found.nodes:
@@ -114,16 +114,16 @@ class KestrelPlacer:
 
     # what the nodes say
 
-    def _verdicts(self, request: Request, rules: Barrier | None) -> Iterator[Verdict]:
+    def _verdicts(self, request: Request, rules: Barrier | None) -> Iterator[NodeResult]:
         nodes = self._cluster.table.nodes
         for name, answer in sorted(self._filters.answers(request).items()):
             node = nodes[name]
             if isinstance(answer, str):
-                yield Verdict(name, answer, detail=detail(answer, request, node, _shown))
+                yield NodeResult(name, answer, detail=detail(answer, request, node, _shown))
             elif rules is not None and (reason := rules.reason(node)):
-                yield Verdict(name, reason)
+                yield NodeResult(name, reason)
             else:
-                yield Verdict(
+                yield NodeResult(
                     name,
                     score=answer,
                     percentages=tuple(zip(RESOURCES, percentages(KESTREL, request, node), strict=True)),
@@ -137,7 +137,7 @@ class KestrelPlacer:
             self._warn_of_doubts(self._residents[pod.name], pod.node is not None)
         return Victim(pod.name.partition(TWIN)[0], pod.spec.priority, pod.node.name if pod.node is not None else "")
 
-    def _warn_of_doubts(self, victim: Resident, placed: bool) -> None:
+    def _warn_of_doubts(self, victim: BoundPod, placed: bool) -> None:
         """What Kestrel did not look at when it evicted a pod of the cluster and placed it again."""
         self._warn("there are evictions: Kestrel does not look at PodDisruptionBudgets")
         without = [str(problem) for problem in victim.doubts]
@@ -146,7 +146,7 @@ class KestrelPlacer:
         for text in without:
             self._warn(f"pod {name_of(victim.obj)} is evicted, and its new place is found without {text}")
 
-    def _unheeded(self, victim: Resident) -> Iterator[str]:
+    def _unheeded(self, victim: BoundPod) -> Iterator[str]:
         """Terms of other pods that may be about a victim, and that Kestrel cannot say."""
         for key, other in self._residents.items():
             if other is not victim and self._cluster.pods[key].node is not None:

@@ -22,7 +22,7 @@ from kube32_sim.kestrel.nodes import NodeTable
 from kube32_sim.kestrel.profiles import KUBE32
 from kube32_sim.preview.boards import Firewalls, at_rest, cache_of
 from kube32_sim.preview.details import about_waiting, detail
-from kube32_sim.preview.placements import ClusterState, Placement, Verdict, WantedPod, shared
+from kube32_sim.preview.placements import ClusterState, NodeResult, Placement, WantedPod, shared
 from kube32_sim.preview.savepoint import Savepoint
 
 JsonObject = dict[str, Any]
@@ -99,10 +99,10 @@ class Filters:
         self._table = table
         self._request: Request | None = None
         self._position = 0
-        self._found: dict[str, Verdict] = {}
-        self._alike: dict[Hashable, Verdict] = {}
+        self._found: dict[str, NodeResult] = {}
+        self._alike: dict[Hashable, NodeResult] = {}
 
-    def verdicts(self, request: Request) -> tuple[Verdict, ...]:
+    def verdicts(self, request: Request) -> tuple[NodeResult, ...]:
         """Of all nodes, by name.  Those that have not changed are the same objects as before."""
         table = self._table
         changed = table.changed_since(self._position) if request == self._request else None
@@ -113,7 +113,7 @@ class Filters:
         self._request, self._position = request, table.position
         return tuple(self._found.values())
 
-    def _verdict(self, request: Request, node: Node) -> Verdict:
+    def _verdict(self, request: Request, node: Node) -> NodeResult:
         """Most boards are in the state of some other: each state is looked at once."""
         labels = tuple(node.labels.get(key) for key, _ in request.selector)
         state = (node.barred, node.capacity, node.free, labels, request.node_name in ("", node.name))
@@ -121,7 +121,7 @@ class Filters:
         if alike is None:
             alike = self._alike[state] = verdict(request, node)
             return alike
-        return Verdict(node.name, alike.reason, alike.score, alike.percentages, alike.detail)
+        return NodeResult(node.name, alike.reason, alike.score, alike.percentages, alike.detail)
 
 
 def warnings_about(nodes: Sequence[JsonObject], waiting: Sequence[str]) -> Iterator[str]:
@@ -143,12 +143,12 @@ def why_left_alone(pod: JsonObject) -> str:
     return f"left to the scheduler {spec.get('schedulerName', '')!r} (spec.schedulerName)"
 
 
-def verdict(request: Request, node: Node) -> Verdict:
+def verdict(request: Request, node: Node) -> NodeResult:
     value = evaluate(KUBE32, request, node)
     if isinstance(value, str):
-        return Verdict(node.name, value, detail=detail(value, request, node, _shown))
+        return NodeResult(node.name, value, detail=detail(value, request, node, _shown))
     left = zip(KUBE32.scored, percentages(KUBE32, request, node), strict=True)
-    return Verdict(node.name, score=value, percentages=tuple(left))
+    return NodeResult(node.name, score=value, percentages=tuple(left))
 
 
 @lru_cache(maxsize=4096)

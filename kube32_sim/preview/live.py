@@ -8,7 +8,7 @@ from typing import overload
 
 from kube32_controllers.scheduler import Scheduler
 from kube32_controllers.scheduler_cache import key_of
-from kube32_controllers.scheduler_figures import node_figures
+from kube32_controllers.scheduler_figures import node_resources
 
 from kube32_sim.api.node_state import reports_free
 from kube32_sim.kestrel.models import Amounts
@@ -124,7 +124,7 @@ def picture_to_change(scheduler: Scheduler, store: Store, state: ClusterState) -
         savepoint = Savepoint(cache)
         try:
             for node in added.values():
-                figures = node_figures(node)
+                figures = node_resources(node)
                 for pod in cache.unreported(figures.name).values():
                     figures.free = _less(figures.free, pod.request.amounts)
                 savepoint.put(figures)
@@ -151,7 +151,7 @@ def _without(
             continue
         unreported = cache.unreported(name)
         if name in reported and reports_free(node):
-            figures = node_figures(reporting_anew(node, reported[name], 0))
+            figures = node_resources(reporting_anew(node, reported[name], 0))
             for key, pod in unreported.items():
                 if pod.unsettled and key not in gone:
                     figures.free = _less(figures.free, pod.request.amounts)

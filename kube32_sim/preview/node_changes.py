@@ -7,7 +7,7 @@ from dataclasses import replace
 from itertools import islice
 
 from kube32_controllers.pod_control import controlling
-from kube32_controllers.scheduler_figures import node_figures
+from kube32_controllers.scheduler_figures import node_resources
 
 from kube32_sim.kestrel.filters import evaluate, static_reason
 from kube32_sim.kestrel.models import Node
@@ -15,7 +15,7 @@ from kube32_sim.kestrel.profiles import KUBE32
 from kube32_sim.preview.boards import Firewalls
 from kube32_sim.preview.changes import Change, Edit, pod_changes
 from kube32_sim.preview.placements import ClusterState, JsonObject
-from kube32_sim.preview.trials import Altered, KestrelTrial, Stay, Trial
+from kube32_sim.preview.trials import Altered, KestrelSimulation, SchedulingSimulation, Stay
 from kube32_sim.translation.kubernetes import UNSCHEDULABLE, kestrel_node
 from kube32_sim.translation.terms import ZONE_LABEL, name_of
 
@@ -30,7 +30,7 @@ _CURED = 20
 # nodes that take nothing
 
 
-def cures(state: ClusterState, trial: Trial, pod: JsonObject) -> Iterator[Change]:
+def cures(state: ClusterState, trial: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
     """Nodes on which the pod would fit if they took pods, those first that would be chosen."""
     found = []
     for obj in state.nodes:
@@ -43,18 +43,18 @@ def cures(state: ClusterState, trial: Trial, pod: JsonObject) -> Iterator[Change
     yield from (change for _, _, change in sorted(found, key=lambda item: item[:2]))
 
 
-def _record(trial: Trial, obj: JsonObject) -> Node:
-    return kestrel_node(obj)[0] if isinstance(trial, KestrelTrial) else node_figures(obj)
+def _record(trial: SchedulingSimulation, obj: JsonObject) -> Node:
+    return kestrel_node(obj)[0] if isinstance(trial, KestrelSimulation) else node_resources(obj)
 
 
-def _as_free(trial: Trial, obj: JsonObject) -> Node:
+def _as_free(trial: SchedulingSimulation, obj: JsonObject) -> Node:
     """A node as it would be, with what is free on it now."""
     record = _record(trial, obj)
     return replace(record, free=trial.table.nodes[record.name].free)
 
 
-def _kept_out(trial: Trial, pod: JsonObject, node: Node) -> bool:
-    rules = trial.rules(pod) if isinstance(trial, KestrelTrial) else None
+def _kept_out(trial: SchedulingSimulation, pod: JsonObject, node: Node) -> bool:
+    rules = trial.rules(pod) if isinstance(trial, KestrelSimulation) else None
     return rules is not None and bool(rules.reason(node))
 
 
@@ -91,7 +91,7 @@ def _of_node(name: str, cured: JsonObject) -> Edit:
     return edit
 
 
-def with_cures(state: ClusterState, trial: Trial, pod: JsonObject) -> Iterator[tuple[Change, Change]]:
+def with_cures(state: ClusterState, trial: SchedulingSimulation, pod: JsonObject) -> Iterator[tuple[Change, Change]]:
     """Two changes, in the order in which they are made: of a pod and of a node that takes none, or two of the node."""
     cured = ((obj, change, after) for obj in state.nodes for change, after in _cures_of(obj))
     for obj, change, after in islice(cured, _CURED):
@@ -107,7 +107,7 @@ def with_cures(state: ClusterState, trial: Trial, pod: JsonObject) -> Iterator[t
 # pods in the way
 
 
-def removals(trial: Trial, pod: JsonObject) -> Iterator[Change]:
+def removals(trial: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
     """Pods without which the pod fits: those of the lowest priority first, of these the smallest."""
     candidates = sorted(_in_the_way(trial, pod), key=lambda item: item[0])
     for _, stay in candidates[:MOST_TRIED]:
@@ -118,7 +118,7 @@ def removals(trial: Trial, pod: JsonObject) -> Iterator[Change]:
             yield _removal(stay.obj)
 
 
-def _in_the_way(trial: Trial, pod: JsonObject) -> Iterator[tuple[tuple[int, float, str], Stay]]:
+def _in_the_way(trial: SchedulingSimulation, pod: JsonObject) -> Iterator[tuple[tuple[int, float, str], Stay]]:
     """Pods on nodes that would do but for what is on them; who holds too little of what is lacking is left out."""
     request = trial.request(pod)
     for name, stays in trial.residents.items():
@@ -150,12 +150,12 @@ def _removal(victim: JsonObject) -> Change:
 # one more board
 
 
-def more_boards(state: ClusterState, trial: Trial, pod: JsonObject) -> Iterator[Change]:
+def more_boards(state: ClusterState, trial: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
     """The kinds of board on which the pod would fit alone, smallest first; by Kestrel's rules ordinary nodes too."""
     from kube32_sim.kubelet.boards import boards, machines
     from kube32_sim.kubelet.node_object import node_object
 
-    kinds = {**boards(), **(machines() if isinstance(trial, KestrelTrial) else {})}
+    kinds = {**boards(), **(machines() if isinstance(trial, KestrelSimulation) else {})}
     for profile in sorted(kinds.values(), key=lambda one: _size(one.allocatable())):
         name = _unused(f"{profile.name}-new", trial.table.nodes)
         node = node_object(name, profile, profile.allocatable(), 0.0)

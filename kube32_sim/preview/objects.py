@@ -13,7 +13,7 @@ from typing import Any
 
 from kube32_sim.api import quantity, schema, strictness
 from kube32_sim.api.decode import DecodeError, decode_value
-from kube32_sim.api.decode.leaves import Refused, quantity_text
+from kube32_sim.api.decode.leaves import InvalidScalarError, quantity_text
 from kube32_sim.api.errors import failures_of
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.api.strategies import batch, config, core, pods, workloads
@@ -212,7 +212,7 @@ def _wrong_amounts(resources: Any, path: str) -> Iterator[str]:
             try:
                 if amount is not None:
                     quantity_text(amount)
-            except Refused as error:
+            except InvalidScalarError as error:
                 yield f"{path}.{kind}.{name}: {error}"
 
 

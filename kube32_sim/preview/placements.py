@@ -66,7 +66,7 @@ class Victim:
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class NodeResult:
     """What a node says of a pod.
 
     reason: of the first filter that fails; "" where it is feasible.  score, percentages: of a feasible node; the
@@ -102,7 +102,7 @@ class Placement:
     message: str
     tied: tuple[str, ...] = ()
     victims: tuple[Victim, ...] = ()
-    verdicts: tuple[Verdict, ...] = ()
+    verdicts: tuple[NodeResult, ...] = ()
     note: str = ""
     omitted: int = 0
 
@@ -112,7 +112,7 @@ def best(placement: Placement, limit: int) -> Placement:
     if not 0 < limit < len(placement.verdicts):
         return placement
 
-    def rank(verdict: Verdict) -> tuple[bool, bool, int, str]:
+    def rank(verdict: NodeResult) -> tuple[bool, bool, int, str]:
         return verdict.node != placement.node, not verdict.feasible, -(verdict.score or 0), verdict.node
 
     kept = nsmallest(limit, placement.verdicts, key=rank)

@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any
 
-from kube32_sim.preview.placements import JsonObject, Placement, Verdict
+from kube32_sim.preview.placements import JsonObject, NodeResult, Placement
 from kube32_sim.terminal import format_table, printable
 
 NONE = "<none>"
@@ -128,7 +128,7 @@ def _verdict_rows(placement: Placement) -> list[Row]:
     return rows
 
 
-def _reason(verdict: Verdict, placement: Placement) -> str:
+def _reason(verdict: NodeResult, placement: Placement) -> str:
     """The failing filter and its detail, and what else decided: the name among equals, evictions."""
     reasons = [": ".join(filter(None, (verdict.reason, verdict.detail)))]
     chosen = verdict.node == placement.node
@@ -159,7 +159,7 @@ def document(placements: Sequence[Placement], profile: str) -> JsonObject:
 class _VerdictObjects(dict[int, JsonObject]):
     """By the verdict's identity: pods that are alike share most of them."""
 
-    def of(self, verdict: Verdict) -> JsonObject:
+    def of(self, verdict: NodeResult) -> JsonObject:
         found = self.get(id(verdict))
         if found is None:
             found = self[id(verdict)] = _verdict_object(verdict)
@@ -190,7 +190,7 @@ def _placement_object(placement: Placement, objects: _VerdictObjects) -> JsonObj
     return found
 
 
-def _verdict_object(verdict: Verdict) -> JsonObject:
+def _verdict_object(verdict: NodeResult) -> JsonObject:
     found: JsonObject = {
         "name": verdict.node,
         "feasible": verdict.feasible,

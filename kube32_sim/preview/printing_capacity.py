@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterator
 
 from kube32_sim.preview.capacity import MOST, Capacity, Usage
-from kube32_sim.preview.changes import shown
+from kube32_sim.preview.changes import format_quantity
 from kube32_sim.preview.details import some
 from kube32_sim.preview.placements import JsonObject
 from kube32_sim.preview.printing import NONE, Row, yaml_text
@@ -84,7 +84,11 @@ def _usage(found: Capacity) -> Iterator[Row]:
     for usage in found.usage:
         if usage.resource in _told(found):
             amounts = (usage.capacity, usage.before, usage.after)
-            yield usage.resource, *(shown(usage.resource, amount) for amount in amounts), f"{_percent(usage)}%"
+            yield (
+                usage.resource,
+                *(format_quantity(usage.resource, amount) for amount in amounts),
+                f"{_percent(usage)}%",
+            )
 
 
 def _told(found: Capacity) -> list[str]:
@@ -194,7 +198,7 @@ def _capacity_object(found: Capacity) -> JsonObject:
 
 def _usage_object(usage: Usage) -> JsonObject:
     amounts = {"capacity": usage.capacity, "freeNow": usage.before, "freeThen": usage.after}
-    texts = {name: shown(usage.resource, amount) for name, amount in amounts.items()}
+    texts = {name: format_quantity(usage.resource, amount) for name, amount in amounts.items()}
     return {"resource": usage.resource, **texts, "usedPercent": _percent(usage)}
 
 

@@ -20,7 +20,7 @@ from kube32_sim.translation.kubernetes import Reading, Translation, kestrel_node
 NODES, PODS = ("", "nodes"), ("", "pods")
 
 
-class Remembered(Reading):
+class TranslationCache(Reading):
     """pods, nodes: as they are stored now; of boards what they report is put as if no pod ran on them."""
 
     at_rest = True

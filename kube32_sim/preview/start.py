@@ -48,7 +48,7 @@ class Subject:
 
 
 @dataclass(frozen=True, slots=True)
-class Resident:
+class BoundPod:
     """A pod that has its node.
 
     spec: what counts while it stays there.  doubts: what spec does not say, which matters when it is placed again.
@@ -66,7 +66,7 @@ class Start:
     """residents: in the order of their seq."""
 
     nodes: tuple[Node, ...]
-    residents: tuple[Resident, ...]
+    residents: tuple[BoundPod, ...]
     warnings: tuple[str, ...]
 
 
@@ -182,7 +182,7 @@ def _by_hostname(nodes: Iterable[JsonObject]) -> dict[str, list[str]]:
 
 def _residents(
     bound: Iterable[Subject], nodes: Mapping[str, Node], objects: Sequence[JsonObject]
-) -> Iterator[Resident]:
+) -> Iterator[BoundPod]:
     outside = dict.fromkeys(_without(objects, ZONE_LABEL))
     for pod in bound:
         node, spec = nodes.get(pod.obj["spec"]["nodeName"]), pod.read.spec
@@ -194,7 +194,7 @@ def _residents(
         if spec.anti_terms and node.name in outside:
             # Nobody is kept out of a zone by a pod that is in none; Kestrel would take the node for one.
             spec = replace(spec, anti_terms=tuple(term for term in spec.anti_terms if term.topology != ZONE))
-        yield Resident(pod.obj, pod.read, node, spec, tuple(doubts))
+        yield BoundPod(pod.obj, pod.read, node, spec, tuple(doubts))
 
 
 # warnings

@@ -6,7 +6,7 @@ import asyncio
 from typing import TYPE_CHECKING, Any
 
 from kube32_sim.api.errors import ApiError
-from kube32_sim.client import NAMESPACES, NODES, PODS, Resource, Unreachable
+from kube32_sim.client import NAMESPACES, NODES, PODS, Resource, UnreachableError
 from kube32_sim.preview.placements import ClusterState, PreviewError
 
 if TYPE_CHECKING:
@@ -35,7 +35,7 @@ async def read_cluster(access: Access) -> ClusterState:
             )
         except ApiError as error:
             raise PreviewError(f"cannot read the cluster at {access.server}: {error.message}") from error
-        except Unreachable as error:
+        except UnreachableError as error:
             raise PreviewError(f"cannot reach the cluster: {error}") from error
     return ClusterState(
         nodes.items,

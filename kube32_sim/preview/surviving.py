@@ -20,7 +20,7 @@ from kube32_sim.kestrel.filters import static_ok
 from kube32_sim.preview.capacity import Filling
 from kube32_sim.preview.details import some
 from kube32_sim.preview.placements import ClusterState, PreviewError, WantedPod
-from kube32_sim.preview.trials import KestrelTrial, Stay, Trial, closed, trial_of
+from kube32_sim.preview.trials import KestrelSimulation, SchedulingSimulation, Stay, closed, trial_of
 from kube32_sim.translation.beyond import only_node
 from kube32_sim.translation.terms import ZONE_LABEL, name_of
 
@@ -83,7 +83,7 @@ def domains_of(state: ClusterState, of: str) -> tuple[dict[str, tuple[str, ...]]
 def survive_more(filling: Filling, of: str, progress: Callable[[int], object] = int) -> Survival:
     """How many of the rounds that fit also survive every loss; filling: after its answer."""
     domains, told = domains_of(filling.state, of)
-    losing = Losing(filling.trial, domains, [stay for stays in filling.rounds for stay in stays])
+    losing = NodeFailureAnalyzer(filling.trial, domains, [stay for stays in filling.rounds for stay in stays])
     top, last = len(filling.rounds), None
     while losing.fails():
         progress(1)
@@ -113,7 +113,7 @@ def survive(state: ClusterState, wanted: Sequence[WantedPod], profile: str, of: 
             unplaced.append(name_of(pod.obj))
         else:
             stays.append(stay)
-    losing = Losing(trial, domains, stays)
+    losing = NodeFailureAnalyzer(trial, domains, stays)
     losses = losing.losses()
     warnings = (*trial.warnings, *told, *losing.doubts())
     return Survival(of, losses, _worst(losses), unplaced=tuple(unplaced), warnings=warnings)
@@ -123,10 +123,12 @@ def _worst(losses: Sequence[Loss]) -> Loss | None:
     return min(losses, key=lambda loss: (-len(loss.stranded), -loss.moved, loss.domain), default=None)
 
 
-class Losing:
+class NodeFailureAnalyzer:
     """The pods of a trial, and the nodes that can be lost together.  stays: new pods, in the order they were placed."""
 
-    def __init__(self, trial: Trial, domains: Mapping[str, tuple[str, ...]], stays: Sequence[Stay]) -> None:
+    def __init__(
+        self, trial: SchedulingSimulation, domains: Mapping[str, tuple[str, ...]], stays: Sequence[Stay]
+    ) -> None:
         self._trial, self._domains = trial, domains
         self._likely_first = list(domains)
         self._new: dict[str, list[Stay]] = {}
@@ -191,7 +193,7 @@ class Losing:
 
     def doubts(self) -> Iterator[str]:
         """What Kestrel does not look at when it finds new places for pods that are there."""
-        if not isinstance(self._trial, KestrelTrial):
+        if not isinstance(self._trial, KestrelSimulation):
             return
         found: dict[str, list[str]] = {}
         for stay in self._movable([node for nodes in self._domains.values() for node in nodes]):
@@ -206,7 +208,7 @@ class Room:
     the nodes that its selector and tolerations leave.  Says nothing where there is enough: it may lie in pieces.
     """
 
-    def __init__(self, trial: Trial, stays: Sequence[Stay]) -> None:
+    def __init__(self, trial: SchedulingSimulation, stays: Sequence[Stay]) -> None:
         self._trial = trial
         self._counts: dict[int, Counter[str]] = {}
         self._eligible: dict[int, frozenset[str]] = {}

@@ -20,7 +20,7 @@ from kube32_sim.kestrel.filters import evaluate, static_reason
 from kube32_sim.kestrel.models import Amounts, PodSpec, Request, Taint
 from kube32_sim.kestrel.nodes import NodeTable
 from kube32_sim.kestrel.preemption import Preemption
-from kube32_sim.kestrel.profiles import KESTREL, KUBE32, Profile
+from kube32_sim.kestrel.profiles import KESTREL, KUBE32, SchedulingPolicy
 from kube32_sim.preview.boards import Firewalls, at_rest, cache_of
 from kube32_sim.preview.kube32 import warnings_about
 from kube32_sim.preview.placements import ClusterState, JsonObject, WantedPod
@@ -40,13 +40,13 @@ class Stay(NamedTuple):
     spec: Any
 
 
-class Trial(Protocol):
+class SchedulingSimulation(Protocol):
     """table: the nodes, with what is free on them, to read.  profile: its rules.  resources: names of the fitted ones.
 
     residents: by node the pods that have it from the start, oldest first.  warnings: what does not count.
     """
 
-    profile: Profile
+    profile: SchedulingPolicy
     resources: Sequence[str]
     residents: Mapping[str, Sequence[Stay]]
     warnings: Sequence[str]
@@ -80,9 +80,11 @@ class Trial(Protocol):
         """Whether a pod could run anywhere, by evicting others where the profile knows that."""
 
 
-def trial_of(state: ClusterState, profile: str, wanted: Sequence[WantedPod], reading: Reading | None = None) -> Trial:
+def trial_of(
+    state: ClusterState, profile: str, wanted: Sequence[WantedPod], reading: Reading | None = None
+) -> SchedulingSimulation:
     """wanted: the pods that will be tried.  Raises PreviewError where the profile cannot say what there is, or they."""
-    return KestrelTrial(state, wanted, reading) if profile == KESTREL.name else Kube32Trial(state)
+    return KestrelSimulation(state, wanted, reading) if profile == KESTREL.name else Kube32Simulation(state)
 
 
 Door = tuple[str, tuple[Taint, ...]]
@@ -124,10 +126,10 @@ def _by_node(stays: Iterable[Stay]) -> dict[str, list[Stay]]:
     return found
 
 
-class Kube32Trial:
+class Kube32Simulation:
     """The scheduler's own picture, and what the boards say to what it gives them."""
 
-    profile: Profile = KUBE32
+    profile: SchedulingPolicy = KUBE32
     resources: Sequence[str] = KUBE32.fitted
 
     def __init__(self, state: ClusterState) -> None:
@@ -186,10 +188,10 @@ class Kube32Trial:
         return self._cache.chooser.choose(self.request(obj)) is not None and any(self._nodes(obj))
 
 
-class KestrelTrial:
+class KestrelSimulation:
     """Kestrel's filters, affinity and choice over a cluster of its own; preemption only to be asked about."""
 
-    profile: Profile = KESTREL
+    profile: SchedulingPolicy = KESTREL
     resources: Sequence[str] = RESOURCES
 
     def __init__(self, state: ClusterState, wanted: Sequence[WantedPod], reading: Reading | None = None) -> None:
@@ -278,7 +280,7 @@ class KestrelTrial:
 # what both can be asked
 
 
-def lacking(trial: Trial, obj: JsonObject) -> dict[str, int]:
+def lacking(trial: SchedulingSimulation, obj: JsonObject) -> dict[str, int]:
     """On how many nodes that would do otherwise a pod finds too little, by the resource; a node may lack several."""
     request, found = trial.request(obj), Counter[str]()
     for node in trial.table.nodes.values():
@@ -288,7 +290,7 @@ def lacking(trial: Trial, obj: JsonObject) -> dict[str, int]:
     return dict(found.most_common())
 
 
-def totals(trial: Trial, names: Collection[str] | None = None) -> tuple[Amounts, Amounts]:
+def totals(trial: SchedulingSimulation, names: Collection[str] | None = None) -> tuple[Amounts, Amounts]:
     """(what nodes have, what is free of it) of each fitted resource; names: of these nodes only.
 
     What a node has is what scores are percentages of.  Nodes that take no pods do not count.

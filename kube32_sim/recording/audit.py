@@ -28,7 +28,7 @@ _PATCHES = {
 _BUILTIN = ("/api/", "/apis/apps/", "/apis/batch/", "/apis/policy/", "/apis/autoscaling/")
 
 
-class NoEntry(ValueError):
+class InvalidAuditEntryError(ValueError):
     """What cannot be read as an entry; the message names the field."""
 
 
@@ -105,17 +105,17 @@ def to_json(entry: Entry) -> JsonObject:
 
 
 def from_json(event: Mapping[str, Any]) -> Entry | None:
-    """The entry of an audit event; None for what is no finished write.  Raises NoEntry."""
+    """The entry of an audit event; None for what is no finished write.  Raises InvalidAuditEntryError."""
     verb, uri = _text(event, "verb"), _text(event, "requestURI")
     if event.get("stage") != "ResponseComplete" or verb not in WRITES:
         return None
     if not uri.startswith("/"):
-        raise NoEntry(f"requestURI: {uri!r} is no path")
+        raise InvalidAuditEntryError(f"requestURI: {uri!r} is no path")
     when = _text(event, "requestReceivedTimestamp") or _text(event, "stageTimestamp")
     try:
         time = parse_time(when)
     except ValueError:
-        raise NoEntry(f"requestReceivedTimestamp: {when!r} is no time as RFC 3339 has it") from None
+        raise InvalidAuditEntryError(f"requestReceivedTimestamp: {when!r} is no time as RFC 3339 has it") from None
     notes, status = _part(event, "annotations"), _part(event, "responseStatus")
     body = event.get("requestObject")
     code = status.get("code", 200)
@@ -138,14 +138,14 @@ def from_json(event: Mapping[str, Any]) -> Entry | None:
 def _text(event: Mapping[str, Any], name: str) -> str:
     value = event.get(name, "")
     if not isinstance(value, str):
-        raise NoEntry(f"{name}: {value!r} is no text")
+        raise InvalidAuditEntryError(f"{name}: {value!r} is no text")
     return value
 
 
 def _part(event: Mapping[str, Any], name: str) -> Mapping[str, Any]:
     value = event.get(name) or {}
     if not isinstance(value, dict):
-        raise NoEntry(f"{name}: {value!r} is no object")
+        raise InvalidAuditEntryError(f"{name}: {value!r} is no object")
     return value
 
 

@@ -23,7 +23,7 @@ from kube32_sim.storage.interface import JsonObject, Store
 from kube32_sim.storage.objects import Event
 
 if TYPE_CHECKING:
-    from kube32_sim.registry.asked import Asked
+    from kube32_sim.registry.asked import WriteRequest
 
 PATIENCE = 60.0
 """Seconds of real time after which who does not ask any more records no more."""
@@ -48,7 +48,7 @@ class _Reader:
         self.after, self.asked = after, asked
 
 
-class Tape:
+class RecordingBuffer:
     """on: whether somebody records, which is looked at with every write.
 
     options: those of the server that decide where pods go, as `serve` has them.
@@ -93,10 +93,10 @@ class Tape:
 
     # who asks
 
-    async def post(self, asked: Asked, obj: JsonObject) -> JsonObject:
+    async def post(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
         """Begin, or tell what has come since; a dry run tells what it would, and begins nothing.
 
-        Raises ApiError 403, 422, 429, and Unavailable.
+        Raises ApiError 403, 422, 429, and StoreUnavailableError.
         """
         demand_reading(self._authorizer, asked, Attributes("list", "", "v1", "secrets"), "a recording")
         name = (obj.get("metadata") or {}).get("name") or ""
@@ -104,7 +104,7 @@ class Tape:
         if not name:
             wrong = errors.required("metadata.name", "any name, by which what comes next is asked for")
             raise errors.invalid(GROUP, "Recording", name, [wrong])
-        await self._store.kept(self._store.revision)  # steps are heard of then
+        await self._store.wait_until_durable(self._store.revision)  # steps are heard of then
         self._look()
         known = self._readers.get(name)
         reader = _Reader(self._after(name, spec.get("after") or 0, known), self._real.now())

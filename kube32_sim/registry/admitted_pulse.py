@@ -5,15 +5,15 @@ from __future__ import annotations
 from kube32_sim.api.dynamic_admission.request import UPDATE
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.registry.dynamic_admission import DynamicAdmission
-from kube32_sim.storage.interface import Pulse
+from kube32_sim.storage.interface import HeartbeatWriter
 
 
-class AdmittedPulse:
-    """See `storage.interface.Pulse`."""
+class AdmittedHeartbeatWriter:
+    """See `storage.interface.HeartbeatWriter`."""
 
     __slots__ = ("_dynamic", "_pulse", "_row", "revision")
 
-    def __init__(self, pulse: Pulse, row: ResourceType, dynamic: DynamicAdmission) -> None:
+    def __init__(self, pulse: HeartbeatWriter, row: ResourceType, dynamic: DynamicAdmission) -> None:
         self._pulse = pulse
         self._row = row
         self._dynamic = dynamic

@@ -14,7 +14,7 @@ from kube32_sim.storage.interface import Change, JsonObject, Storage
 from kube32_sim.storage.objects import StoredObject
 
 
-class Asked(NamedTuple):
+class WriteRequest(NamedTuple):
     """Which object of which type a write means, and on whose behalf."""
 
     row: ResourceType
@@ -34,7 +34,7 @@ class Asked(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Result:
+class WriteResult:
     """stored: what is stored now (for a removed object: its last state); None for a dry run, then `obj` counts."""
 
     stored: StoredObject | None
@@ -69,9 +69,9 @@ class Hooks(Protocol):
     def release(self, row: ResourceType, obj: JsonObject) -> None:
         """What was reserved for a new object that is not stored after all."""
 
-    async def created(self, asked: Asked, stored: StoredObject) -> None: ...
+    async def created(self, asked: WriteRequest, stored: StoredObject) -> None: ...
 
-    def changed(self, asked: Asked, done: Change, *, removed: bool) -> None:
+    def changed(self, asked: WriteRequest, done: Change, *, removed: bool) -> None:
         """After a write to an object that there was.  removed: it has gone."""
 
     async def settled(self, row: ResourceType, stored: StoredObject) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from kube32_sim.api import errors
 from kube32_sim.api.admission.pod_topology import labels_of
 from kube32_sim.api.dynamic_admission.request import CREATE
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.identity import fit_namespace, precondition_failed
 from kube32_sim.registry.registry import Registry
 from kube32_sim.storage.interface import JsonObject
@@ -15,7 +15,7 @@ SCHEDULER = "system:kube-scheduler"
 SUCCESS: JsonObject = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201}
 
 
-async def bind_named(registry: Registry, asked: Asked, binding: JsonObject) -> JsonObject:
+async def bind_named(registry: Registry, asked: WriteRequest, binding: JsonObject) -> JsonObject:
     """POST to the collection `bindings`: the Binding itself names the pod."""
     metadata = binding.setdefault("metadata", {})
     fit_namespace(asked, metadata)
@@ -25,7 +25,7 @@ async def bind_named(registry: Registry, asked: Asked, binding: JsonObject) -> J
     return await bind(registry, asked._replace(row=row, subresource="binding"), binding)
 
 
-async def bind(registry: Registry, asked: Asked, binding: JsonObject) -> JsonObject:
+async def bind(registry: Registry, asked: WriteRequest, binding: JsonObject) -> JsonObject:
     """Assign a pod to the node that binding.target names; a pod that has one already is a 409."""
     metadata = binding.get("metadata") or {}
     if metadata.get("name", "") != asked.name:
@@ -58,7 +58,7 @@ async def bind(registry: Registry, asked: Asked, binding: JsonObject) -> JsonObj
     return dict(SUCCESS)
 
 
-def _node(asked: Asked, target: JsonObject) -> str:
+def _node(asked: WriteRequest, target: JsonObject) -> str:
     """The node that is meant; 422 for what is wrong with that (upstream's words, where it says 500)."""
     kind, node = target.get("kind", ""), str(target.get("name", ""))
     wrong = [errors.not_supported("target.kind", kind, ["Node", "<empty>"])] if kind not in ("", "Node") else []
@@ -69,21 +69,21 @@ def _node(asked: Asked, target: JsonObject) -> str:
     return node
 
 
-def _check_room(registry: Registry, asked: Asked, pod: JsonObject, node: str) -> None:
+def _check_room(registry: Registry, asked: WriteRequest, pod: JsonObject, node: str) -> None:
     """The scheduler chose a moment ago; another server may have put a pod there since.  It tries again then."""
     why = registry.misfit(pod, node)
     if why:
         raise errors.conflict("", "pods/binding", asked.name, f'pod {asked.name} does not fit on node "{node}": {why}')
 
 
-def _check_preconditions(asked: Asked, found: JsonObject, wanted: JsonObject) -> None:
+def _check_preconditions(asked: WriteRequest, found: JsonObject, wanted: JsonObject) -> None:
     """A Binding may say which pod it means by uid, and which state of it by resourceVersion."""
     for shown, key in (("UID", "uid"), ("ResourceVersion", "resourceVersion")):
         if wanted.get(key) and wanted[key] != found.get(key):
             raise precondition_failed(asked, shown, wanted[key], found.get(key, ""))
 
 
-def _check_bindable(asked: Asked, pod: JsonObject) -> None:
+def _check_bindable(asked: WriteRequest, pod: JsonObject) -> None:
     why = ""
     if "deletionTimestamp" in pod["metadata"]:
         why = f"pod {asked.name} is being deleted, cannot be assigned to a host"

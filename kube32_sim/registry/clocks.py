@@ -8,10 +8,10 @@ from collections.abc import Awaitable, Callable, Iterable
 from kube32_sim.api import errors
 from kube32_sim.api.own import API_VERSION, GROUP
 from kube32_sim.client import CLOCKS
-from kube32_sim.clock import END, Clock, NotVirtual, rfc3339, rfc3339_micro
+from kube32_sim.clock import END, Clock, ClockNotVirtualError, rfc3339, rfc3339_micro
 from kube32_sim.durations import parse_duration
 from kube32_sim.ids import Ids
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.storage.interface import JsonObject
 
 NAME = "cluster"
@@ -19,7 +19,7 @@ DURATION = "spec.duration"
 
 
 class Clocks:
-    """An `own.OwnType` with one object.  keep: called with the time that an advance has reached, before it is told."""
+    """An `own.VirtualResource` with one object.  keep: called with the time that an advance has reached, before it is told."""
 
     def __init__(self, clock: Clock, ids: Ids, keep: Callable[[float], Awaitable[None]]) -> None:
         self._clock = clock
@@ -34,14 +34,14 @@ class Clocks:
     def _status(self, now: float) -> JsonObject:
         return {"mode": self._clock.mode, "now": rfc3339_micro(now)}
 
-    async def post(self, asked: Asked, obj: JsonObject) -> JsonObject:
+    async def post(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
         """Advance the clock.  Advances take turns; time stands still again as soon as nobody waits for this one."""
         metadata = obj.get("metadata") or {}
         if metadata.get("name", NAME) != NAME:
             raise errors.bad_request("name in URL does not match name in ClockAdvance object")
         seconds = self._seconds(obj.get("spec") or {})
         if self._clock.mode != "Virtual":
-            raise errors.conflict(GROUP, CLOCKS.plural, NAME, str(NotVirtual()))
+            raise errors.conflict(GROUP, CLOCKS.plural, NAME, str(ClockNotVirtualError()))
         now = self._clock.now() + seconds if asked.dry_run else await self._advance(seconds)
         return {
             "kind": "ClockAdvance",

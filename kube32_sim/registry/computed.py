@@ -18,9 +18,16 @@ from kube32_sim.api.endpoints import Entry, endpoints_of, entries_of, has_endpoi
 from kube32_sim.api.selectors import label_set
 from kube32_sim.clock import Clock
 from kube32_sim.ids import Ids
-from kube32_sim.storage.interface import JsonObject, KeyExists, KeyMissing, Storage, Store, Unavailable
+from kube32_sim.storage.interface import (
+    JsonObject,
+    KeyExistsError,
+    KeyNotFoundError,
+    Storage,
+    Store,
+    StoreUnavailableError,
+)
 from kube32_sim.storage.objects import Event, StoredObject
-from kube32_sim.storage.watching import Hub
+from kube32_sim.storage.watching import WatchBroadcaster
 
 log = logging.getLogger(__name__)
 
@@ -75,7 +82,7 @@ class Selecting:
 class ComputedEndpoints:
     storages = frozenset(COMPUTED)
 
-    def __init__(self, store: Store, hubs: Iterable[Hub], clock: Clock, ids: Ids) -> None:
+    def __init__(self, store: Store, hubs: Iterable[WatchBroadcaster], clock: Clock, ids: Ids) -> None:
         """hubs: where watchers are."""
         self._store = store
         self._hubs = tuple(hubs)
@@ -169,7 +176,7 @@ class ComputedEndpoints:
         for storage in filter(self._watched, COMPUTED):
             try:
                 await self.refresh(storage)
-            except Unavailable as error:
+            except StoreUnavailableError as error:
                 log.warning("watchers of %s are not told of changes yet: %s", storage[1], error)
                 self._clock.call_at(self._clock.now() + AGAIN, self._tell_later)
 
@@ -180,7 +187,7 @@ class ComputedEndpoints:
         if storage in self.storages:
             try:
                 await self.refresh(storage)
-            except Unavailable as error:
+            except StoreUnavailableError as error:
                 return f"{storage[1]} may be out of date: {error.message}"
         return ""
 
@@ -240,7 +247,7 @@ class ComputedEndpoints:
 
     async def _drop(self, storage: Storage, key: str) -> None:
         if self._store.get(storage, key) is not None:
-            with suppress(KeyMissing), self._ours():
+            with suppress(KeyNotFoundError), self._ours():
                 await self._store.delete(storage, key, lambda _: None)
 
     async def _put(self, selecting: Selecting, storage: Storage, key: str, obj: JsonObject) -> None:
@@ -250,7 +257,7 @@ class ComputedEndpoints:
         stored = self._store.get(storage, key)
         if stored is None:
             metadata["uid"] = self._ids.uid()
-            with suppress(KeyExists), self._ours():  # another process has computed the same
+            with suppress(KeyExistsError), self._ours():  # another process has computed the same
                 await self._store.create(storage, key, obj)
             return
         old = stored.object()
@@ -260,5 +267,5 @@ class ComputedEndpoints:
             return
         if "generation" in metadata and {**obj, "metadata": None} != {**old, "metadata": None}:
             metadata["generation"] += 1
-        with suppress(KeyMissing), self._ours():
+        with suppress(KeyNotFoundError), self._ours():
             await self._store.update(storage, key, lambda current: obj if current.revision == stored.revision else None)

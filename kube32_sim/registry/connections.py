@@ -8,7 +8,7 @@ from kube32_sim.api.dynamic_admission.request import CONNECT
 from kube32_sim.api.paths import Query
 from kube32_sim.api.steering import RUN_SECONDS
 from kube32_sim.api.validation.addresses import sloppy_ip
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.logs import check_node, container_named
 from kube32_sim.registry.registry import Registry
 from kube32_sim.storage.interface import JsonObject
@@ -16,7 +16,7 @@ from kube32_sim.storage.interface import JsonObject
 _FLAGS = ("stdin", "stdout", "stderr", "tty")
 
 
-async def admit(registry: Registry, asked: Asked, query: Query) -> None:
+async def admit(registry: Registry, asked: WriteRequest, query: Query) -> None:
     """Ask those who want to know of connections; raises ApiError where one of them forbids it."""
     sub = asked.row.subresource(asked.subresource)
     if sub is not None:
@@ -39,7 +39,7 @@ def _options(kind: str, query: Query) -> JsonObject:
     return made
 
 
-async def refusal(registry: Registry, asked: Asked, container: str = "") -> errors.ApiError:
+async def refusal(registry: Registry, asked: WriteRequest, container: str = "") -> errors.ApiError:
     """What to answer, since no containers run here; raises ApiError for what upstream refuses before it connects."""
     what, port = asked.subresource, ""
     if what == "proxy":
@@ -57,7 +57,7 @@ async def refusal(registry: Registry, asked: Asked, container: str = "") -> erro
     return errors.not_implemented(message)
 
 
-def _check_pod(registry: Registry, pod: JsonObject, asked: Asked, container: str) -> None:
+def _check_pod(registry: Registry, pod: JsonObject, asked: WriteRequest, container: str) -> None:
     if asked.subresource == "proxy":
         if not _is_reachable(pod):
             raise errors.bad_request("address not allowed")
@@ -79,7 +79,7 @@ def _is_reachable(pod: JsonObject) -> bool:
     )
 
 
-async def _check_service(registry: Registry, asked: Asked, port: str) -> None:
+async def _check_service(registry: Registry, asked: WriteRequest, port: str) -> None:
     """A port that is given by its number is looked up in the Service; where to go then, in its Endpoints."""
     if port.isdecimal():
         registry.get(asked)
@@ -88,7 +88,7 @@ async def _check_service(registry: Registry, asked: Asked, port: str) -> None:
     registry.get(asked._replace(row=row, subresource=""))
 
 
-def _proxied(asked: Asked) -> tuple[str, str]:
+def _proxied(asked: WriteRequest) -> tuple[str, str]:
     """The object and the port in `name`, `name:port` or `scheme:name:port`."""
     parts = asked.name.split(":")
     scheme, name = (parts[0], parts[1]) if len(parts) == 3 else ("", parts[0])

@@ -20,7 +20,7 @@ from kube32_sim.api import errors
 from kube32_sim.api.customs.naming import DEFINITIONS, FINALIZER, Taken, is_true, status_of, terminating
 from kube32_sim.api.options import DeleteOptions
 from kube32_sim.api.resources import ResourceType
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.registry import Registry
 from kube32_sim.storage.interface import JsonObject, Storage
 from kube32_sim.storage.objects import Event, StoredObject
@@ -223,8 +223,8 @@ class CustomTypes:
             if not self._telling[stored.name]:
                 del self._telling[stored.name]
 
-    def _asked(self, storage: Storage, namespace: str, name: str) -> Asked:
-        return Asked(self._table.by_storage(storage), namespace, name, manager=MANAGER)
+    def _asked(self, storage: Storage, namespace: str, name: str) -> WriteRequest:
+        return WriteRequest(self._table.by_storage(storage), namespace, name, manager=MANAGER)
 
     # rows
 
@@ -314,7 +314,7 @@ class CustomTypes:
         """Ask for the deletion of all objects; answers how many have something that holds them."""
         for stored in self._store.list(row.storage):
             if not stored.deleting:
-                asked = Asked(row, stored.namespace, stored.name, manager=MANAGER)
+                asked = WriteRequest(row, stored.namespace, stored.name, manager=MANAGER)
                 try:
                     await self._registry.delete(asked, DeleteOptions(uid=stored.uid))
                 except errors.ApiError as error:

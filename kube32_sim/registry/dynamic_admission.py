@@ -19,7 +19,7 @@ from kube32_sim.api.managed import entries
 from kube32_sim.api.options import PLAIN_WRITE, DeleteOptions, WriteOptions
 from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.api.strategies.base import Lookup
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.storage.interface import JsonObject
 
 INVALID_MANAGERS = (
@@ -42,7 +42,7 @@ class Webhooks(Protocol):
     async def validate(self, request: AdmissionRequest) -> Sequence[str]: ...
 
 
-class Through(NamedTuple):
+class SubresourceView(NamedTuple):
     """Another object as which webhooks and policies see what is written, such as the Scale of a Deployment.
 
     show: it, of an object.  back: the object, of itself and the other one as it has become.  Neither changes anything.
@@ -80,13 +80,13 @@ class DynamicAdmission:
 
     def stage(
         self,
-        asked: Asked,
+        asked: WriteRequest,
         operation: str,
         obj: JsonObject | None,
         old: JsonObject | None,
         options: JsonObject | None,
         *,
-        through: Through | None = None,
+        through: SubresourceView | None = None,
         body: ResourceType | None = None,
     ) -> Stage:
         """body: the type of the objects where it is not the row's; `through` says it itself."""
@@ -115,7 +115,11 @@ class Stage:
     """One write on its way.  obj: the object wanted, as it has become."""
 
     def __init__(
-        self, dynamic: DynamicAdmission, request: AdmissionRequest, obj: JsonObject | None, through: Through | None
+        self,
+        dynamic: DynamicAdmission,
+        request: AdmissionRequest,
+        obj: JsonObject | None,
+        through: SubresourceView | None,
     ) -> None:
         self._dynamic = dynamic
         self._request = request

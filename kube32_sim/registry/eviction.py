@@ -12,7 +12,7 @@ from kube32_sim.api import errors
 from kube32_sim.api.options import DeleteOptions, delete_options
 from kube32_sim.api.pod_state import ready
 from kube32_sim.api.selectors import label_selector
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.deletion import check_preconditions
 from kube32_sim.registry.registry import Registry
 from kube32_sim.storage.interface import JsonObject
@@ -28,7 +28,7 @@ TWO_BUDGETS = "This pod has more than one PodDisruptionBudget, which the evictio
 TOO_BIG = "DisruptedPods map too big - too many evictions not confirmed by PDB controller"
 
 
-async def evict(registry: Registry, asked: Asked, eviction: JsonObject) -> None:
+async def evict(registry: Registry, asked: WriteRequest, eviction: JsonObject) -> None:
     """Delete a pod; ApiError 429 where a budget forbids it just now, 400 where two budgets guard it.
 
     (Upstream says 500 to the latter, for something that the client alone can change.)
@@ -52,7 +52,7 @@ def _counts(pod: JsonObject) -> bool:
     return phase not in ("Succeeded", "Failed", "Pending") and "deletionTimestamp" not in pod["metadata"]
 
 
-async def _tell_why(registry: Registry, asked: Asked, options: DeleteOptions) -> DeleteOptions:
+async def _tell_why(registry: Registry, asked: WriteRequest, options: DeleteOptions) -> DeleteOptions:
     """Write the condition DisruptionTarget into the pod; answers what to ask for in the deletion then."""
     target = {
         "type": "DisruptionTarget",
@@ -88,7 +88,7 @@ def _set_condition(status: JsonObject, condition: JsonObject) -> None:
 # budgets
 
 
-async def _ask_budget(registry: Registry, asked: Asked, pod: JsonObject, dry_run: bool) -> None:
+async def _ask_budget(registry: Registry, asked: WriteRequest, pod: JsonObject, dry_run: bool) -> None:
     """Take one disruption from the budget of a pod, if it has one and is healthy; ApiError where that cannot be."""
     labels = pod["metadata"].get("labels") or {}
     budgets = [
@@ -106,7 +106,7 @@ async def _ask_budget(registry: Registry, asked: Asked, pod: JsonObject, dry_run
 
     row = registry.table.by_storage(BUDGETS)
     name = budgets[0]["metadata"]["name"]
-    await registry.finish(Asked(row, asked.namespace, name, "status", dry_run), spend)
+    await registry.finish(WriteRequest(row, asked.namespace, name, "status", dry_run), spend)
 
 
 def _spares_the_unhealthy(budget: JsonObject) -> bool:

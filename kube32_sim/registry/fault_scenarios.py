@@ -19,7 +19,7 @@ from kube32_sim.api import errors
 from kube32_sim.api.own import API_VERSION, GROUP
 from kube32_sim.clock import Clock, rfc3339_micro
 from kube32_sim.ids import Ids
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.storage.interface import JsonObject
 
 if TYPE_CHECKING:
@@ -35,7 +35,7 @@ _FINE = 1_000_000
 LONGEST_PATH = 512
 
 
-class Met(NamedTuple):
+class InjectedFault(NamedTuple):
     """What happens to one request.  latency: seconds; before and after the work.
 
     failing: what fails the request; breaking: what becomes of its watch; None where nothing does.  rules: all names.
@@ -48,7 +48,7 @@ class Met(NamedTuple):
     breaking: Breaking | None = None
 
 
-NOTHING = Met()
+NOTHING = InjectedFault()
 
 
 @dataclass(slots=True)
@@ -82,7 +82,7 @@ class _Counted:
         return least + (most - least) * self.lengths.integer(_FINE) / _FINE if most > least else least
 
 
-class Running:
+class ActiveScenario:
     """A scenario at work."""
 
     def __init__(self, scenario: Scenario, clock: Clock) -> None:
@@ -96,7 +96,7 @@ class Running:
         self._transcript: deque[JsonObject] = deque(maxlen=MOST_TOLD)
         self._told = 0
 
-    def meet(self, request: Request, path: str) -> Met:
+    def meet(self, request: Request, path: str) -> InjectedFault:
         """What happens to the next request; it is counted and told by that."""
         self._requests += 1
         now = self._clock.now()
@@ -147,10 +147,10 @@ def _stream(seed: int, name: str, what: str) -> Ids:
 
 
 class FaultScenarios:
-    """An `own.OwnType` with one object at most.  running: None while there is none, which is all that requests ask."""
+    """An `own.VirtualResource` with one object at most.  running: None while there is none, which is all that requests ask."""
 
     def __init__(self, clock: Clock) -> None:
-        self.running: Running | None = None
+        self.running: ActiveScenario | None = None
         self._clock = clock
         self._obj: JsonObject = {}
         self._set = 0
@@ -160,22 +160,22 @@ class FaultScenarios:
         if self.running is not None:
             yield {**self._obj, "metadata": dict(self._obj["metadata"]), "status": self.running.status()}
 
-    async def post(self, asked: Asked, obj: JsonObject) -> JsonObject:
+    async def post(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
         raise errors.path_not_found()  # it has no subresources
 
     def coming(self) -> Collection[str]:
         return ()
 
-    async def create(self, asked: Asked, obj: JsonObject) -> JsonObject:
+    async def create(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
         made = self.set(obj, dry_run=asked.dry_run)
         return {name: value for name, value in made.items() if name not in ("apiVersion", "kind")}
 
-    async def update(self, asked: Asked, obj: JsonObject) -> JsonObject:
+    async def update(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
         if asked.name != NAME:
             raise errors.not_found(GROUP, PLURAL, asked.name)
         return self.set(obj, dry_run=asked.dry_run)
 
-    async def delete(self, asked: Asked) -> None:
+    async def delete(self, asked: WriteRequest) -> None:
         self.clear()
 
     def clear(self) -> None:
@@ -198,7 +198,7 @@ class FaultScenarios:
             wrong.insert(0, errors.invalid_value("metadata.name", given["name"], why))
         if wrong:
             raise errors.invalid(GROUP, KIND, given.get("name", NAME), wrong)
-        running = Running(scenario, self._clock)
+        running = ActiveScenario(scenario, self._clock)
         uid = _stream(scenario.seed, "", f"uid {self._set + 1}").uid()
         metadata = {"name": NAME, "uid": uid, "creationTimestamp": self._clock.timestamp()}
         metadata |= {key: given[key] for key in ("labels", "annotations") if given.get(key)}

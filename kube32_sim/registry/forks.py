@@ -12,7 +12,7 @@ from typing import Generic, Protocol, TypeVar
 from kube32_sim.api import errors
 from kube32_sim.api.own import GROUP
 from kube32_sim.clock import rfc3339, rfc3339_micro
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.storage.interface import JsonObject
 
 KIND, PLURAL, PORT = "Fork", "forks", "spec.port"
@@ -20,7 +20,7 @@ MOST = 16
 """Forks of one process at a time, those of forks among them."""
 
 
-class Branch(Protocol):
+class ForkHandle(Protocol):
     """What a fork stands for.  url: where it is served.  uid: of the fork.  revision, moment: where it begins."""
 
     url: str
@@ -31,11 +31,11 @@ class Branch(Protocol):
     async def stop(self) -> None: ...
 
 
-B = TypeVar("B", bound=Branch)
+B = TypeVar("B", bound=ForkHandle)
 
 
 @dataclass(slots=True)
-class Room:
+class ForkQuota:
     """For how many more there is room, shared by a cluster and all forks of it."""
 
     left: int = MOST
@@ -49,9 +49,9 @@ class _Fork(Generic[B]):
 
 
 class Forks(Generic[B]):
-    """An `own.OwnType` of which clients make and remove objects (`own.Makes`)."""
+    """An `own.VirtualResource` of which clients make and remove objects (`own.CreatableResource`)."""
 
-    def __init__(self, make: Callable[[int], Awaitable[B]], room: Room) -> None:
+    def __init__(self, make: Callable[[int], Awaitable[B]], room: ForkQuota) -> None:
         """make: (port) -> a branch from this moment on, which listens; raises OSError where it cannot, ApiError."""
         self._make = make
         self._room = room
@@ -69,13 +69,13 @@ class Forks(Generic[B]):
         """KeyError where there is none of the name."""
         return self._forks[name].branch
 
-    async def post(self, asked: Asked, obj: JsonObject) -> JsonObject:
+    async def post(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
         raise errors.path_not_found()  # the type has no subresources
 
     def coming(self) -> Collection[str]:
         return self._coming
 
-    async def create(self, asked: Asked, obj: JsonObject) -> JsonObject:
+    async def create(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
         port = self._port(asked.name, obj.get("spec") or {})
         if asked.name in self._coming:
             raise errors.already_exists(GROUP, PLURAL, asked.name)
@@ -117,7 +117,7 @@ class Forks(Generic[B]):
         self._forks[name] = _Fork(obj, branch)
         return {**obj, "metadata": dict(obj["metadata"])}
 
-    async def delete(self, asked: Asked) -> None:
+    async def delete(self, asked: WriteRequest) -> None:
         """When it answers everything of the fork has ended, and its port is free."""
         await asyncio.shield(self._end(asked.name))
 

@@ -13,9 +13,9 @@ from kube32_sim.api.service_allocation import allocate
 from kube32_sim.api.strategies.base import Context
 from kube32_sim.clock import Clock
 from kube32_sim.ids import Ids
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.service_addresses import ADDRESSES, SERVICES, Addresses, held_by, is_ours
-from kube32_sim.storage.interface import Change, KeyMissing, Store
+from kube32_sim.storage.interface import Change, KeyNotFoundError, Store
 from kube32_sim.storage.objects import Event, StoredObject
 
 JsonObject = dict[str, Any]
@@ -40,10 +40,10 @@ class WriteObserver(Protocol):
     Unlike a store subscriber, an observer sees the request that caused the write.
     """
 
-    def created(self, asked: Asked, stored: StoredObject) -> None:
+    def created(self, asked: WriteRequest, stored: StoredObject) -> None:
         """Handle the creation of an object."""
 
-    def changed(self, asked: Asked, done: Change, *, removed: bool) -> None:
+    def changed(self, asked: WriteRequest, done: Change, *, removed: bool) -> None:
         """Handle an update or deletion. `removed` is true if the object is no longer stored."""
 
 
@@ -148,7 +148,7 @@ class WriteHooks:
         if row.storage == SERVICES and self._addresses is not None:
             self._addresses.give_back(held_by(obj))
 
-    async def created(self, asked: Asked, stored: StoredObject) -> None:
+    async def created(self, asked: WriteRequest, stored: StoredObject) -> None:
         row = asked.row
         for observer in self._observers:
             observer.created(asked, stored)
@@ -157,7 +157,7 @@ class WriteHooks:
         if self._charges_quotas and row.namespaced and self._store is not None:
             await _charge(self._store, row, stored)
 
-    def changed(self, asked: Asked, done: Change, *, removed: bool) -> None:
+    def changed(self, asked: WriteRequest, done: Change, *, removed: bool) -> None:
         for observer in self._observers:
             observer.changed(asked, done, removed=removed)
 
@@ -165,7 +165,7 @@ class WriteHooks:
         follow = self._followers.get(row.storage)
         if follow is not None:
             if self._store is not None:
-                await self._store.kept(stored.revision)
+                await self._store.wait_until_durable(stored.revision)
             await follow(stored)
 
     def after(self, storage: tuple[str, str], follow: Callable[[StoredObject], Awaitable[None]]) -> None:
@@ -184,5 +184,5 @@ async def _charge(store: Store, row: ResourceType, stored: StoredObject) -> None
         return None if status is None else {**current.copy(), "status": status}
 
     for each in store.list(quota.QUOTAS, stored.namespace):
-        with suppress(KeyMissing):
+        with suppress(KeyNotFoundError):
             await store.update(quota.QUOTAS, each.key, charged)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from kube32_sim.api import errors
 from kube32_sim.api.meta import parse_revision
 from kube32_sim.ids import Ids
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.storage.interface import JsonObject, Store
 
 NAME_ATTEMPTS = 8
@@ -17,7 +17,7 @@ def generated_name(base: str, ids: Ids) -> str:
     return base[: 63 - 5] + ids.suffix(5)
 
 
-def free_name(asked: Asked, obj: JsonObject, ids: Ids, store: Store) -> str:
+def free_name(asked: WriteRequest, obj: JsonObject, ids: Ids, store: Store) -> str:
     """A generated name that nothing has; the last one tried where chance is against us (then it is a 409)."""
     prefix, name = obj["metadata"]["generateName"], ids.called(asked.row.storage, obj)
     if name and store.get(asked.row.storage, asked._replace(name=name).key) is None:
@@ -40,7 +40,7 @@ def check_named(metadata: JsonObject, asked: str) -> None:
         raise errors.bad_request(f"the name of the object ({name}) does not match the name on the URL ({asked})")
 
 
-def fit_namespace(asked: Asked, metadata: JsonObject) -> None:
+def fit_namespace(asked: WriteRequest, metadata: JsonObject) -> None:
     """The namespace of an object is that of the path."""
     given = metadata.get("namespace", "")
     if not asked.row.namespaced:
@@ -65,7 +65,7 @@ _PREFIXES = {
 """Where a real server keeps the types that do not lie under their own plural: messages tell it."""
 
 
-def precondition_failed(asked: Asked, what: str, wanted: str, found: str) -> errors.ApiError:
+def precondition_failed(asked: WriteRequest, what: str, wanted: str, found: str) -> errors.ApiError:
     """409: the write was meant for another object, or for another state of it.  what: UID or ResourceVersion."""
     row = asked.row
     group, plural = row.storage
@@ -77,7 +77,7 @@ def precondition_failed(asked: Asked, what: str, wanted: str, found: str) -> err
     return errors.conflict(row.group, row.plural, asked.name, why)
 
 
-def check_unversioned(asked: Asked, metadata: JsonObject) -> None:
+def check_unversioned(asked: WriteRequest, metadata: JsonObject) -> None:
     """Reject a new object whose resourceVersion is a nonzero uint64, and discard any other value.
 
     Upstream checks this in the storage layer, so validation errors come first and a dry run echoes the value.
@@ -86,7 +86,7 @@ def check_unversioned(asked: Asked, metadata: JsonObject) -> None:
         raise errors.bad_request("resourceVersion should not be set on objects to be created")
 
 
-def prepare_upsert(asked: Asked, obj: JsonObject) -> JsonObject:
+def prepare_upsert(asked: WriteRequest, obj: JsonObject) -> JsonObject:
     """Return the object that a PUT or an apply creates. Unlike POST, these ignore a numeric resourceVersion."""
     version = obj["metadata"].get("resourceVersion", "")
     if parse_revision(version) is None:  # Upstream returns a 500.
@@ -97,7 +97,7 @@ def prepare_upsert(asked: Asked, obj: JsonObject) -> JsonObject:
     return obj
 
 
-def check_current(asked: Asked, metadata: JsonObject, old: JsonObject, patch: bool) -> None:
+def check_current(asked: WriteRequest, metadata: JsonObject, old: JsonObject, patch: bool) -> None:
     """409 where the object asked for has another uid or revision; 422 where it has to say which."""
     row, version = asked.row, metadata.get("resourceVersion", "")
     uid = metadata.get("uid")
@@ -111,7 +111,7 @@ def check_current(asked: Asked, metadata: JsonObject, old: JsonObject, patch: bo
         raise errors.invalid(row.group, row.plural, asked.name, [failure])
 
 
-def taken(asked: Asked, obj: JsonObject, store: Store) -> errors.ApiError:
+def taken(asked: WriteRequest, obj: JsonObject, store: Store) -> errors.ApiError:
     """409: there is an object of that name, even where it was made up (and made up anew several times)."""
     row = asked.row
     exists = errors.name_taken if obj["metadata"].get("generateName") else errors.already_exists

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from kube32_sim.api.steering import FAULT
 from kube32_sim.causes import BECAUSE, PLACED, Cause, Placement
 from kube32_sim.clock import Clock
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.storage.interface import Change, JsonObject, Storage
 from kube32_sim.storage.objects import StoredObject
 
@@ -35,7 +35,7 @@ class Detail(NamedTuple):
     after: str
 
 
-class Noted(NamedTuple):
+class JournalEntry(NamedTuple):
     """One write.
 
     at: seconds since 1970.  revision: the resourceVersion that it made.  first: whether it is what began the deletion.
@@ -71,13 +71,13 @@ class Journal:
         """was_undone: the store's."""
         self._clock = clock
         self._was_undone = was_undone
-        self._noted: deque[Noted] = deque(maxlen=most)
+        self._noted: deque[JournalEntry] = deque(maxlen=most)
         self.began = clock.now()
 
     def __len__(self) -> int:
         return len(self._noted)
 
-    def __iter__(self) -> Iterator[Noted]:
+    def __iter__(self) -> Iterator[JournalEntry]:
         """The oldest first, without what the store has taken back."""
         return (one for one in self._noted if not self._was_undone(one.revision))
 
@@ -99,7 +99,7 @@ class Journal:
         self._noted.clear()
         self.began = self._clock.now()
 
-    def created(self, asked: Asked, stored: StoredObject) -> None:
+    def created(self, asked: WriteRequest, stored: StoredObject) -> None:
         """Take note of a new object, of any type."""
         if stored.storage not in WATCHED:
             return
@@ -112,9 +112,11 @@ class Journal:
         at, cause, owners = self._clock.now(), BECAUSE.get(), stored.owners
         what = stored.storage, stored.namespace, stored.name, stored.uid
         who = asked.user.name, asked.manager, asked.subresource
-        self._noted.append(Noted(at, stored.revision, CREATED, *what, *who, cause, owners, node, "", False, placement))
+        self._noted.append(
+            JournalEntry(at, stored.revision, CREATED, *what, *who, cause, owners, node, "", False, placement)
+        )
 
-    def changed(self, asked: Asked, done: Change, *, removed: bool) -> None:
+    def changed(self, asked: WriteRequest, done: Change, *, removed: bool) -> None:
         """Take note of an update, a deletion, or a write to a subresource, if it did anything that matters.
 
         removed: the object has gone with it.
@@ -138,7 +140,9 @@ class Journal:
         if details or cause is not None:
             self._note(asked, CHANGED, stored, details=details)
 
-    def _pod_changed(self, asked: Asked, stored: StoredObject, previous: StoredObject, cause: Cause | None) -> None:
+    def _pod_changed(
+        self, asked: WriteRequest, stored: StoredObject, previous: StoredObject, cause: Cause | None
+    ) -> None:
         node, before = stored.value(NODE_NAME), previous.value(NODE_NAME)
         details: tuple[Detail, ...] = ()
         if node == before and cause is None:
@@ -149,12 +153,12 @@ class Journal:
                 return
         self._note(asked, CHANGED, stored, node=node, before=before, details=details)
 
-    def _note(self, asked: Asked, did: str, stored: StoredObject, **more: Any) -> None:
-        """more: fields of `Noted` that are not always told."""
+    def _note(self, asked: WriteRequest, did: str, stored: StoredObject, **more: Any) -> None:
+        """more: fields of `JournalEntry` that are not always told."""
         at, cause, owners = self._clock.now(), BECAUSE.get(), stored.owners
         what = stored.storage, stored.namespace, stored.name, stored.uid
         who = asked.user.name, asked.manager, asked.subresource
-        self._noted.append(Noted(at, stored.revision, did, *what, *who, cause, owners, **more))
+        self._noted.append(JournalEntry(at, stored.revision, did, *what, *who, cause, owners, **more))
 
 
 # what of an object matters

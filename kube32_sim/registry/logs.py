@@ -13,7 +13,7 @@ from kube32_sim.api import errors
 from kube32_sim.api.options import LogOptions
 from kube32_sim.api.steering import LOG
 from kube32_sim.clock import parse_time, rfc3339
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.registry import Registry
 from kube32_sim.storage.interface import JsonObject
 
@@ -39,7 +39,7 @@ class Log:
     run: Run | None
 
 
-def read(registry: Registry, asked: Asked, wanted: LogOptions) -> Log | None:
+def read(registry: Registry, asked: WriteRequest, wanted: LogOptions) -> Log | None:
     """The log of one container; None for a pod without a node, which has no log to be asked for."""
     pod = registry.get(asked).object()
     container = container_named(pod, asked.name, wanted.container)
@@ -55,7 +55,7 @@ def read(registry: Registry, asked: Asked, wanted: LogOptions) -> Log | None:
 
 def check_node(registry: Registry, pod: JsonObject) -> None:
     """Raises ApiError 404 where the node of a pod is not known: it would be asked for what runs on it."""
-    registry.get(Asked(registry.table.by_storage(("", "nodes")), "", pod["spec"]["nodeName"]))
+    registry.get(WriteRequest(registry.table.by_storage(("", "nodes")), "", pod["spec"]["nodeName"]))
 
 
 def current_run(pod: JsonObject, container: str) -> Run | None:

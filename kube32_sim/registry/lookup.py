@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kube32_sim.storage.interface import JsonObject, KeyMissing, Storage, Store
+from kube32_sim.storage.interface import JsonObject, KeyNotFoundError, Storage, Store
 from kube32_sim.storage.objects import StoredObject
 
 
@@ -12,7 +12,7 @@ async def still_there(store: Store, storage: Storage, key: str) -> bool:
     """Whether an object that this process knows of is there, whoever else may have deleted it meanwhile."""
     try:
         await store.update(storage, key, lambda current: None)
-    except KeyMissing:
+    except KeyNotFoundError:
         return False
     return True
 
@@ -22,11 +22,11 @@ async def removed(store: Store, seen: StoredObject) -> StoredObject:
 
     def the_same(current: StoredObject) -> None:
         if current.uid != seen.uid:
-            raise KeyMissing(seen.key)
+            raise KeyNotFoundError(seen.key)
 
     try:
         return (await store.delete(seen.storage, seen.key, the_same)).stored
-    except KeyMissing:
+    except KeyNotFoundError:
         return seen
 
 

@@ -6,7 +6,7 @@ import logging
 from collections.abc import Awaitable, Callable
 
 from kube32_sim.api.errors import ApiError
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.registry import Registry
 from kube32_sim.storage.interface import JsonObject, Storage
 from kube32_sim.storage.objects import StoredObject
@@ -39,7 +39,9 @@ def policy_status(registry: Registry) -> Callable[[StoredObject], Awaitable[None
             return
         from kube32_sim.api.policies.typechecking import type_warnings  # with all that knows CEL
 
-        asked = Asked(registry.table.by_storage(POLICIES), "", stored.name, subresource="status", manager=MANAGER)
+        asked = WriteRequest(
+            registry.table.by_storage(POLICIES), "", stored.name, subresource="status", manager=MANAGER
+        )
 
         warnings = type_warnings(current.object(), registry.table)
         checked = {"expressionWarnings": warnings} if warnings else {}

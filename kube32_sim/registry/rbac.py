@@ -7,7 +7,7 @@ from typing import Any, Protocol
 
 from kube32_sim.api.authorization import ALWAYS_ALLOW, Administrators, AlwaysDeny, Authorizer, Chain
 from kube32_sim.api.rbac.aggregation import aggregated
-from kube32_sim.api.rbac.policy import GROUP, Policy
+from kube32_sim.api.rbac.policy import GROUP, RbacAuthorizer
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 
@@ -32,9 +32,9 @@ def make_authorizer(
     return Chain([Administrators(administrators, certified=certified), *(_MAKERS[mode](store) for mode in modes)])
 
 
-def followed_policy(store: Store) -> Policy:
+def followed_policy(store: Store) -> RbacAuthorizer:
     """The policy of all roles and bindings of a store, now and from now on."""
-    policy = Policy()
+    policy = RbacAuthorizer()
     for storage in (*ROLES, *BINDINGS):
         for stored in store.list(storage):
             _put(policy, stored)
@@ -52,7 +52,7 @@ def followed_policy(store: Store) -> Policy:
     return policy
 
 
-def _put(policy: Policy, stored: StoredObject) -> None:
+def _put(policy: RbacAuthorizer, stored: StoredObject) -> None:
     obj = stored.object()
     if stored.storage in ROLES:
         policy.put_role(stored.namespace, stored.name, obj.get("rules") or ())

@@ -14,7 +14,7 @@ import orjson
 from kube32_sim.api import errors, jsontext, selectors
 from kube32_sim.api.field_selectors import FieldSelector
 from kube32_sim.api.resources import ResourceType
-from kube32_sim.storage.interface import Compacted, JsonObject, Store
+from kube32_sim.storage.interface import CompactedError, JsonObject, Store
 from kube32_sim.storage.objects import StoredObject
 from kube32_sim.storage.watching import Selection
 
@@ -190,7 +190,7 @@ def list_page(
             return Page(few, at)
     try:
         found = _candidates(store, row, selection, at, after)
-    except Compacted as error:
+    except CompactedError as error:
         if after is None:
             raise errors.expired(LIST_TOO_OLD) from error
         raise errors.expired(CONTINUE_TOO_OLD, encode_continue(-1, after)) from error

@@ -2,7 +2,7 @@
 
     row + strategy + admission + store + clock + ids -> create, get, list, update, patch, delete, deletecollection
 
-Bodies arrive decoded (`api/bodies`, `api/decode`); what leaves is a `Result`: a stored object, or for a dry run the
+Bodies arrive decoded (`api/bodies`, `api/decode`); what leaves is a `WriteResult`: a stored object, or for a dry run the
 object that would have been stored.  Nothing here knows HTTP; failures are `ApiError`.
 
 A write that webhooks or policies want to know of (`dynamic_admission`) may wait between its steps.  What was looked at
@@ -26,17 +26,25 @@ from kube32_sim.api.managed.manager import Writer
 from kube32_sim.api.options import DeleteOptions
 from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.api.strategies.base import Context
-from kube32_sim.clock import Clock, turn
+from kube32_sim.clock import Clock, yield_to_loop
 from kube32_sim.ids import Ids
 from kube32_sim.registry import identity
-from kube32_sim.registry.asked import Asked, Computed, Hooks, Result
+from kube32_sim.registry.asked import Computed, Hooks, WriteRequest, WriteResult
 from kube32_sim.registry.deletion import background, check_preconditions, plan_deletion
-from kube32_sim.registry.dynamic_admission import DynamicAdmission, Through
+from kube32_sim.registry.dynamic_admission import DynamicAdmission, SubresourceView
 from kube32_sim.registry.lookup import StoreLookup, removed, still_there
-from kube32_sim.registry.own import Own
+from kube32_sim.registry.own import VirtualResources
 from kube32_sim.registry.steps import Change, Steps, Update
-from kube32_sim.registry.waiting import ATTEMPTS, Admitted, Waiting, named_anew, retried
-from kube32_sim.storage.interface import JsonObject, KeyExists, KeyMissing, Outrun, Remove, Store, Updater
+from kube32_sim.registry.waiting import ATTEMPTS, Admitted, DynamicAdmissionRunner, named_anew, retried
+from kube32_sim.storage.interface import (
+    JsonObject,
+    KeyExistsError,
+    KeyNotFoundError,
+    Remove,
+    Store,
+    TransactionConflictError,
+    Updater,
+)
 from kube32_sim.storage.objects import StoredObject
 
 STRIDE = 100
@@ -77,23 +85,23 @@ class Registry:
         self.clock = clock
         self.ids = ids
         self.lookup = StoreLookup(store)
-        self.own = Own(store)
+        self.own = VirtualResources(store)
         self.authorizer = authorizer
         self.signing_key = account_tokens.OF_THIS_PROCESS
         self.steps = Steps(table, clock, ids, self.lookup, config, hooks, authorizer)
         self.fields = self.steps.fields
         self.dynamic = DynamicAdmission(table, self.lookup)
-        self._waiting = Waiting(store, self.steps, self.dynamic)
+        self._waiting = DynamicAdmissionRunner(store, self.steps, self.dynamic)
         self._hooks = hooks
         self.misfit = hooks.misfit
         self._collects_garbage = collects_garbage
         self._counts_reports = counts_reports
         self._computed = computed
 
-    def writer(self, asked: Asked) -> Writer:
+    def writer(self, asked: WriteRequest) -> Writer:
         return self.steps.writer(asked)
 
-    def context(self, asked: Asked) -> Context:
+    def context(self, asked: WriteRequest) -> Context:
         return self.steps.context(asked)
 
     async def bring_up_to_date(self, row: ResourceType) -> str:
@@ -108,7 +116,7 @@ class Registry:
 
     # reading
 
-    def get(self, asked: Asked) -> StoredObject:
+    def get(self, asked: WriteRequest) -> StoredObject:
         """Of a computed type as it was last brought up to date."""
         if not asked.row.stored:
             return self.own.get(asked)
@@ -119,7 +127,7 @@ class Registry:
 
     # create
 
-    async def create(self, asked: Asked, obj: JsonObject, *, managed: bool = False) -> Result:
+    async def create(self, asked: WriteRequest, obj: JsonObject, *, managed: bool = False) -> WriteResult:
         """managed: its managedFields are what they should be."""
         row = asked.row
         self.refuse_computed(row, "create")
@@ -145,12 +153,14 @@ class Registry:
         stored, obj, found = await self._stored_new(asked, obj)
         warnings += found
         if stored is None:
-            return Result(None, obj, created=True, warnings=warnings)
+            return WriteResult(None, obj, created=True, warnings=warnings)
         await self._hooks.created(asked, stored)
         await self._hooks.settled(row, stored)
-        return Result(stored, created=True, warnings=warnings)
+        return WriteResult(stored, created=True, warnings=warnings)
 
-    async def _stored_new(self, asked: Asked, obj: JsonObject) -> tuple[StoredObject | None, JsonObject, Sequence[str]]:
+    async def _stored_new(
+        self, asked: WriteRequest, obj: JsonObject
+    ) -> tuple[StoredObject | None, JsonObject, Sequence[str]]:
         """What follows from the cluster, and the end of a create: (what is stored unless dry-run, as what, warnings).
 
         Decided anew where others outran it.
@@ -167,9 +177,9 @@ class Registry:
                 try:
                     await self._hooks.reserve(row, obj, None, self.clock.timestamp())
                     return (await store.create(row.storage, asked.key, obj)).stored, obj, warnings
-                except (KeyExists, Outrun) as error:
+                except (KeyExistsError, TransactionConflictError) as error:
                     self._hooks.release(row, obj)
-                    if isinstance(error, KeyExists):
+                    if isinstance(error, KeyExistsError):
                         raise identity.taken(asked, obj, store) from None
                     obj = orjson.loads(pristine)
         raise errors.conflict(row.group, row.plural, asked.name, errors.MODIFIED)
@@ -179,7 +189,7 @@ class Registry:
 
     # update and patch
 
-    async def update(self, asked: Asked, obj: JsonObject) -> Result:
+    async def update(self, asked: WriteRequest, obj: JsonObject) -> WriteResult:
         """PUT: the whole object, or with asked.subresource its part."""
         metadata = obj.setdefault("metadata", {})
         identity.fit_namespace(asked, metadata)
@@ -189,15 +199,15 @@ class Registry:
         return await self._change(asked, change, Update(patch=False))
 
     async def patch(
-        self, asked: Asked, change: Change, *, managed: bool = False, through: Through | None = None
-    ) -> Result:
+        self, asked: WriteRequest, change: Change, *, managed: bool = False, through: SubresourceView | None = None
+    ) -> WriteResult:
         """PATCH: `change` makes the wanted object of the current one, with its managedFields if managed.
 
         through: what webhooks and policies see instead of the object.
         """
         return await self._change(asked, change, Update(patch=True, managed=managed), through)
 
-    async def apply(self, asked: Asked, configuration: Configuration, *, force: bool) -> Result:
+    async def apply(self, asked: WriteRequest, configuration: Configuration, *, force: bool) -> WriteResult:
         """PATCH with a configuration (server-side apply): of the object there is, or a new one."""
         writer, wanted = self.writer(asked), configuration.value
 
@@ -218,7 +228,9 @@ class Registry:
             raise errors.conflict(asked.row.group, asked.row.plural, asked.name, why)
         return await self.create(asked, identity.prepare_upsert(asked, obj), managed=True)
 
-    async def _change(self, asked: Asked, change: Change, how: Update, through: Through | None = None) -> Result:
+    async def _change(
+        self, asked: WriteRequest, change: Change, how: Update, through: SubresourceView | None = None
+    ) -> WriteResult:
         row, outcome = asked.row, _Outcome()
         self.refuse_computed(row, "patch" if how.patch else "update")
         subresource = through.subresource if through is not None else asked.subresource
@@ -249,7 +261,7 @@ class Registry:
         try:
             concerned = self.dynamic.concerns(row, subresource, UPDATE)
             stored = await (retried(asked, wait_and_write) if concerned else write(updater))
-        except KeyMissing:
+        except KeyNotFoundError:
             meant = "" if how.patch else change({})["metadata"].get("uid", "")
             if meant and (row.strategy.create_on_update or not asked.dry_run):
                 raise identity.precondition_failed(asked, "UID", meant, "") from None
@@ -260,11 +272,11 @@ class Registry:
             await self._hooks.settled(row, stored)
         if asked.dry_run or outcome.removed:
             outcome.obj["metadata"]["resourceVersion"] = outcome.revision
-            return Result(None, outcome.obj, removed=outcome.removed, warnings=outcome.warnings)
-        return Result(stored, warnings=outcome.warnings)
+            return WriteResult(None, outcome.obj, removed=outcome.removed, warnings=outcome.warnings)
+        return WriteResult(stored, warnings=outcome.warnings)
 
     def _settle(
-        self, asked: Asked, obj: JsonObject, current: StoredObject, outcome: _Outcome
+        self, asked: WriteRequest, obj: JsonObject, current: StoredObject, outcome: _Outcome
     ) -> JsonObject | Remove | None:
         """The end of an update, and what the store is told."""
         outcome.warnings += self.steps.complete_update(asked, obj, current.object())
@@ -274,7 +286,7 @@ class Registry:
             return None
         return Remove() if outcome.removed else obj
 
-    def _is_report(self, asked: Asked) -> bool:
+    def _is_report(self, asked: WriteRequest) -> bool:
         """Whether this write counts though it may say nothing new: the scheduler goes by its revision."""
         return self._counts_reports and asked.subresource == "status" and asked.row.strategy.status_is_report
 
@@ -284,7 +296,7 @@ class Registry:
         waits = metadata.get("finalizers") or metadata.get("deletionGracePeriodSeconds", 0)
         return not waits and row.strategy.releasable(obj)
 
-    async def finish(self, asked: Asked, change: Change, *, decides: bool = False) -> Result:
+    async def finish(self, asked: WriteRequest, change: Change, *, decides: bool = False) -> WriteResult:
         """A change that skips strategies: binding, finalize and other subresources with rules of their own.
 
         `change` is handed a copy of the current object and answers the next one (or raises ApiError).
@@ -303,14 +315,14 @@ class Registry:
         try:
             async with self._deciding(row, asked.namespace) if decides else self.store.deciding():
                 done = await self.store.update(row.storage, asked.key, updater)
-        except KeyMissing:
+        except KeyNotFoundError:
             raise errors.not_found(row.group, row.plural, asked.name) from None
         self._hooks.changed(
             asked, done, removed=done.changed and done.stored.deleting and self._may_go(row, outcome.obj)
         )
-        return Result(None, outcome.obj) if asked.dry_run else Result(done.stored)
+        return WriteResult(None, outcome.obj) if asked.dry_run else WriteResult(done.stored)
 
-    async def admit(self, asked: Asked, operation: str, obj: JsonObject, body: ResourceType) -> JsonObject:
+    async def admit(self, asked: WriteRequest, operation: str, obj: JsonObject, body: ResourceType) -> JsonObject:
         """What is posted to a subresource, as webhooks and policies let it pass; nothing is stored.  Raises ApiError.
 
         obj: without apiVersion and kind.  body: its type.
@@ -326,7 +338,7 @@ class Registry:
         asked = options.propagation or self._collects_garbage or not row.strategy.orphan_warning
         return () if asked else (row.strategy.orphan_warning,)
 
-    async def delete(self, asked: Asked, options: DeleteOptions) -> Result:
+    async def delete(self, asked: WriteRequest, options: DeleteOptions) -> WriteResult:
         row = asked.row
         self.refuse_computed(row, "delete")
         warnings = self.deletion_warnings(row, options)
@@ -362,16 +374,16 @@ class Registry:
             stored = await (retried(asked, wait_and_write) if concerned else write())
             if outcome.removed and not outcome.at_once and not options.dry_run:
                 stored = await removed(self.store, stored)
-        except KeyMissing:
+        except KeyNotFoundError:
             raise errors.not_found(row.group, row.plural, asked.name) from None
         warnings = (*warnings, *(admitted.warnings if admitted is not None else ()))
         if options.dry_run:
-            return Result(None, outcome.obj, removed=outcome.removed, warnings=warnings)
+            return WriteResult(None, outcome.obj, removed=outcome.removed, warnings=warnings)
         await self._hooks.settled(row, stored)
-        return Result(stored, removed=outcome.removed, warnings=warnings)
+        return WriteResult(stored, removed=outcome.removed, warnings=warnings)
 
     async def delete_collection(
-        self, asked: Asked, items: Sequence[StoredObject], options: DeleteOptions
+        self, asked: WriteRequest, items: Sequence[StoredObject], options: DeleteOptions
     ) -> Sequence[str]:
         """Delete what a list found; objects that went meanwhile or are new under their names are left alone.
 
@@ -381,7 +393,7 @@ class Registry:
         warnings = list(self.deletion_warnings(asked.row, options))
         for number, stored in enumerate(items):
             if number % STRIDE == STRIDE - 1:
-                await turn()  # there may be a hundred thousand, and others are to be served
+                await yield_to_loop()  # there may be a hundred thousand, and others are to be served
             one = asked._replace(namespace=stored.namespace, name=stored.name)
             try:
                 warnings += (await self.delete(one, replace(options, uid=options.uid or stored.uid))).warnings

@@ -12,7 +12,13 @@ from typing import Any
 from kube32_sim.api.validation.addresses import is_ipv6, parse_ip
 from kube32_sim.clock import Clock
 from kube32_sim.ids import Ids
-from kube32_sim.storage.interface import KeyExists, KeyMissing, Outrun, Store, Unavailable
+from kube32_sim.storage.interface import (
+    KeyExistsError,
+    KeyNotFoundError,
+    Store,
+    StoreUnavailableError,
+    TransactionConflictError,
+)
 from kube32_sim.storage.objects import StoredObject
 
 JsonObject = dict[str, Any]
@@ -88,16 +94,16 @@ class Addresses:
             if not is_ours(current.object()):
                 return None
             if is_new and current.object()["spec"] != spec and self._in_use(current):
-                raise Outrun  # by a Service that another replica has made since it was decided that this one has it
+                raise TransactionConflictError  # by a Service that another replica has made since it was decided that this one has it
             return {**current.copy(), "spec": spec}
 
         while True:
             if self._store.get(ADDRESSES, name) is None:
-                with suppress(KeyExists):  # somebody else was quicker
+                with suppress(KeyExistsError):  # somebody else was quicker
                     await self._store.create(ADDRESSES, name, address_object(name, service, self._ids.uid(), now))
                     return
             else:
-                with suppress(KeyMissing):
+                with suppress(KeyNotFoundError):
                     await self._store.update(ADDRESSES, name, handed_on)
                     return
 
@@ -113,7 +119,7 @@ class Addresses:
         self._clock.spawn(self._given_back(tuple(sorted(names))), "addresses given back")
 
     async def _given_back(self, names: Iterable[str]) -> None:
-        with suppress(Unavailable):  # whoever looks for objects without a Service finds them
+        with suppress(StoreUnavailableError):  # whoever looks for objects without a Service finds them
             async with self._store.deciding(SERVICES[1]):  # an address is there before its Service
                 await self._dropped(names)
 
@@ -121,12 +127,12 @@ class Addresses:
         for name in names:
             stored = self._store.get(ADDRESSES, name)
             if stored is not None and self._is_left_over(stored):
-                with suppress(KeyMissing):
+                with suppress(KeyNotFoundError):
                     await self._store.delete(ADDRESSES, name, self._check_left_over)
 
     def _check_left_over(self, stored: StoredObject) -> None:
         if not self._is_left_over(stored):
-            raise KeyMissing(stored.key)
+            raise KeyNotFoundError(stored.key)
 
     def _is_left_over(self, stored: StoredObject) -> bool:
         return is_ours(stored.object()) and not self._in_use(stored)

@@ -22,7 +22,7 @@ from kube32_sim.api.validation.meta import validate_metadata, validate_metadata_
 from kube32_sim.clock import Clock
 from kube32_sim.ids import Ids
 from kube32_sim.option_fields import flag
-from kube32_sim.registry.asked import Asked, Hooks
+from kube32_sim.registry.asked import Hooks, WriteRequest
 from kube32_sim.registry.identity import check_current, check_named, fit_namespace
 from kube32_sim.storage.interface import JsonObject
 
@@ -64,10 +64,10 @@ class Steps:
         self._authorizer = authorizer
         self.fields = FieldManager(table)
 
-    def writer(self, asked: Asked) -> Writer:
+    def writer(self, asked: WriteRequest) -> Writer:
         return Writer(asked.row, asked.manager, asked.subresource, self._clock.timestamp())
 
-    def context(self, asked: Asked) -> Context:
+    def context(self, asked: WriteRequest) -> Context:
         return Context(
             asked.row,
             asked.namespace,
@@ -80,14 +80,14 @@ class Steps:
             self._authorizer,
         )
 
-    def invalid(self, asked: Asked, failures: Sequence[errors.FieldError]) -> errors.ApiError:
+    def invalid(self, asked: WriteRequest, failures: Sequence[errors.FieldError]) -> errors.ApiError:
         """Named by the type objects are stored as, whichever version was asked for."""
         stored = self._table.by_storage(asked.row.storage)
         return errors.invalid(stored.group, stored.kind, asked.name, failures)
 
     # a new object
 
-    def begin(self, asked: Asked, obj: JsonObject, *, managed: bool) -> list[str]:
+    def begin(self, asked: WriteRequest, obj: JsonObject, *, managed: bool) -> list[str]:
         """Defaults, managedFields, built-in mutators; answers warnings, as all steps do."""
         asked.row.strategy.default(obj)
         if not managed:
@@ -95,10 +95,10 @@ class Steps:
             self.fields.created(self.writer(asked), obj)
         return self.mutate_new(asked, obj)
 
-    def mutate_new(self, asked: Asked, obj: JsonObject) -> list[str]:
+    def mutate_new(self, asked: WriteRequest, obj: JsonObject) -> list[str]:
         return list(admission.mutate("create", obj, None, self.context(asked), self._config))
 
-    def check_new(self, asked: Asked, obj: JsonObject, *, more: bool) -> None:
+    def check_new(self, asked: WriteRequest, obj: JsonObject, *, more: bool) -> None:
         """Prepare and validate.  more: others will be asked before the quotas are."""
         row, metadata, context = asked.row, obj["metadata"], self.context(asked)
         _wipe_system_fields(metadata)
@@ -111,7 +111,7 @@ class Steps:
             raise self.invalid(asked, failures)
         admission.validate("create", obj, None, context, self._before_quota if more else self._config)
 
-    def complete_new(self, asked: Asked, obj: JsonObject, *, anew: bool) -> list[str]:
+    def complete_new(self, asked: WriteRequest, obj: JsonObject, *, anew: bool) -> list[str]:
         """What follows from the cluster in this moment: addresses, a node.  anew: a quota may be used up by now."""
         context = self.context(asked)
         if anew:
@@ -127,7 +127,7 @@ class Steps:
 
     # a new state of an object
 
-    def begin_update(self, asked: Asked, obj: JsonObject, old: JsonObject, how: Update) -> list[str]:
+    def begin_update(self, asked: WriteRequest, obj: JsonObject, old: JsonObject, how: Update) -> list[str]:
         """Whether this is the object, and the state of it, that is meant; then as `begin`."""
         metadata = obj.setdefault("metadata", {})
         if how.patch:
@@ -140,10 +140,10 @@ class Steps:
             self.fields.updated(self.writer(asked), obj, old)
         return self.mutate_update(asked, obj, old)
 
-    def mutate_update(self, asked: Asked, obj: JsonObject, old: JsonObject) -> list[str]:
+    def mutate_update(self, asked: WriteRequest, obj: JsonObject, old: JsonObject) -> list[str]:
         return list(admission.mutate("update", obj, old, self.context(asked), self._config))
 
-    def check_update(self, asked: Asked, obj: JsonObject, old: JsonObject, how: Update, *, more: bool) -> None:
+    def check_update(self, asked: WriteRequest, obj: JsonObject, old: JsonObject, how: Update, *, more: bool) -> None:
         strategy, context = asked.row.strategy, self.context(asked)
         if how.managed:
             keep_times(obj, old)
@@ -162,7 +162,7 @@ class Steps:
             raise self.invalid(asked, failures)
         admission.validate("update", obj, old, context, self._before_quota if more else self._config)
 
-    def complete_update(self, asked: Asked, obj: JsonObject, old: JsonObject) -> list[str]:
+    def complete_update(self, asked: WriteRequest, obj: JsonObject, old: JsonObject) -> list[str]:
         context = self.context(asked)
         asked.row.strategy.canonicalize(obj)
         self._fit_type(asked, obj)
@@ -180,7 +180,7 @@ class Steps:
             why = f"Request entity too large: the object has {size} bytes, limit is {most} ({option})"
             raise errors.too_large(why, option)
 
-    def _fit_type(self, asked: Asked, obj: JsonObject) -> None:
+    def _fit_type(self, asked: WriteRequest, obj: JsonObject) -> None:
         """A custom type may be another one by now than when the request began: the object takes its form."""
         row = asked.row
         if row.custom is None or self._table.by_path(row.group, row.version, row.plural) is row:
@@ -193,13 +193,13 @@ class Steps:
 
     # what had to wait, and what goes
 
-    def admit_again(self, asked: Asked, obj: JsonObject, old: JsonObject | None) -> None:
+    def admit_again(self, asked: WriteRequest, obj: JsonObject, old: JsonObject | None) -> None:
         """What the cluster allowed before others were asked, it may not allow any more."""
         context, verb = self.context(asked), "create" if old is None else "update"
         lifecycle.check_namespace(verb, obj, context)
         admission.validate(verb, obj, old, context, self._config)
 
-    def admit_deletion(self, asked: Asked, old: JsonObject) -> None:
+    def admit_deletion(self, asked: WriteRequest, old: JsonObject) -> None:
         admission.validate("delete", old, old, self.context(asked), self._config)
 
 

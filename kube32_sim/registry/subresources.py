@@ -17,9 +17,9 @@ from kube32_sim.api.configuration import Configuration
 from kube32_sim.api.dynamic_admission.request import CREATE
 from kube32_sim.api.options import WriteOptions
 from kube32_sim.api.resources import ResourceType
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.binding import SUCCESS, bind
-from kube32_sim.registry.dynamic_admission import Through
+from kube32_sim.registry.dynamic_admission import SubresourceView
 from kube32_sim.registry.eviction import evict
 from kube32_sim.registry.identity import fit_namespace
 from kube32_sim.registry.registry import Registry
@@ -28,7 +28,7 @@ from kube32_sim.registry.tokens import token
 from kube32_sim.storage.interface import JsonObject
 
 
-async def create(registry: Registry, asked: Asked, body: JsonObject) -> JsonObject:
+async def create(registry: Registry, asked: WriteRequest, body: JsonObject) -> JsonObject:
     """POST to pods/binding, pods/eviction, serviceaccounts/token and the like: the answer, with apiVersion and kind."""
     if not asked.row.stored:
         return await registry.own.post(asked, body)
@@ -44,7 +44,7 @@ async def create(registry: Registry, asked: Asked, body: JsonObject) -> JsonObje
     raise errors.method_not_allowed()
 
 
-async def _admitted(registry: Registry, asked: Asked, body: JsonObject) -> JsonObject:
+async def _admitted(registry: Registry, asked: WriteRequest, body: JsonObject) -> JsonObject:
     sub = asked.row.subresource(asked.subresource)
     if sub is None:
         return body
@@ -53,7 +53,7 @@ async def _admitted(registry: Registry, asked: Asked, body: JsonObject) -> JsonO
     return await registry.admit(asked, CREATE, plain, kind)
 
 
-async def update(registry: Registry, asked: Asked, body: JsonObject) -> JsonObject:
+async def update(registry: Registry, asked: WriteRequest, body: JsonObject) -> JsonObject:
     """PUT to a subresource that is not the object itself."""
     if asked.subresource == "scale":
         return await put_scale(registry, asked, lambda _: body)
@@ -66,11 +66,11 @@ async def update(registry: Registry, asked: Asked, body: JsonObject) -> JsonObje
 # scale
 
 
-def get_scale(registry: Registry, asked: Asked) -> JsonObject:
+def get_scale(registry: Registry, asked: WriteRequest) -> JsonObject:
     return scale.scale_of(asked.row, registry.get(asked).object())
 
 
-async def put_scale(registry: Registry, asked: Asked, change: Callable[[JsonObject], JsonObject]) -> JsonObject:
+async def put_scale(registry: Registry, asked: WriteRequest, change: Callable[[JsonObject], JsonObject]) -> JsonObject:
     """`change` makes the wanted Scale of the current one; the object is updated as by an ordinary update."""
     row, writer = asked.row, registry.writer(asked)
 
@@ -85,7 +85,7 @@ async def put_scale(registry: Registry, asked: Asked, change: Callable[[JsonObje
 
 
 async def patch_scale(
-    registry: Registry, asked: Asked, patch: Patcher | Configuration, wanted: WriteOptions, warnings: list[str]
+    registry: Registry, asked: WriteRequest, patch: Patcher | Configuration, wanted: WriteOptions, warnings: list[str]
 ) -> JsonObject:
     """The Scale is patched, or a configuration of it applied; `warnings` gets the patch's."""
     if isinstance(patch, Patcher):
@@ -109,11 +109,13 @@ async def patch_scale(
     return await _write_scale(registry, asked, apply)
 
 
-async def _write_scale(registry: Registry, asked: Asked, apply: Change) -> JsonObject:
+async def _write_scale(registry: Registry, asked: WriteRequest, apply: Change) -> JsonObject:
     def back(obj: JsonObject, after: JsonObject) -> JsonObject:
         return scale.apply_scale(asked.row, orjson.loads(orjson.dumps(obj)), after)
 
-    through = Through("scale", expected("autoscaling", "v1", scale.KIND), partial(_plain_scale, asked.row), back)
+    through = SubresourceView(
+        "scale", expected("autoscaling", "v1", scale.KIND), partial(_plain_scale, asked.row), back
+    )
     result = await registry.patch(asked._replace(subresource=""), apply, managed=True, through=through)
     return scale.scale_of(asked.row, result.object(), 0)
 
@@ -122,7 +124,7 @@ def _plain_scale(row: ResourceType, obj: JsonObject) -> JsonObject:
     return {name: value for name, value in scale.scale_of(row, obj, 0).items() if name not in ("apiVersion", "kind")}
 
 
-async def unbind(registry: Registry, asked: Asked, pod: JsonObject) -> JsonObject:
+async def unbind(registry: Registry, asked: WriteRequest, pod: JsonObject) -> JsonObject:
     """Replace a pod by its evicted form, provided it is still the one that was looked at (else 409).
 
     Only in-process clients can call this: no resource type lists `unbind` as a subresource.

@@ -12,7 +12,7 @@ from kube32_sim.api.reviews import Known
 from kube32_sim.api.strategies.base import Lookup
 from kube32_sim.api.users import User
 from kube32_sim.clock import parse_time
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.registry import Registry
 from kube32_sim.storage.interface import JsonObject
 
@@ -114,7 +114,7 @@ def _for(user: User, audiences: Sequence[str], wanted: Sequence[str]) -> Known:
     return Known(None, failure=told)
 
 
-def token(registry: Registry, asked: Asked, request: JsonObject) -> JsonObject:
+def token(registry: Registry, asked: WriteRequest, request: JsonObject) -> JsonObject:
     """TokenRequest: a token for the ServiceAccount."""
     given = (request.get("metadata") or {}).get("name", "")
     if given and given != asked.name:
@@ -128,7 +128,7 @@ def token(registry: Registry, asked: Asked, request: JsonObject) -> JsonObject:
     return reviews.token_request(request, account, registry.clock.now(), registry.ids, claims, registry.signing_key)
 
 
-def _binding(registry: Registry, asked: Asked, reference: JsonObject) -> JsonObject:
+def _binding(registry: Registry, asked: WriteRequest, reference: JsonObject) -> JsonObject:
     """The claims about what the token is to be bound to: name and uid, and the node of a pod.
 
     Raises ApiError 400, 404 and 409.

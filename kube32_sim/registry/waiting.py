@@ -16,19 +16,25 @@ from kube32_sim.api import errors
 from kube32_sim.api.dynamic_admission.request import CREATE, DELETE, UPDATE
 from kube32_sim.api.options import DeleteOptions
 from kube32_sim.api.resources import ResourceType
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.deletion import check_preconditions
-from kube32_sim.registry.dynamic_admission import DynamicAdmission, Stage, Through, deletion_options, write_options
+from kube32_sim.registry.dynamic_admission import (
+    DynamicAdmission,
+    Stage,
+    SubresourceView,
+    deletion_options,
+    write_options,
+)
 from kube32_sim.registry.identity import fit_namespace
 from kube32_sim.registry.steps import Change, Steps, Update
-from kube32_sim.storage.interface import JsonObject, KeyMissing, Store
+from kube32_sim.storage.interface import JsonObject, KeyNotFoundError, Store
 from kube32_sim.storage.objects import StoredObject
 
 ATTEMPTS = 100
 """How often a write begins anew because its object has changed meanwhile; then it is a conflict."""
 
 
-class Moved(Exception):
+class ObjectChangedError(Exception):
     """The object is no longer in the state that everybody was asked about."""
 
 
@@ -42,15 +48,15 @@ class Admitted:
     warnings: Sequence[str]
     deletion: bool = False
 
-    def check(self, asked: Asked, current: StoredObject, steps: Steps) -> None:
+    def check(self, asked: WriteRequest, current: StoredObject, steps: Steps) -> None:
         """To be called in the moment of storing; raises Moved, and ApiError where it is not allowed any more."""
         if current.revision != self.revision:
-            raise Moved
+            raise ObjectChangedError
         if not self.deletion:
             steps.admit_again(asked, self.obj, self.old)
 
 
-class Waiting:
+class DynamicAdmissionRunner:
     """One method a kind of write: what all who are asked make of it."""
 
     def __init__(self, store: Store, steps: Steps, dynamic: DynamicAdmission) -> None:
@@ -58,13 +64,15 @@ class Waiting:
         self._steps = steps
         self._dynamic = dynamic
 
-    async def begun(self, asked: Asked, obj: JsonObject) -> tuple[Stage, Sequence[str]]:
+    async def begun(self, asked: WriteRequest, obj: JsonObject) -> tuple[Stage, Sequence[str]]:
         """The stage of a new object after all have changed it who want to, and warnings."""
         stage = self._dynamic.stage(asked, CREATE, obj, None, write_options("CreateOptions", asked.options))
         return stage, await stage.mutate(partial(self._steps.mutate_new, asked))
 
-    async def updated(self, asked: Asked, change: Change, how: Update, through: Through | None) -> Admitted:
-        """What becomes of the object as it is now.  Raises KeyMissing, ApiError."""
+    async def updated(
+        self, asked: WriteRequest, change: Change, how: Update, through: SubresourceView | None
+    ) -> Admitted:
+        """What becomes of the object as it is now.  Raises KeyNotFoundError, ApiError."""
         seen, steps = self._current(asked), self._steps
         old = seen.object()
         obj = change(old) if how.patch else orjson.loads(orjson.dumps(change({})))  # it may be asked for again
@@ -76,8 +84,8 @@ class Waiting:
         warnings += await stage.validate(asked.name, stage.obj)
         return Admitted(stage.obj, old, seen.revision, warnings)
 
-    async def deleted(self, asked: Asked, options: DeleteOptions) -> Admitted:
-        """Raises KeyMissing, ApiError."""
+    async def deleted(self, asked: WriteRequest, options: DeleteOptions) -> Admitted:
+        """Raises KeyNotFoundError, ApiError."""
         seen = self._current(asked)
         old = seen.object()
         check_preconditions(asked.row, asked.name, old["metadata"], options)
@@ -87,7 +95,7 @@ class Waiting:
         warnings = [*await stage.mutate(), *await stage.validate(asked.name, None)]
         return Admitted({}, old, seen.revision, warnings, deletion=True)
 
-    async def posted(self, asked: Asked, operation: str, obj: JsonObject, body: ResourceType) -> JsonObject:
+    async def posted(self, asked: WriteRequest, operation: str, obj: JsonObject, body: ResourceType) -> JsonObject:
         """What becomes of a body that is not stored."""
         options = write_options("CreateOptions", asked.options) if operation == CREATE else None
         stage = self._dynamic.stage(asked, operation, obj, None, options, body=body)
@@ -95,24 +103,24 @@ class Waiting:
         await stage.validate(asked.name, stage.obj)
         return stage.obj
 
-    def _current(self, asked: Asked) -> StoredObject:
+    def _current(self, asked: WriteRequest) -> StoredObject:
         seen = self._store.get(asked.row.storage, asked.key)
         if seen is None:
-            raise KeyMissing(asked.key)
+            raise KeyNotFoundError(asked.key)
         return seen
 
 
-async def retried(asked: Asked, write: Callable[[], Awaitable[StoredObject]]) -> StoredObject:
+async def retried(asked: WriteRequest, write: Callable[[], Awaitable[StoredObject]]) -> StoredObject:
     """What `write` answers, as soon as it does not raise Moved; ApiError 409 where that is too often."""
     for _ in range(ATTEMPTS):
         try:
             return await write()
-        except Moved:
+        except ObjectChangedError:
             continue
     raise errors.conflict(asked.row.group, asked.row.plural, asked.name, errors.MODIFIED)
 
 
-def named_anew(asked: Asked, obj: JsonObject) -> Asked:
+def named_anew(asked: WriteRequest, obj: JsonObject) -> WriteRequest:
     """Others may have given a new object its name, but no other namespace and no revision."""
     metadata = obj.setdefault("metadata", {})
     fit_namespace(asked, metadata)

@@ -58,7 +58,7 @@ C = TypeVar("C", bound=ReplayTarget)
 
 
 @dataclass(slots=True)
-class Played:
+class ReplayResult:
     """What became of it.  refused: requests that were answered well when they were recorded, and are not now.
 
     passed_over: how many requests are no part of a replay: refused ones, and those of boards, which are run here.
@@ -92,7 +92,7 @@ async def play(
     speed: float = 0.0,
     progress: Callable[[int], object] = int,
     look: Callable[[C], object] = id,
-) -> Played:
+) -> ReplayResult:
     """Replay a recording in a new cluster.
 
     Args:
@@ -105,7 +105,7 @@ async def play(
     Raises:
         CommandError: The initial state cannot be loaded.
     """
-    played, real = Played(), RealClock()
+    played, real = ReplayResult(), RealClock()
     async with target as cluster, HttpClient(cluster.access, timeout=None, program=PROGRAM) as client:
         if recording.state.lines:
             loaded = await loading.load(client, "replay", recording.state, loading.Options("Replace"), lambda _: None)

@@ -7,9 +7,9 @@ from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
 
-from kube32_sim.explaining import Notes, wording
+from kube32_sim.explaining import JournalIndex, wording
 from kube32_sim.recording.history import BOUND, GONE, Step
-from kube32_sim.registry.journal import CREATED, Noted
+from kube32_sim.registry.journal import CREATED, JournalEntry
 
 
 class Taken(NamedTuple):
@@ -20,13 +20,13 @@ class Taken(NamedTuple):
     revision: int
 
 
-def explained(taken: Sequence[Taken], journal: Iterable[Noted]) -> list[Step]:
+def explained(taken: Sequence[Taken], journal: Iterable[JournalEntry]) -> list[Step]:
     """The steps, with why they were taken where neither the pod nor the journal is silent about it."""
-    notes = Notes(journal)
+    notes = JournalIndex(journal)
     return [one.step if one.step.why else replace(one.step, why=_why(notes, one)) for one in taken]
 
 
-def _why(notes: Notes, taken: Taken) -> str:
+def _why(notes: JournalIndex, taken: Taken) -> str:
     mine = notes.of(taken.uid)
     placed = next((one for one in mine if one.noted.revision == taken.revision), None)
     if taken.step.what == GONE and (placed is None or not placed.noted.first):  # it was asked for before

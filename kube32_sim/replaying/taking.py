@@ -12,7 +12,7 @@ from kube32_sim.api.own import API_VERSION, GROUP, VERSION
 from kube32_sim.clock import RealClock
 from kube32_sim.recording.audit import REVISION
 from kube32_sim.replaying.files import END, RECORDING, STEP
-from kube32_sim.snapshot.saving import Asking, Saving
+from kube32_sim.snapshot.saving import Asking, SnapshotSaver
 
 JsonObject = dict[str, Any]
 
@@ -32,7 +32,7 @@ class Taken:
     warnings: list[str] = field(default_factory=list)
 
 
-class Taking:
+class RecordingClient:
     """One recording.  name: by which the simulator knows it.  write: takes each object of the file."""
 
     def __init__(self, client: Asking, name: str, write: Callable[[JsonObject], None]) -> None:
@@ -46,7 +46,7 @@ class Taking:
         status = await self._ask()
         self._since = int(status["resourceVersion"])
         self._write(_own(RECORDING, {"options": status["options"], "begin": status["now"]}))
-        saving = Saving(self._client)
+        saving = SnapshotSaver(self._client)
         saved, types, _ = await saving.begin()
         saved.header["spec"] |= {"time": status["now"], "resourceVersion": str(self._since)}
         self._write(saved.header)

@@ -114,14 +114,14 @@ Action = Create | Delete | Update | Patch | Emit
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class ReconcileResult:
     """What to do for one key, and when to look at it again though nothing changes (seconds since 1970)."""
 
     actions: tuple[Action, ...] = ()
-    again_at: float | None = None
+    requeue_at: float | None = None
 
 
-class View(Protocol):
+class Lister(Protocol):
     """What loops see: the current objects, through indexes.  Shared and without apiVersion/kind: never change them."""
 
     def get(self, resource: Resource, namespace: str, name: str) -> JsonObject | None: ...
@@ -135,7 +135,7 @@ class View(Protocol):
         """Through a field index, such as pods by `spec.nodeName`."""
 
 
-class Loop(Protocol):
+class Controller(Protocol):
     """A control loop. Subclass it to inherit the defaults of the optional hooks.
 
     Keys are the `namespace/name` of the reconciled object, or `name` if it is cluster-scoped.
@@ -151,15 +151,15 @@ class Loop(Protocol):
     heartbeats: tuple[Resource, ...] = ()
 
     @abstractmethod
-    def keys(self, resource: Resource, obj: JsonObject, view: View) -> Iterable[str]:
+    def keys(self, resource: Resource, obj: JsonObject, view: Lister) -> Iterable[str]:
         """Return the keys to reconcile after a watched object is added, changed or deleted."""
 
     @abstractmethod
-    def plan(self, key: str, view: View, now: float) -> Plan:
+    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
         """Return the actions that reconcile one key, without applying them."""
 
-    def owned_by(self, key: str, view: View) -> tuple[Resource, str] | None:
-        """Return the arguments that `plan` will pass to `View.owned`, so that the runner can prefetch in batches."""
+    def owned_by(self, key: str, view: Lister) -> tuple[Resource, str] | None:
+        """Return the arguments that `plan` will pass to `Lister.owned`, so that the runner can prefetch in batches."""
         return None
 
     def heeds(self, event: Event) -> bool:
@@ -171,12 +171,12 @@ class Loop(Protocol):
         return None
 
 
-class SweepingLoop(Loop):
+class SweepingLoop(Controller):
     """A loop that tracks its own pending keys. Changes to watched resources only trigger a pass."""
 
-    def keys(self, resource: Resource, obj: JsonObject, view: View) -> Iterable[str]:
+    def keys(self, resource: Resource, obj: JsonObject, view: Lister) -> Iterable[str]:
         return ()
 
     @abstractmethod
-    def sweep(self, view: View, now: float) -> Iterator[str | None]:
+    def sweep(self, view: Lister, now: float) -> Iterator[str | None]:
         """Lazily yield the keys to reconcile in this pass, or None to let other tasks run."""

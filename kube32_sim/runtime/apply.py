@@ -9,7 +9,7 @@ from typing import Any, Protocol
 from kube32_sim.api.errors import ApiError
 from kube32_sim.causes import BECAUSE, because
 from kube32_sim.client import Client, Resource
-from kube32_sim.clock import turn
+from kube32_sim.clock import yield_to_loop
 from kube32_sim.runtime.actions import Action, Create, Delete, Emit, Patch, Update
 
 Key = tuple[Resource, str, str]
@@ -40,7 +40,7 @@ async def _apply(actions: Iterable[Action], client: Client, recorder: Recorder) 
     refusals: dict[Key, ApiError] = {}
     for number, action in enumerate(actions, 1):
         if number % STRIDE == 0:
-            await turn()
+            await yield_to_loop()
         if isinstance(action, Emit):
             recorder.record(action)
             continue

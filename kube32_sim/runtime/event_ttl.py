@@ -8,7 +8,7 @@ from typing import Any
 
 from kube32_sim.client import EVENTS, Resource
 from kube32_sim.clock import parse_time
-from kube32_sim.runtime.actions import Delete, Loop, Plan, View
+from kube32_sim.runtime.actions import Controller, Delete, Lister, ReconcileResult
 from kube32_sim.runtime.recorder import TTL
 
 JsonObject = dict[str, Any]
@@ -29,7 +29,7 @@ def last_told(event: JsonObject) -> float:
     return told
 
 
-class EventExpiry(Loop):
+class EventExpiry(Controller):
     """The loop that removes them.  ttl: seconds."""
 
     name = "event-ttl"
@@ -38,17 +38,17 @@ class EventExpiry(Loop):
     def __init__(self, ttl: float = TTL) -> None:
         self._ttl = ttl
 
-    def keys(self, resource: Resource, obj: JsonObject, view: View) -> Iterable[str]:
+    def keys(self, resource: Resource, obj: JsonObject, view: Lister) -> Iterable[str]:
         metadata = obj["metadata"]
         return (f"{metadata.get('namespace', '')}/{metadata['name']}",)
 
-    def plan(self, key: str, view: View, now: float) -> Plan:
+    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
         event = view.get(EVENTS, namespace, name)
         if event is None:
-            return Plan()
+            return ReconcileResult()
         # A time in the future is the writer's clock, not a wish to be kept for longer.
         due = min(last_told(event), now) + self._ttl
         if now < due:
-            return Plan(again_at=due)
-        return Plan((Delete(EVENTS, namespace, name, event["metadata"].get("uid", "")),))
+            return ReconcileResult(requeue_at=due)
+        return ReconcileResult((Delete(EVENTS, namespace, name, event["metadata"].get("uid", "")),))

@@ -23,10 +23,10 @@ from typing import Any, Protocol, TypeVar
 from kube32_sim.api.errors import ApiError
 from kube32_sim.client import LEASES, Client
 from kube32_sim.clock import Clock, rfc3339_micro
-from kube32_sim.election import JITTER
+from kube32_sim.election import ELECTION_JITTER
 from kube32_sim.ids import Ids
 from kube32_sim.storage.fencing import leading, taking
-from kube32_sim.storage.interface import Unavailable
+from kube32_sim.storage.interface import StoreUnavailableError
 
 log = logging.getLogger(__name__)
 
@@ -94,7 +94,7 @@ class Record:
 NOBODY = Record("", 0, "", "", 0)
 
 
-class Duties(Protocol):
+class LeaderCallbacks(Protocol):
     """What only the leader does.  Each term has its own."""
 
     async def start(self) -> None: ...
@@ -102,7 +102,7 @@ class Duties(Protocol):
     async def stop(self) -> None: ...
 
 
-class Elector:
+class LeaderElector:
     """One candidate.  leading: whether it is the leader.  leader: who is, as far as it knows."""
 
     def __init__(
@@ -112,7 +112,7 @@ class Elector:
         ids: Ids,
         rules: Rules,
         identity: str,
-        duties: Callable[[], Awaitable[Duties]],
+        duties: Callable[[], Awaitable[LeaderCallbacks]],
         tell: Callable[[str], None] = log.info,
     ) -> None:
         """identity: nobody else's, ever.  duties: makes those of a term.  tell: told that we lead, or do no more."""
@@ -126,7 +126,7 @@ class Elector:
         self._make = duties
         self._tell = tell
         self._seen = NOBODY
-        self._seen_at = clock.steady()
+        self._seen_at = clock.monotonic()
         self._told = ""
         """Who was told of as the leader last."""
         self._signal = clock.signal()
@@ -174,7 +174,9 @@ class Elector:
         period = self._rules.retry_period
         while True:
             while not await self._try(self._rules.renew_deadline):
-                await self._pause(min(period * (1 + JITTER * self._ids.integer(_STEPS) / _STEPS), self._until_free()))
+                await self._pause(
+                    min(period * (1 + ELECTION_JITTER * self._ids.integer(_STEPS) / _STEPS), self._until_free())
+                )
             await self._lead()
             if self._failures >= MOST_FAILURES:
                 await self._stand_back()
@@ -189,7 +191,7 @@ class Elector:
 
     def _until_free(self) -> float:
         """Seconds until the lease of whoever holds it runs out: it is not free for longer than it takes to ask."""
-        left = self._seen_at + self._seen.duration - self._clock.steady()
+        left = self._seen_at + self._seen.duration - self._clock.monotonic()
         return left + _EPSILON if self._seen.holder and left > 0 else math.inf
 
     async def _pause(self, seconds: float) -> None:
@@ -204,7 +206,7 @@ class Elector:
     async def borrow(self, work: Callable[[], Awaitable[T]]) -> T:
         """Take the lease at once, whoever leads, and keep it while `work` is done; then anybody may have it.
 
-        Who led is deposed, and writes nothing more meanwhile.  Raises Unavailable where the lease cannot be had, or is
+        Who led is deposed, and writes nothing more meanwhile.  Raises StoreUnavailableError where the lease cannot be had, or is
         lost before the work is done.
         """
         done: list[T] = []
@@ -220,7 +222,9 @@ class Elector:
             if await self._try(self._rules.renew_deadline):
                 break
         else:
-            raise Unavailable(f"the lease {self._rules.name} cannot be had now ({self.leader or 'nobody'} has it)")
+            raise StoreUnavailableError(
+                f"the lease {self._rules.name} cannot be had now ({self.leader or 'nobody'} has it)"
+            )
         self.leading = True
         with leading(self._term):
             task = self._clock.spawn(run(), f"what borrows the lease {self._rules.name}")
@@ -233,7 +237,7 @@ class Elector:
             await asyncio.gather(task, return_exceptions=True)
             await self._release()
         if task.cancelled():
-            raise Unavailable(f"the lease {self._rules.name} was lost before all was done")
+            raise StoreUnavailableError(f"the lease {self._rules.name} was lost before all was done")
         task.result()
 
     # leading
@@ -254,7 +258,7 @@ class Elector:
 
     async def _serve(self) -> None:
         """The duties, from their start until this is cancelled."""
-        duties: Duties | None = None
+        duties: LeaderCallbacks | None = None
         try:
             duties = await self._make()
             await duties.start()
@@ -270,7 +274,7 @@ class Elector:
             if duties is not None:
                 await self._end(duties)
 
-    async def _end(self, duties: Duties) -> None:
+    async def _end(self, duties: LeaderCallbacks) -> None:
         try:
             await duties.stop()
         except Exception:
@@ -278,17 +282,17 @@ class Elector:
 
     async def _keep(self, term: asyncio.Task[None]) -> None:
         """Renew the lease until that fails for too long, another has it, or the term has ended by itself."""
-        rules, renewed = self._rules, self._clock.steady()
+        rules, renewed = self._rules, self._clock.monotonic()
         while not term.done():
             await self._pause(rules.retry_period)
-            now = self._clock.steady()
+            now = self._clock.monotonic()
             left = rules.renew_deadline - (now - renewed)
             if await self._try(max(left, 0.0) or rules.retry_period):
                 renewed = now
             elif self._seen.holder != self.identity:
                 log.warning("%s is the leader now: %s", self._seen.holder or "nobody", rules.name)
                 return
-            elif self._clock.steady() - renewed >= rules.renew_deadline:
+            elif self._clock.monotonic() - renewed >= rules.renew_deadline:
                 log.warning("the lease %s could not be renewed within %g s", rules.name, rules.renew_deadline)
                 return
 
@@ -353,7 +357,7 @@ class Elector:
         """Whether somebody else has the lease, and we cannot take it from him."""
         if not record.holder or (self._borrower and not self.leading and not record.holder.endswith(BORROWS)):
             return False
-        return self._clock.steady() < self._seen_at + record.duration
+        return self._clock.monotonic() < self._seen_at + record.duration
 
     def _beginning(self) -> AbstractContextManager[None]:
         """Who does not lead yet begins a term with the write of the Lease."""
@@ -368,7 +372,7 @@ class Elector:
         self._see(Record.of(made))
 
     def _see(self, record: Record) -> None:
-        self._seen, self._seen_at = record, self._clock.steady()
+        self._seen, self._seen_at = record, self._clock.monotonic()
         news = record.holder not in ("", self._told, self.identity)  # that we lead is told when we begin
         if news and not self._borrower:
             log.info("new leader elected: %s", record.holder)

@@ -1,6 +1,6 @@
 """The one runner of all control loops: observes, asks the loop what to do, does it, and comes back when it is due.
 
-A loop is pure (`actions.Loop`); everything that can go wrong around it is handled here: conflicts, objects that went
+A loop is pure (`actions.Controller`); everything that can go wrong around it is handled here: conflicts, objects that went
 meanwhile, refusals, and the loop's own exceptions, none of which stops it.
 """
 
@@ -16,12 +16,12 @@ from typing import Any, Protocol
 
 from kube32_sim.api.errors import ApiError
 from kube32_sim.client import Client, Resource
-from kube32_sim.clock import Clock, turn
+from kube32_sim.clock import Clock, yield_to_loop
 from kube32_sim.metrics.meters import LoopMeter, stopwatch
-from kube32_sim.runtime.actions import Loop, Plan, SweepingLoop, View
+from kube32_sim.runtime.actions import Controller, Lister, ReconcileResult, SweepingLoop
 from kube32_sim.runtime.apply import Recorder, apply
 from kube32_sim.runtime.view import Event, storage_of
-from kube32_sim.storage.interface import Unavailable
+from kube32_sim.storage.interface import StoreUnavailableError
 
 log = logging.getLogger(__name__)
 
@@ -39,17 +39,17 @@ ROUNDING = 1e-5
 """Part of an interval by which times that mean the same may differ."""
 
 
-class Source(View, Protocol):
-    """The view a runner hands to its loop, and where it hears of changes (`view.StoreView`)."""
+class Source(Lister, Protocol):
+    """The view a runner hands to its loop, and where it hears of changes (`view.StoreLister`)."""
 
     def stored(self, resource: Resource) -> Iterable[Any]: ...
     def subscribe(
         self, resources: Iterable[Resource], listener: Callable[[Event], None], heartbeats: Iterable[Resource] = ()
     ) -> Callable[[], None]: ...
-    async def read(self, resource: Resource, uid: str) -> View: ...
+    async def read(self, resource: Resource, uid: str) -> Lister: ...
 
 
-class Agenda:
+class DelayingQueue:
     """When which key is due.  A key has one due time; setting it again replaces it."""
 
     def __init__(self) -> None:
@@ -100,7 +100,7 @@ class Runner:
 
     def __init__(
         self,
-        loop: Loop,
+        loop: Controller,
         view: Source,
         client: Client,
         recorder: Recorder,
@@ -120,7 +120,7 @@ class Runner:
         self._dirty: dict[str, None] = {}
         self._unseen: list[tuple[Resource, Any]] = []
         self._dirty_since: float | None = None
-        self._agenda = Agenda()
+        self._agenda = DelayingQueue()
         self._failures: dict[str, int] = {}
         self._told: dict[str, str] = {}
         self._signal = clock.signal()
@@ -187,7 +187,7 @@ class Runner:
         for number, (resource, stored) in enumerate(unseen, 1):
             self._dirty.update(dict.fromkeys(self._keys_of(resource, stored)))
             if number % UNSEEN_STRIDE == 0:
-                await turn()
+                await yield_to_loop()
         keys, self._dirty = self._dirty, {}
         self._meter.depth = 0
         return keys
@@ -265,7 +265,7 @@ class Runner:
         try:
             for key in keys:
                 if key is None:
-                    await turn()
+                    await yield_to_loop()
                 else:
                     await self._reconcile(key)
         except Exception:
@@ -274,21 +274,21 @@ class Runner:
     async def _reconcile(self, key: str) -> None:
         self._done += 1
         if self._done % STRIDE == 0:
-            await turn()
+            await yield_to_loop()
         now, begun = self._clock.now(), stopwatch()
         self._meter.adds += 1
-        plan, done = Plan(), False
+        plan, done = ReconcileResult(), False
         try:
             view = await self._read(key)
             now = self._clock.now()
-            plan = self._loop.plan(key, view, now)
+            plan = self._loop.reconcile(key, view, now)
             del view  # it may hold very much
             surprised = await apply(plan.actions, self._client, self._recorder)
             done = True
         except ApiError as error:
             silent = _is_told_elsewhere(error) or not self._news(key, error.message)
             log.log(logging.DEBUG if silent else logging.WARNING, "%s: %s: %s", self._loop.name, key, error.message)
-            self._again(key, now, plan.again_at)
+            self._again(key, now, plan.requeue_at)
         except Exception as error:
             level = logging.ERROR if self._news(key, repr(error)) else logging.DEBUG
             log.log(level, "%s: failed on %s", self._loop.name, key, exc_info=True)
@@ -296,7 +296,7 @@ class Runner:
         else:
             self._failures.pop(key, None)
             self._told.pop(key, None)
-            due = now if surprised else plan.again_at
+            due = now if surprised else plan.requeue_at
             if due is None:
                 self._agenda.drop(key)
             else:
@@ -305,7 +305,7 @@ class Runner:
         finally:
             self._meter.note(plan.actions, stopwatch() - begun, done=done)
 
-    async def _read(self, key: str) -> View:
+    async def _read(self, key: str) -> Lister:
         wanted = self._loop.owned_by(key, self._view)
         return self._view if wanted is None else await self._view.read(*wanted)
 
@@ -324,4 +324,4 @@ class Runner:
 
 def _is_told_elsewhere(error: ApiError) -> bool:
     """What happens all the time, and a store that is away, which says so itself, once for everybody."""
-    return isinstance(error, Unavailable) or error.reason in ("Conflict", "NotFound")
+    return isinstance(error, StoreUnavailableError) or error.reason in ("Conflict", "NotFound")

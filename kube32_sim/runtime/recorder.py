@@ -15,10 +15,10 @@ from types import MappingProxyType
 from typing import Any
 
 from kube32_sim.api.errors import ApiError
-from kube32_sim.client import EVENTS, Client, Unreachable
-from kube32_sim.clock import Clock, rfc3339, turn
+from kube32_sim.client import EVENTS, Client, UnreachableError
+from kube32_sim.clock import Clock, rfc3339, yield_to_loop
 from kube32_sim.runtime.actions import Emit
-from kube32_sim.storage.interface import Unavailable
+from kube32_sim.storage.interface import StoreUnavailableError
 
 log = logging.getLogger(__name__)
 
@@ -166,7 +166,7 @@ class Recorder:
                 await self._write(entry)
                 written += 1
                 if written % STRIDE == 0:
-                    await turn()
+                    await yield_to_loop()
             if self._dropped:
                 log.warning("%d events were dropped: more were recorded than could be written", self._dropped)
                 self._dropped = 0
@@ -179,7 +179,7 @@ class Recorder:
             await self._create(entry)
             entry.stored = True
             self._tell_lost()
-        except Unavailable as error:  # the store has told of that itself
+        except StoreUnavailableError as error:  # the store has told of that itself
             log.debug("event %s about %s is lost: %s", entry.emit.reason, entry.name, error.message)
             self._lost += 1
             self._forget(entry)
@@ -188,7 +188,7 @@ class Recorder:
             level = logging.DEBUG if error.reason in ("Forbidden", "NotFound") else logging.WARNING
             log.log(level, "event %s about %s is refused: %s", entry.emit.reason, entry.name, error.message)
             self._forget(entry)
-        except Unreachable as error:
+        except UnreachableError as error:
             log.info("event %s about %s is lost: %s", entry.emit.reason, entry.name, error)
             self._forget(entry)
         except Exception:

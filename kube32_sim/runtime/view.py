@@ -6,13 +6,13 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Protocol
 
 from kube32_sim.client import Resource
-from kube32_sim.clock import turn
+from kube32_sim.clock import yield_to_loop
 
 JsonObject = dict[str, Any]
 Storage = tuple[str, str]
 
 STRIDE = 128
-"""Objects decoded before others get their turn (see `StoreView.read`)."""
+"""Objects decoded before others get their turn (see `StoreLister.read`)."""
 
 
 class Event(Protocol):
@@ -52,7 +52,7 @@ def storage_of(resource: Resource) -> Storage:
     return resource.group, resource.plural
 
 
-class StoreView:
+class StoreLister:
     """Objects are shared and without apiVersion and kind: never change them."""
 
     def __init__(self, store: Store) -> None:
@@ -69,7 +69,7 @@ class StoreView:
         storage = storage_of(resource)
         return [stored.object() for stored in self._store.by_owner(uid) if stored.storage == storage]
 
-    async def read(self, resource: Resource, uid: str) -> StoreView:
+    async def read(self, resource: Resource, uid: str) -> StoreLister:
         """A view that has decoded what `owned` will answer; for thousands of objects that takes long, so step by step.
 
         It is as current as this one: what has changed since is decoded when it is asked for.
@@ -82,7 +82,7 @@ class StoreView:
         for number, stored in enumerate(owned, 1):
             decoded[stored] = stored.object()
             if number % STRIDE == 0:
-                await turn()
+                await yield_to_loop()
         return _ReadView(self._store, decoded)
 
     def by_field(self, resource: Resource, field: str, value: str) -> Sequence[JsonObject]:
@@ -102,8 +102,8 @@ class StoreView:
         return self._store.subscribe(listener, map(storage_of, resources), map(storage_of, heartbeats))
 
 
-class _ReadView(StoreView):
-    """See `StoreView.read`.  decoded: by revision."""
+class _ReadView(StoreLister):
+    """See `StoreLister.read`.  decoded: by revision."""
 
     def __init__(self, store: Store, decoded: dict[Any, JsonObject]) -> None:
         super().__init__(store)

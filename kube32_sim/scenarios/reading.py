@@ -24,7 +24,7 @@ NOT_OPTIONS = frozenset(("host", "port", "kubeconfig", "clock", "store", "limits
 """Fields of ServeOptions that are no scenario's business."""
 
 
-class Wrong(ValueError):
+class ScenarioValidationError(ValueError):
     """A field and what is wrong with it: `spec.steps[2].apply: …`."""
 
 
@@ -51,9 +51,9 @@ def read(path: Path) -> list[Scenario]:
     for number, document in enumerate(documents(_content(path)), 1):
         try:
             if document.problem:
-                raise Wrong(document.problem)
+                raise ScenarioValidationError(document.problem)
             found.append(scenario(document.value, path))
-        except (Wrong, OptionError) as error:
+        except (ScenarioValidationError, OptionError) as error:
             problems.append(f"{path}, document {number}: {error}")
     if problems:
         raise CommandError("\n".join(problems))
@@ -70,18 +70,18 @@ def _content(path: Path) -> bytes:
 
 
 def scenario(value: Any, path: Path) -> Scenario:
-    """path: of the file, from which other paths start.  Raises Wrong."""
+    """path: of the file, from which other paths start.  Raises ScenarioValidationError."""
     if not isinstance(value, dict):
-        raise Wrong("it is no object")
+        raise ScenarioValidationError("it is no object")
     top = _Fields(value, "", ("apiVersion", "kind", "metadata", "spec"))
     if value.get("apiVersion") != API_VERSION or value.get("kind") != KIND:
-        raise Wrong(f"apiVersion and kind: {API_VERSION} and {KIND} are expected")
+        raise ScenarioValidationError(f"apiVersion and kind: {API_VERSION} and {KIND} are expected")
     metadata = _Fields(top.part("metadata"), "metadata", ("name", "labels", "annotations"))
     spec = _Fields(top.part("spec"), "spec", ("description", "cluster", "steps"))
     name = metadata.text("name") or path.name.partition(".")[0]
     given = spec.value.get("steps")
     if not isinstance(given, list) or not given:
-        raise Wrong("spec.steps: a list of steps is expected")
+        raise ScenarioValidationError("spec.steps: a list of steps is expected")
     reading = _Steps(path.parent)
     made = [reading.step(one, f"spec.steps[{number}]") for number, one in enumerate(given)]
     return Scenario(name, path, _options(spec.part("cluster")), tuple(made), spec.text("description"))
@@ -92,13 +92,13 @@ def _options(cluster: Mapping[str, Any]) -> dict[str, Any]:
     found: dict[str, Any] = {}
     for field, given in cluster.items():
         if field not in known:
-            raise Wrong(f"spec.cluster.{field}: {_unknown(str(field), list(known))}")
+            raise ScenarioValidationError(f"spec.cluster.{field}: {_unknown(str(field), list(known))}")
         kind = str(ServeOptions.__dataclass_fields__[known[field]].type)
         found[known[field]] = _option(given, kind, f"spec.cluster.{field}")
     try:
         ServeOptions(**{"port": 0, "clock": "virtual", **found})
     except OptionError as error:
-        raise Wrong(f"spec.cluster: {error}") from None
+        raise ScenarioValidationError(f"spec.cluster: {error}") from None
     return found
 
 
@@ -113,7 +113,7 @@ def _option(given: Any, kind: str, where: str) -> Any:
         return Path(given)
     words = {"bool": "true or false", "int": "a number", "str": "a text", "Path": "a path"}
     expected_words = " or ".join(word for name, word in words.items() if name in kind)
-    raise Wrong(f"{where}: {expected_words} is expected, not {given!r}")
+    raise ScenarioValidationError(f"{where}: {expected_words} is expected, not {given!r}")
 
 
 def _camel(name: str) -> str:
@@ -130,7 +130,7 @@ def _duration(value: Any, where: str) -> float:
     try:
         return parse_duration(str(value))
     except ValueError as error:
-        raise Wrong(f"{where}: {error}") from None
+        raise ScenarioValidationError(f"{where}: {error}") from None
 
 
 class _Fields:
@@ -139,13 +139,13 @@ class _Fields:
     def __init__(self, value: Any, where: str, known: Sequence[str]) -> None:
         self.where = where
         if not isinstance(value, dict):
-            raise Wrong(f"{where}: an object with {' or '.join(known)} is expected")
+            raise ScenarioValidationError(f"{where}: an object with {' or '.join(known)} is expected")
         if "on" in known and "true" in value:  # what YAML makes of a bare `on`
             value = {("on" if name == "true" else name): one for name, one in value.items()}
         self.value: Mapping[str, Any] = value
         for name in value:
             if name not in known:
-                raise Wrong(f"{self.path(str(name))}: {_unknown(str(name), known)}")
+                raise ScenarioValidationError(f"{self.path(str(name))}: {_unknown(str(name), known)}")
 
     def path(self, name: str) -> str:
         return f"{self.where}.{name}" if self.where else name
@@ -155,7 +155,7 @@ class _Fields:
         if value is None:
             return {}
         if not isinstance(value, dict):
-            raise Wrong(f"{self.path(name)}: must be an object")
+            raise ScenarioValidationError(f"{self.path(name)}: must be an object")
         return value
 
     def text(self, name: str, *, needed: bool = False) -> str:
@@ -163,7 +163,7 @@ class _Fields:
         if value is None and not needed:
             return ""
         if not isinstance(value, str) or not value:
-            raise Wrong(f"{self.path(name)}: a text is expected")
+            raise ScenarioValidationError(f"{self.path(name)}: a text is expected")
         return value
 
     def texts(self, name: str) -> list[str]:
@@ -171,14 +171,14 @@ class _Fields:
         value = self.value.get(name)
         many = value if isinstance(value, list) else [] if value is None else [value]
         if not all(isinstance(one, str) and one for one in many):
-            raise Wrong(f"{self.path(name)}: a text, or a list of texts, is expected")
+            raise ScenarioValidationError(f"{self.path(name)}: a text, or a list of texts, is expected")
         return many
 
     def count(self, name: str) -> int | None:
         value = self.value.get(name)
         if value is None or (isinstance(value, int) and not isinstance(value, bool) and value >= 0):
             return value
-        raise Wrong(f"{self.path(name)}: a number of 0 or more is expected")
+        raise ScenarioValidationError(f"{self.path(name)}: a number of 0 or more is expected")
 
 
 class _Steps:
@@ -203,7 +203,7 @@ class _Steps:
         given = [name for name in self._actions if name in fields.value]
         if len(given) != 1:
             words = " and ".join(given) or "none"
-            raise Wrong(f"{where}: one of {', '.join(self._actions)} is expected; there is {words}")
+            raise ScenarioValidationError(f"{where}: one of {', '.join(self._actions)} is expected; there is {words}")
         at = _duration(fields.value["at"], f"{where}.at") if "at" in fields.value else None
         namespace = fields.text("namespace") or DEFAULT_NAMESPACE
         return Step(self._actions[given[0]](fields, namespace), where, at, fields.text("name"))
@@ -213,7 +213,7 @@ class _Steps:
         many = value if isinstance(value, list) else [value]
         manifests = [self._manifest(one, f"{fields.path(name)}") for one in many]
         if not manifests:
-            raise Wrong(f"{fields.path(name)}: nothing is given")
+            raise ScenarioValidationError(f"{fields.path(name)}: nothing is given")
         return steps.Apply(tuple(manifests), namespace, create=name == "create")
 
     def _create(self, fields: _Fields, namespace: str) -> Action:
@@ -223,13 +223,13 @@ class _Steps:
         if isinstance(one, dict):
             for name in ("apiVersion", "kind"):
                 if not isinstance(one.get(name), str):
-                    raise Wrong(f"{where}: an object without {name}")
+                    raise ScenarioValidationError(f"{where}: an object without {name}")
             return one
         if not isinstance(one, str) or not one:
-            raise Wrong(f"{where}: a path or an object is expected")
+            raise ScenarioValidationError(f"{where}: a path or an object is expected")
         path = self._folder / Path(one).expanduser()
         if not path.exists():
-            raise Wrong(f"{where}: {one}: there is no such file, as seen from {self._folder}")
+            raise ScenarioValidationError(f"{where}: {one}: there is no such file, as seen from {self._folder}")
         return path
 
     def _delete(self, fields: _Fields, namespace: str) -> Action:
@@ -239,17 +239,17 @@ class _Steps:
         inner = _Fields(fields.value["patch"], fields.path("patch"), ("object", "with", "subresource"))
         patch = inner.value.get("with")
         if not isinstance(patch, dict):
-            raise Wrong(f"{inner.path('with')}: the merge patch is expected, an object")
+            raise ScenarioValidationError(f"{inner.path('with')}: the merge patch is expected, an object")
         return steps.Patch(inner.text("object", needed=True), patch, inner.text("subresource"), namespace)
 
     def _fail(self, fields: _Fields, namespace: str) -> Action:
         inner = _Fields(fields.value["fail"], fields.path("fail"), ("node", "nodes", "fault"))
         fault = inner.text("fault") or "stopped"
         if read_fault(fault) is None:
-            raise Wrong(f"{inner.path('fault')}: {fault!r} is no fault; there are: {FAULT_FORMS}")
+            raise ScenarioValidationError(f"{inner.path('fault')}: {fault!r} is no fault; there are: {FAULT_FORMS}")
         nodes = inner.texts("node") + inner.texts("nodes")
         if not nodes:
-            raise Wrong(f"{inner.path('node')}: the name of a node is expected")
+            raise ScenarioValidationError(f"{inner.path('node')}: the name of a node is expected")
         return steps.Fail(tuple(nodes), fault)
 
     def _heal(self, fields: _Fields, namespace: str) -> Action:
@@ -273,14 +273,14 @@ class _Steps:
         checks = [_check(one, f"{where}[{number}]" if isinstance(value, list) else where)
                   for number, one in enumerate(many)]  # fmt: skip
         if not checks:
-            raise Wrong(f"{where}: nothing is given")
+            raise ScenarioValidationError(f"{where}: nothing is given")
         return steps.Assert(tuple(checks), namespace)
 
 
 def _some(fields: _Fields, name: str) -> Iterator[str]:
     given = fields.texts(name)
     if not given:
-        raise Wrong(f"{fields.path(name)}: nothing is given")
+        raise ScenarioValidationError(f"{fields.path(name)}: nothing is given")
     yield from given
 
 
@@ -290,7 +290,7 @@ def _check_condition(text: str, where: str) -> None:
     try:
         read_condition(text)
     except ValueError as error:
-        raise Wrong(f"{where}: {error}") from None
+        raise ScenarioValidationError(f"{where}: {error}") from None
 
 
 _CHECKS = ("object", "has", "absent", "pods", "objects", "labels", "count", "on", "notOn", "phase", "event", "about")
@@ -300,7 +300,7 @@ def _check(value: Any, where: str) -> Check:
     fields = _Fields(value, where, _CHECKS)
     kinds = [name for name in ("object", "absent", "pods", "objects", "event") if name in fields.value]
     if len(kinds) != 1:
-        raise Wrong(f"{where}: one of object, absent, pods, objects, event is expected")
+        raise ScenarioValidationError(f"{where}: one of object, absent, pods, objects, event is expected")
     (kind,) = kinds
     allowed = {
         "object": ("has",),
@@ -311,10 +311,10 @@ def _check(value: Any, where: str) -> Check:
     }[kind]
     for name in fields.value:
         if name != kind and name not in allowed:
-            raise Wrong(f"{fields.path(name)}: it does not go with {kind}")
+            raise ScenarioValidationError(f"{fields.path(name)}: it does not go with {kind}")
     if kind == "object":
         if "has" not in fields.value:
-            raise Wrong(f"{fields.path('has')}: the fields that it has to have are expected")
+            raise ScenarioValidationError(f"{fields.path('has')}: the fields that it has to have are expected")
         return steps.Has(fields.text("object", needed=True), fields.value["has"])
     if kind == "absent":
         return steps.Absent(fields.text("absent", needed=True))
@@ -323,7 +323,7 @@ def _check(value: Any, where: str) -> Check:
     named = fields.text(kind)
     labels = named if kind == "pods" else fields.text("labels")
     if len(fields.value) == 1:
-        raise Wrong(f"{where}: what has to be so of them? {', '.join(allowed)}")
+        raise ScenarioValidationError(f"{where}: what has to be so of them? {', '.join(allowed)}")
     return steps.Many(
         "pods" if kind == "pods" else named,
         "" if labels in ("*", "all") else labels,

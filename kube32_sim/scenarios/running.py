@@ -6,12 +6,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from kube32_sim.api.errors import ApiError
-from kube32_sim.blocking.acting import Acts
+from kube32_sim.blocking.acting import ClusterOperations
 from kube32_sim.clock import RealClock
 from kube32_sim.cluster import Cluster
 from kube32_sim.durations import format_duration
 from kube32_sim.options import ServeOptions
-from kube32_sim.scenarios.steps import Failed, Scenario, Step
+from kube32_sim.scenarios.steps import Scenario, Step, StepFailedError
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,10 +44,10 @@ class Report:
 async def run(scenario: Scenario, told: Callable[[Outcome], object] = id) -> Report:
     """Run it up to the first step that fails.  told: called after each step."""
     report, real = Report(scenario), RealClock()
-    begun = real.steady()
+    begun = real.monotonic()
     async with Cluster(ServeOptions(port=0, clock="virtual"), **scenario.options) as cluster:
         await cluster.settle()
-        acts, start = Acts(cluster), cluster.clock.now()
+        acts, start = ClusterOperations(cluster), cluster.clock.now()
         for step in scenario.steps:
             problem = await _done(step, acts, start)
             outcome = Outcome(step, round(cluster.clock.now() - start, 6), problem)
@@ -55,11 +55,11 @@ async def run(scenario: Scenario, told: Callable[[Outcome], object] = id) -> Rep
             told(outcome)
             if problem:
                 break
-    report.took = real.steady() - begun
+    report.took = real.monotonic() - begun
     return report
 
 
-async def _done(step: Step, acts: Acts, start: float) -> str:
+async def _done(step: Step, acts: ClusterOperations, start: float) -> str:
     """What went wrong, or ""."""
     clock = acts.cluster.clock
     if step.at is not None:
@@ -72,7 +72,7 @@ async def _done(step: Step, acts: Acts, start: float) -> str:
     await acts.settle()
     try:
         await step.action.do(acts)
-    except Failed as error:
+    except StepFailedError as error:
         return str(error)
     except ApiError as error:
         return f"it was refused: {error.message}"

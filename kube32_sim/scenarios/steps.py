@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Protocol
 
-from kube32_sim.blocking.acting import Acts
+from kube32_sim.blocking.acting import ClusterOperations
 from kube32_sim.blocking.manifests import objects
 from kube32_sim.blocking.references import DEFAULT_NAMESPACE
 from kube32_sim.durations import format_duration
@@ -15,7 +15,7 @@ from kube32_sim.durations import format_duration
 JsonObject = dict[str, Any]
 
 
-class Failed(Exception):
+class StepFailedError(Exception):
     """What a step expects is not so; the message has a line for each difference."""
 
 
@@ -25,8 +25,8 @@ class Action(Protocol):
     @property
     def text(self) -> str: ...
 
-    async def do(self, acts: Acts) -> None:
-        """Raises Failed where something is not as expected, ApiError and ValueError where it cannot be done."""
+    async def do(self, acts: ClusterOperations) -> None:
+        """Raises StepFailedError where something is not as expected, ApiError and ValueError where it cannot be done."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +41,7 @@ class Apply:
     def text(self) -> str:
         return f"{'create' if self.create else 'apply'} {', '.join(map(_shown, self.manifests))}"
 
-    async def do(self, acts: Acts) -> None:
+    async def do(self, acts: ClusterOperations) -> None:
         for one in self.manifests:
             if not self.create:
                 await acts.apply(one, self.namespace)
@@ -66,7 +66,7 @@ class Delete:
     def text(self) -> str:
         return f"delete {', '.join(self.references)}"
 
-    async def do(self, acts: Acts) -> None:
+    async def do(self, acts: ClusterOperations) -> None:
         for reference in self.references:
             await acts.delete(reference, self.namespace)
 
@@ -84,7 +84,7 @@ class Patch:
     def text(self) -> str:
         return f"patch {self.reference}"
 
-    async def do(self, acts: Acts) -> None:
+    async def do(self, acts: ClusterOperations) -> None:
         await acts.patch(self.reference, self.patch, self.namespace, subresource=self.subresource)
 
 
@@ -100,7 +100,7 @@ class Fail:
         nodes = ", ".join(self.nodes)
         return f"{nodes}: {self.fault}" if self.fault else f"heal {nodes}"
 
-    async def do(self, acts: Acts) -> None:
+    async def do(self, acts: ClusterOperations) -> None:
         for node in self.nodes:
             if self.fault:
                 await acts.fault(node, self.fault)
@@ -118,7 +118,7 @@ class Advance:
     def text(self) -> str:
         return f"advance {format_duration(self.seconds)}"
 
-    async def do(self, acts: Acts) -> None:
+    async def do(self, acts: ClusterOperations) -> None:
         await acts.advance(self.seconds)
 
 
@@ -136,13 +136,13 @@ class Wait:
     def text(self) -> str:
         return f"wait for {self.reference}: {self.condition}"
 
-    async def do(self, acts: Acts) -> None:
+    async def do(self, acts: ClusterOperations) -> None:
         try:
             await acts.wait_for(
                 self.reference, self.condition, self.namespace, timeout=self.seconds, labels=self.labels
             )
         except TimeoutError as error:
-            raise Failed(str(error)) from None
+            raise StepFailedError(str(error)) from None
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,16 +154,16 @@ class Assert:
     def text(self) -> str:
         return "assert " + ", ".join(check.text for check in self.checks)
 
-    async def do(self, acts: Acts) -> None:
+    async def do(self, acts: ClusterOperations) -> None:
         """All are looked at, and told together."""
         problems = []
         for check in self.checks:
             try:
                 await check.look(acts, self.namespace)
-            except (Failed, AssertionError) as error:
+            except (StepFailedError, AssertionError) as error:
                 problems.append(str(error))
         if problems:
-            raise Failed("\n".join(problems))
+            raise StepFailedError("\n".join(problems))
 
 
 class Check(Protocol):
@@ -172,8 +172,8 @@ class Check(Protocol):
     @property
     def text(self) -> str: ...
 
-    async def look(self, acts: Acts, namespace: str) -> None:
-        """Raises Failed or AssertionError."""
+    async def look(self, acts: ClusterOperations, namespace: str) -> None:
+        """Raises StepFailedError or AssertionError."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -187,7 +187,7 @@ class Has:
     def text(self) -> str:
         return self.reference
 
-    async def look(self, acts: Acts, namespace: str) -> None:
+    async def look(self, acts: ClusterOperations, namespace: str) -> None:
         await acts.assert_object(self.reference, self.expected, namespace)
 
 
@@ -199,7 +199,7 @@ class Absent:
     def text(self) -> str:
         return f"no {self.reference}"
 
-    async def look(self, acts: Acts, namespace: str) -> None:
+    async def look(self, acts: ClusterOperations, namespace: str) -> None:
         from kube32_sim.api.errors import ApiError
 
         try:
@@ -208,7 +208,7 @@ class Absent:
             if error.code == 404:
                 return
             raise
-        raise Failed(f"{self.reference} is there, and should not be")
+        raise StepFailedError(f"{self.reference} is there, and should not be")
 
 
 @dataclass(frozen=True, slots=True)
@@ -230,7 +230,7 @@ class Many:
     def text(self) -> str:
         return f"{self.kind} {self.labels}".strip()
 
-    async def look(self, acts: Acts, namespace: str) -> None:
+    async def look(self, acts: ClusterOperations, namespace: str) -> None:
         from kube32_sim.blocking.matching import differences, told
 
         found = await acts.list(self.kind, namespace, labels=self.labels)
@@ -250,7 +250,9 @@ class Many:
                 problems += [f"{name}:" for _ in differs[:1]]
                 problems += [f"  {line}" for line in told(differs)]
         if problems:
-            raise Failed("\n".join([f"{self.text}: not as expected", *(f"  {problem}" for problem in problems)]))
+            raise StepFailedError(
+                "\n".join([f"{self.text}: not as expected", *(f"  {problem}" for problem in problems)])
+            )
 
 
 @dataclass(frozen=True, slots=True)
@@ -265,15 +267,15 @@ class Happened:
     def text(self) -> str:
         return f"event {self.reason}"
 
-    async def look(self, acts: Acts, namespace: str) -> None:
+    async def look(self, acts: ClusterOperations, namespace: str) -> None:
         events = await acts.events(self.about, None if not self.about else namespace)
         number = sum(one.get("count") or 1 for one in events if one.get("reason") == self.reason)
         about = f" about {self.about}" if self.about else ""
         if self.count is None and not number:
             seen = ", ".join(dict.fromkeys(str(one.get("reason")) for one in events)) or "none"
-            raise Failed(f"there is no event {self.reason}{about}; there are: {seen}")
+            raise StepFailedError(f"there is no event {self.reason}{about}; there are: {seen}")
         if self.count is not None and number != self.count:
-            raise Failed(f"event {self.reason}{about}: {number} times, and {self.count} times are expected")
+            raise StepFailedError(f"event {self.reason}{about}: {number} times, and {self.count} times are expected")
 
 
 @dataclass(frozen=True, slots=True)

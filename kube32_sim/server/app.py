@@ -18,10 +18,10 @@ from typing import Any, Protocol
 from aiohttp import web
 
 from kube32_sim.clock import Clock
-from kube32_sim.limits import DEFAULTS, Limits
+from kube32_sim.limits import DEFAULT_LIMITS, Limits
 from kube32_sim.server.browsers import harden
 from kube32_sim.server.connections import MOST_HEADERS, Connection, Connections, probe
-from kube32_sim.server.refusals import Refusals
+from kube32_sim.server.refusals import RejectionCounter
 from kube32_sim.server.streaming import Streams
 from kube32_sim.server.tls_site import TlsSite
 
@@ -35,7 +35,7 @@ logging.getLogger("aiohttp.server").setLevel(logging.CRITICAL)
 class RequestHandler(Protocol):
     """Handles the requests that an `ApiServer` accepts."""
 
-    refusals: Refusals
+    refusals: RejectionCounter
 
     @property
     def streams(self) -> Streams | None:
@@ -95,7 +95,7 @@ class _Server(web.Server):
 
 
 class ApiServer:
-    def __init__(self, handler: RequestHandler, clock: Clock, limits: Limits = DEFAULTS) -> None:
+    def __init__(self, handler: RequestHandler, clock: Clock, limits: Limits = DEFAULT_LIMITS) -> None:
         self._handler = handler
         self._clock = clock
         self._limits = limits

@@ -8,7 +8,7 @@ from kube32_sim.api.field_selectors import parse_fields
 from kube32_sim.api.paths import Query, RequestInfo
 from kube32_sim.api.users import User
 from kube32_sim.registry.registry import Registry
-from kube32_sim.server.call import Call
+from kube32_sim.server.call import RequestContext
 
 VERBS = frozenset(("create", "get", "list", "watch", "update", "patch", "delete", "deletecollection"))
 APPLY = "application/apply-patch+"
@@ -52,7 +52,7 @@ def demand(authorizer: Authorizer, user: User, attributes: Attributes) -> None:
         raise errors.forbidden(attributes.group, attributes.resource, attributes.name, text)
 
 
-def demand_creation(registry: Registry, call: Call) -> None:
+def demand_creation(registry: Registry, call: RequestContext) -> None:
     """A write that makes a new object where there is none (PUT, server-side apply) needs leave to create, too."""
     info, row = call.info, call.row
     applies = info.verb == "patch" and call.request.headers.get("Content-Type", "").startswith(APPLY)

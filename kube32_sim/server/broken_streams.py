@@ -21,7 +21,7 @@ from kube32_sim.api import errors
 from kube32_sim.api.fault_scenarios import Breaking
 from kube32_sim.server.forms import Frames
 from kube32_sim.server.streaming import Stream
-from kube32_sim.storage.interface import Compacted, JsonObject
+from kube32_sim.storage.interface import CompactedError, JsonObject
 from kube32_sim.storage.objects import StoredObject
 
 WATCH_TOO_OLD = "The resourceVersion for the provided watch is too old."
@@ -43,7 +43,7 @@ class ExpiredStream(Stream):
     """A watch whose start is not in the history any more."""
 
     def _past(self) -> list[tuple[str, StoredObject]]:
-        raise Compacted(self._options.since or 0, self._hub.position)
+        raise CompactedError(self._options.since or 0, self._hub.position)
 
 
 class _Counting:

@@ -12,14 +12,14 @@ from kube32_sim.api import media, options, paths
 from kube32_sim.api.managed.entries import manager_name
 from kube32_sim.api.paths import Query, RequestInfo
 from kube32_sim.api.users import User
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.server.answers import JSON_HEADERS, warning
 
 if TYPE_CHECKING:
     from kube32_sim.server.streaming import Stream
 
 
-class Call:
+class RequestContext:
     """accepted: the form of the answer.  stream_headers: of an answer that is a stream.  warnings: of the body, told
     also where the request is refused in the end.  seen: the newest revision that the answer tells of; 0: of whatever
     there was.  stale: why what is read may be out of date.  stream: what makes the stream of a watch, if it is
@@ -62,7 +62,9 @@ class Call:
             self.stream_headers.add(*warning(self.stale))
         return self.stream_headers
 
-    def asked(self, wanted: options.WriteOptions = options.PLAIN_WRITE) -> Asked:
+    def asked(self, wanted: options.WriteOptions = options.PLAIN_WRITE) -> WriteRequest:
         info = self.info
         manager = manager_name(wanted.field_manager, self.request.headers.get("User-Agent", ""))
-        return Asked(self.row, info.namespace, info.name, info.subresource, wanted.dry_run, self.user, manager, wanted)
+        return WriteRequest(
+            self.row, info.namespace, info.name, info.subresource, wanted.dry_run, self.user, manager, wanted
+        )

@@ -19,7 +19,7 @@ from kube32_sim.api.errors import ApiError
 from kube32_sim.limits import Limits
 from kube32_sim.option_fields import flag
 from kube32_sim.server.answers import status_body
-from kube32_sim.server.refusals import Refusals
+from kube32_sim.server.refusals import RejectionCounter
 
 LOOK_EVERY = 1.0
 """Seconds between two looks for heads that do not come."""
@@ -31,7 +31,7 @@ PROBES = (("TCP_KEEPIDLE", 15), ("TCP_KEEPINTVL", 15), ("TCP_KEEPCNT", 9))
 class Connections:
     """Of one server."""
 
-    def __init__(self, limits: Limits, refusals: Refusals) -> None:
+    def __init__(self, limits: Limits, refusals: RejectionCounter) -> None:
         self.limits = limits
         self.refusals = refusals
         self.count = 0

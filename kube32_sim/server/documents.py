@@ -19,7 +19,7 @@ from kube32_sim.clock import RealClock
 from kube32_sim.storage.interface import Store
 
 if TYPE_CHECKING:
-    from kube32_sim.api.openapi import Answer, OpenAPI, StoredDefinitions
+    from kube32_sim.api.openapi import OpenAPI, OpenAPIResponse, StoredDefinitions
 
 JsonObject = dict[str, Any]
 
@@ -113,7 +113,7 @@ class Documents:
 
         return OpenAPI(self._table, self._definitions)
 
-    def _openapi_document(self, answer: Answer) -> Found:
+    def _openapi_document(self, answer: OpenAPIResponse) -> Found:
         headers = answer.headers
         if answer.forever:
             headers = {**headers, "Expires": formatdate(self._caches.now() + _YEAR, usegmt=True)}

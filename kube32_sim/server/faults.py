@@ -21,10 +21,10 @@ from kube32_sim.api.errors import ApiError
 from kube32_sim.api.fault_scenarios import Effect, Request
 from kube32_sim.api.own import GROUP
 from kube32_sim.clock import RealClock
-from kube32_sim.registry.fault_scenarios import Met, Running
+from kube32_sim.registry.fault_scenarios import ActiveScenario, InjectedFault
 from kube32_sim.registry.reading import CONTINUE_TOO_OLD, LIST_TOO_OLD, decode_continue, encode_continue
 from kube32_sim.server.broken_streams import BrokenStream, ExpiredStream, reset
-from kube32_sim.server.call import Call
+from kube32_sim.server.call import RequestContext
 from kube32_sim.server.incoming import told
 
 HEADER = "Sim-Kube32-Fault"
@@ -39,7 +39,7 @@ UNABLE = "the server is currently unable to handle the request"
 Work = Callable[[], Awaitable[web.StreamResponse]]
 
 
-async def under_faults(running: Running, call: Call, work: Work) -> web.StreamResponse:
+async def under_faults(running: ActiveScenario, call: RequestContext, work: Work) -> web.StreamResponse:
     """The answer to a request as faults have it.  Raises what the work raises, ApiError, and ConnectionResetError."""
     if call.row.group == GROUP or _agent(call).startswith(OUR_COMMANDS):
         return await work()
@@ -57,7 +57,7 @@ async def under_faults(running: Running, call: Call, work: Work) -> web.StreamRe
     return response
 
 
-async def _met(met: Met, call: Call, work: Work, header: tuple[str, str]) -> web.StreamResponse:
+async def _met(met: InjectedFault, call: RequestContext, work: Work, header: tuple[str, str]) -> web.StreamResponse:
     clients = RealClock()
     if met.before:
         await clients.sleep(met.before)
@@ -75,7 +75,7 @@ async def _met(met: Met, call: Call, work: Work, header: tuple[str, str]) -> web
     return response
 
 
-def _fail(effect: Effect, call: Call) -> None:
+def _fail(effect: Effect, call: RequestContext) -> None:
     """Raise what a request is to fail with; a watch of the past is told in its stream that this is gone."""
     if effect.reset:
         reset(call.request)
@@ -86,7 +86,7 @@ def _fail(effect: Effect, call: Call) -> None:
     raise _failure(effect, call)
 
 
-def _failure(effect: Effect, call: Call) -> ApiError:
+def _failure(effect: Effect, call: RequestContext) -> ApiError:
     row, code = call.row, effect.status
     if code == 409:
         return errors.conflict(row.group, row.plural, call.info.name, errors.MODIFIED)
@@ -99,7 +99,7 @@ def _failure(effect: Effect, call: Call) -> ApiError:
     return errors.unavailable(UNABLE, effect.retry_after) if code == 503 else errors.timeout()
 
 
-def _expired(call: Call) -> ApiError:
+def _expired(call: RequestContext) -> ApiError:
     """As where what was there at a list's revision has been compacted: the rest can be had, inconsistently."""
     token = _first(call, "continue")
     if not token:
@@ -107,14 +107,14 @@ def _expired(call: Call) -> ApiError:
     return errors.expired(CONTINUE_TOO_OLD, encode_continue(-1, decode_continue(token)[1]))
 
 
-def _request(call: Call) -> Request:
+def _request(call: RequestContext) -> Request:
     info = call.info
     resource = f"{call.row.plural}/{info.subresource}" if info.subresource else call.row.plural
     agent, user = _agent(call), call.user.name
     return Request(info.verb, call.row.group, resource, info.namespace, info.name, agent, user, _asks_for_past(call))
 
 
-def _asks_for_past(call: Call) -> bool:
+def _asks_for_past(call: RequestContext) -> bool:
     """Whether what is asked for may have been compacted: nothing newer would do instead."""
     version, token = _first(call, "resourceVersion"), _first(call, "continue")
     if call.info.verb == "watch":
@@ -129,10 +129,10 @@ def _asks_for_past(call: Call) -> bool:
     return version not in ("", "0") and (exact == "Exact" or (not exact and _first(call, "limit") not in ("", "0")))
 
 
-def _first(call: Call, parameter: str) -> str:
+def _first(call: RequestContext, parameter: str) -> str:
     return (call.query.get(parameter) or ("",))[0]
 
 
-def _agent(call: Call) -> str:
+def _agent(call: RequestContext) -> str:
     """Nobody's is longer; what is no UTF-8 in it cannot be told."""
     return told(call.request.headers.get("User-Agent", "")[:LONGEST_AGENT])

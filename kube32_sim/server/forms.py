@@ -1,6 +1,6 @@
 """How objects leave: as themselves, as rows of a Table, or as their metadata alone; in answers, lists and watches.
 
-A `Form` turns stored objects into JSON.  Each stored revision carries its JSON, so the plain form is concatenation;
+A `ResponseFormat` turns stored objects into JSON.  Each stored revision carries its JSON, so the plain form is concatenation;
 `StoredObject.row` keeps the printed row between Tables.  `Frames` are what watches send of it, as JSON or in protobuf;
 all other answers are encoded at the end (`answers.finish`).
 """
@@ -63,7 +63,7 @@ class Shapes:
         return {"kind": row.kind, "apiVersion": row.api_version, **shown}
 
 
-class Form(Protocol):
+class ResponseFormat(Protocol):
     key: Any
     """Equal for forms that encode alike."""
     first_differs: bool
@@ -88,7 +88,7 @@ class Form(Protocol):
         """The object of a bookmark, of which only the metadata says something."""
 
 
-def listing(form: Form, row: ResourceType, page: Page) -> Listing:
+def listing(form: ResponseFormat, row: ResourceType, page: Page) -> Listing:
     """The list that `many` makes, its objects one by one."""
     empty = form.many(row, replace(page, items=())).removesuffix(b"\n")
     head = empty.removesuffix(b',"%b":[]}' % form.array.encode()) + b"}"
@@ -102,7 +102,7 @@ def _marking(row: ResourceType, metadata: JsonObject) -> JsonObject:
     return obj
 
 
-class JsonForm:
+class JsonFormat:
     key = "json"
     first_differs = False
     array = "items"
@@ -145,7 +145,7 @@ class JsonForm:
         return orjson.dumps(_marking(row, metadata))
 
 
-class MetadataForm:
+class MetadataFormat:
     """PartialObjectMetadata; version: of meta.k8s.io, v1 or v1beta1."""
 
     first_differs = False
@@ -175,7 +175,7 @@ class MetadataForm:
         return tables.partial_object(orjson.dumps(metadata), self._version)
 
 
-class TableForm:
+class TableFormat:
     """Rows as kubectl prints them; include: what each row carries of its object."""
 
     first_differs = True
@@ -263,7 +263,7 @@ class Frames:
     chunked: they are sent in HTTP/1.1's chunked transfer coding, else as they are.
     """
 
-    def __init__(self, row: ResourceType, form: Form, chunked: bool, protobuf: bool = False) -> None:
+    def __init__(self, row: ResourceType, form: ResponseFormat, chunked: bool, protobuf: bool = False) -> None:
         self.key: Any = (row.group, row.version, row.plural, form.key, chunked, protobuf)
         self._row = row
         self._form = form
@@ -292,7 +292,7 @@ class Frames:
 class FirstFrames(Frames):
     """Frames of a form whose first event of a stream is special (a Table's carries the columns): one stream's own."""
 
-    def __init__(self, row: ResourceType, form: Form, chunked: bool, protobuf: bool = False) -> None:
+    def __init__(self, row: ResourceType, form: ResponseFormat, chunked: bool, protobuf: bool = False) -> None:
         super().__init__(row, form, chunked, protobuf)
         self.key = (*self.key, id(self))
         self._begun = False
@@ -305,7 +305,7 @@ class FirstFrames(Frames):
         self._begun = anything
 
 
-def frames_of(row: ResourceType, form: Form, chunked: bool, protobuf: bool = False) -> Frames:
+def frames_of(row: ResourceType, form: ResponseFormat, chunked: bool, protobuf: bool = False) -> Frames:
     return (FirstFrames if form.first_differs else Frames)(row, form, chunked, protobuf)
 
 

@@ -16,7 +16,7 @@ from kube32_sim.api import errors, media, paths
 from kube32_sim.api.builtin import deprecation
 from kube32_sim.api.errors import ApiError
 from kube32_sim.api.paths import Query, RequestInfo
-from kube32_sim.limits import DEFAULTS, Limits
+from kube32_sim.limits import DEFAULT_LIMITS, Limits
 from kube32_sim.metrics.meters import stopwatch
 from kube32_sim.metrics.traffic import Traffic
 from kube32_sim.option_fields import flag
@@ -27,15 +27,15 @@ from kube32_sim.server.aggregation import refuse_aggregated
 from kube32_sim.server.answers import answer, finish, plain_not_found, status_body, warning
 from kube32_sim.server.authentication import Authenticator
 from kube32_sim.server.authorization import attributes_of, demand, demand_creation
-from kube32_sim.server.call import Call
+from kube32_sim.server.call import RequestContext
 from kube32_sim.server.documents import Documents, has_route
 from kube32_sim.server.inflight import Inflight, Work
 from kube32_sim.server.pages import is_page, page
-from kube32_sim.server.refusals import Refusals
+from kube32_sim.server.refusals import RejectionCounter
 from kube32_sim.server.streaming import Streams
 from kube32_sim.server.verbs import READING, Verbs
-from kube32_sim.storage.interface import Unavailable
-from kube32_sim.storage.watching import Hub
+from kube32_sim.storage.interface import StoreUnavailableError
+from kube32_sim.storage.watching import WatchBroadcaster
 
 log = logging.getLogger(__name__)
 
@@ -50,7 +50,7 @@ class AuditSink(Protocol):
     def enabled(self) -> bool:
         """Whether to call `record`. Checked when a request completes, so that requests in flight are not missed."""
 
-    async def record(self, call: Call, code: int, response: object) -> None:
+    async def record(self, call: RequestContext, code: int, response: object) -> None:
         """Handle a completed request. `response` is None if the request was rejected."""
 
 
@@ -66,7 +66,7 @@ class _About:
 def body_too_large(most: int) -> ApiError:
     """In upstream's words; where it is not upstream's bound, with the option that has set it."""
     option = flag("max_request_body_bytes")
-    more = "" if most == DEFAULTS.max_request_body_bytes else f" ({option})"
+    more = "" if most == DEFAULT_LIMITS.max_request_body_bytes else f" ({option})"
     return errors.too_large(f"Request entity too large: limit is {most}{more}", option)
 
 
@@ -74,11 +74,11 @@ class Handler:
     def __init__(
         self,
         registry: Registry,
-        hub: Hub,
+        hub: WatchBroadcaster,
         authenticator: Authenticator,
         documents: Documents,
-        limits: Limits = DEFAULTS,
-        refusals: Refusals | None = None,
+        limits: Limits = DEFAULT_LIMITS,
+        refusals: RejectionCounter | None = None,
         traffic: Traffic | None = None,
         inflight: Inflight | None = None,
         *,
@@ -89,7 +89,7 @@ class Handler:
         self._registry = registry
         self._authenticator = authenticator
         self._documents = documents
-        self.refusals = refusals or Refusals()
+        self.refusals = refusals or RejectionCounter()
         self.streams = Streams(limits, self.refusals)
         self._verbs = Verbs(registry, hub, self.streams, authenticator.tokens)
         self.inflight = inflight or Inflight(limits)
@@ -152,7 +152,7 @@ class Handler:
         if paths.not_found_is_plain(self._registry.table, info):
             refuse_aggregated(self._registry.store, info)
             return plain_not_found()
-        call = Call(request, info, query, user, paths.resolve(self._registry.table, info))
+        call = RequestContext(request, info, query, user, paths.resolve(self._registry.table, info))
         about.info = info
         old = deprecation(call.row)
         told = [] if old is None else [old]
@@ -162,8 +162,8 @@ class Handler:
             demand_creation(self._registry, call)
             response = await self._chain(call, accept)
         except ApiError as error:
-            if call.info.verb not in READING and not isinstance(error, Unavailable):
-                await self._registry.store.kept(self._registry.store.revision)
+            if call.info.verb not in READING and not isinstance(error, StoreUnavailableError):
+                await self._registry.store.wait_until_durable(self._registry.store.revision)
             error.headers = (*error.headers, *map(warning, dict.fromkeys((*told, *call.warnings, *error.warnings))))
             raise
         if (told or call.stale) and not response.prepared:
@@ -171,7 +171,7 @@ class Handler:
                 response.headers.add(*warning(text))
         return response
 
-    async def _work(self, call: Call, accept: str) -> web.StreamResponse:
+    async def _work(self, call: RequestContext, accept: str) -> web.StreamResponse:
         """Run the verb and wait until its result is durable. Repeat a read that saw a rolled-back write."""
         while True:
             try:

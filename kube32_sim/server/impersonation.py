@@ -32,7 +32,7 @@ def wanted(headers: CIMultiDictProxy[str]) -> bool:
     return any(name[:12].lower() == "impersonate-" for name in headers)
 
 
-class Wanted(NamedTuple):
+class ImpersonatedUser(NamedTuple):
     """Whom somebody wants to act as.  account: namespace and name where it is a ServiceAccount.  node: where one."""
 
     user: User
@@ -65,7 +65,7 @@ def impersonated(user: User, headers: CIMultiDictProxy[str], authorizer: Authori
     return replace(whom.user, groups=_with_known(whom.user.name, groups))
 
 
-def _wanted(headers: CIMultiDictProxy[str]) -> Wanted:
+def _wanted(headers: CIMultiDictProxy[str]) -> ImpersonatedUser:
     name = _text(headers.get("Impersonate-User", ""))
     if not name:
         raise errors.bad_request("impersonating a group, a uid or extra fields needs Impersonate-User beside them")
@@ -77,7 +77,7 @@ def _wanted(headers: CIMultiDictProxy[str]) -> Wanted:
     node = name.removeprefix(NODE) if name.startswith(NODE) else ""
     if node and dns1123_subdomain(node, prefix=False):
         node = ""
-    return Wanted(User(name, _text(headers.get("Impersonate-Uid", "")), groups, extra), _account(name), node)
+    return ImpersonatedUser(User(name, _text(headers.get("Impersonate-Uid", "")), groups, extra), _account(name), node)
 
 
 def _text(header: str) -> str:
@@ -85,12 +85,12 @@ def _text(header: str) -> str:
     return header.encode("utf-8", "surrogateescape").decode("utf-8", "replace")
 
 
-def _mode_for(user: User, whom: Wanted, authorizer: Authorizer, asked: Attributes) -> str:
+def _mode_for(user: User, whom: ImpersonatedUser, authorizer: Authorizer, asked: Attributes) -> str:
     """The first mode of constrained impersonation that allows it; "" for none."""
     return next((mode for mode in _modes(user, whom) if _constrained(user, whom, authorizer, asked, mode)), "")
 
 
-def _modes(user: User, whom: Wanted) -> Iterator[str]:
+def _modes(user: User, whom: ImpersonatedUser) -> Iterator[str]:
     if whom.node:
         if whom.only_name:
             if _account(user.name) and list(user.extra.get(NODE_NAME, ())) == [whom.node]:
@@ -103,7 +103,7 @@ def _modes(user: User, whom: Wanted) -> Iterator[str]:
         yield "user-info"
 
 
-def _constrained(user: User, whom: Wanted, authorizer: Authorizer, asked: Attributes, mode: str) -> bool:
+def _constrained(user: User, whom: ImpersonatedUser, authorizer: Authorizer, asked: Attributes, mode: str) -> bool:
     verb = f"impersonate-on:{mode}:{asked.verb}"
     if not authorizer.decide(user, asked._replace(verb=verb)).allowed:
         return False
@@ -120,7 +120,7 @@ def _account(name: str) -> tuple[str, str] | None:
     return (namespace, account) if whole else None
 
 
-def _asked_for(whom: Wanted, verb: str, group: str) -> Iterator[Attributes]:
+def _asked_for(whom: ImpersonatedUser, verb: str, group: str) -> Iterator[Attributes]:
     """group: of users, groups and accounts.  Nodes are users where the group is the core one, as they ever were."""
     user = whom.user
     if whom.account is not None:

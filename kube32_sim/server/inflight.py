@@ -22,12 +22,12 @@ from kube32_sim.api.paths import Query
 from kube32_sim.durations import parse_duration
 from kube32_sim.limits import Limits
 from kube32_sim.option_fields import flag
-from kube32_sim.server.call import Call
+from kube32_sim.server.call import RequestContext
 from kube32_sim.server.incoming import read_body
-from kube32_sim.server.turns import Turns
+from kube32_sim.server.turns import WriteThrottle
 from kube32_sim.server.verbs import READING
 
-Work = Callable[[Call, str], Awaitable[web.StreamResponse]]
+Work = Callable[[RequestContext, str], Awaitable[web.StreamResponse]]
 QUEUE = 25
 """As many requests may wait for a seat for each seat that there is: connections are the scarcer thing."""
 SHARE = 4
@@ -196,14 +196,14 @@ class Inflight:
         self.reads = Seats(limits.max_requests_inflight, patience, flag("max_requests_inflight"))
         self.writes = Seats(limits.max_mutating_requests_inflight, patience, flag("max_mutating_requests_inflight"))
         self.deadlines = Deadlines(limits.request_timeout)
-        self.turns = Turns()
+        self.turns = WriteThrottle()
         self.bodies = Bodies(limits.max_request_body_bytes)
 
     def seated(self) -> Mapping[str, int]:
         """How many requests are worked on, by kind as metrics name it."""
         return {"mutating": self.writes.taken, "readOnly": self.reads.taken}
 
-    async def run(self, call: Call, accept: str, work: Work) -> web.StreamResponse:
+    async def run(self, call: RequestContext, accept: str, work: Work) -> web.StreamResponse:
         """Have a request worked on in its turn and its time; raises ApiError 429 or 504, and what the work raises."""
         if (call.info.verb == "get" and not call.query) or lasts(call):  # one object is answered at once
             return await work(call, accept)
@@ -231,7 +231,7 @@ class Inflight:
             if seated:
                 seats.leave()
 
-    def _deadline(self, call: Call) -> Deadline:
+    def _deadline(self, call: RequestContext) -> Deadline:
         seconds = asked_timeout(call.query) if "timeout" in call.query else 0.0
         if 0 < seconds < NO_TIME:
             raise errors.timeout()
@@ -253,7 +253,7 @@ def asked_timeout(query: Query) -> float:
     raise errors.bad_request(f"invalid timeout specified in the request URL - time: {why} {errors.go_value(text)}")
 
 
-def lasts(call: Call) -> bool:
+def lasts(call: RequestContext) -> bool:
     """Whether a request may take as long as it likes."""
     info = call.info
     if info.verb == "watch" or info.subresource == "log":

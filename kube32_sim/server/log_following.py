@@ -10,16 +10,16 @@ from collections.abc import Sequence
 
 from aiohttp import HttpVersion11, web
 
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.logs import Log, Run, current_run
 from kube32_sim.server.documents import TEXT
 from kube32_sim.server.streaming import Streams
 from kube32_sim.storage.objects import StoredObject
-from kube32_sim.storage.watching import Hub, Objects, Selection
+from kube32_sim.storage.watching import Objects, Selection, WatchBroadcaster
 
 
 class LogStream:
-    def __init__(self, request: web.BaseRequest, asked: Asked, log: Log, run: Run) -> None:
+    def __init__(self, request: web.BaseRequest, asked: WriteRequest, log: Log, run: Run) -> None:
         self._request = request
         self._asked = asked
         self.storage = asked.row.storage
@@ -28,7 +28,7 @@ class LogStream:
         self._sent = False
         self._done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
-    async def run(self, hub: Hub, streams: Streams) -> web.StreamResponse:
+    async def run(self, hub: WatchBroadcaster, streams: Streams) -> web.StreamResponse:
         """Answer to the end.  Call it in the same turn in which the log was read, so that no end is missed."""
         selection = Selection(namespace=self._asked.namespace, name=self._asked.name)
         member = hub.join(self._asked.row.storage, selection, Objects(), self._look, self.end)

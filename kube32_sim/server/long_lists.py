@@ -17,12 +17,12 @@ from multidict import CIMultiDict
 
 from kube32_sim.api.media import Accepted
 from kube32_sim.api.resources import ResourceType
-from kube32_sim.clock import turn
+from kube32_sim.clock import yield_to_loop
 from kube32_sim.registry.reading import Page
 from kube32_sim.server import encodings
 from kube32_sim.server.answers import answer, compressing, takes_gzip, wants_pretty
 from kube32_sim.server.encodings import Listing
-from kube32_sim.server.forms import Form, JsonForm, listing
+from kube32_sim.server.forms import JsonFormat, ResponseFormat, listing
 
 LONG = 1 << 20
 """Lists of objects of at least this many bytes are sent in pieces."""
@@ -55,13 +55,13 @@ async def send_list(
     request: web.BaseRequest,
     headers: CIMultiDict[str],
     accepted: Accepted,
-    form: Form,
+    form: ResponseFormat,
     row: ResourceType,
     page: Page,
 ) -> web.StreamResponse:
     """The answer to a list: already sent where it is long.  headers: for those."""
     pretty = accepted.encoding == "json" and wants_pretty(request)
-    if isinstance(form, JsonForm) and accepted.encoding == "json":
+    if isinstance(form, JsonFormat) and accepted.encoding == "json":
         parts = form.parts(row, page)
         if size(parts) < LONG:
             return answer(b",".join(parts))
@@ -81,7 +81,7 @@ async def _send_plain(
     await response.prepare(request)
     for piece in pieces(parts):
         await response.write(piece)
-        await turn()
+        await yield_to_loop()
     await response.write_eof()
     return response
 
@@ -113,7 +113,7 @@ async def _gathered(made: Iterator[bytes]) -> AsyncIterator[bytes]:
         if gathered >= SMALL_PIECE:
             yield b"".join(waiting)
             waiting, gathered = [], 0
-            await turn()
+            await yield_to_loop()
     if waiting:
         yield b"".join(waiting)
 
@@ -128,5 +128,5 @@ async def _protobuf(made: Listing) -> AsyncIterator[bytes]:
     yield before
     for piece in items:
         yield piece
-        await turn()
+        await yield_to_loop()
     yield after

@@ -11,12 +11,14 @@ from kube32_sim.api import bodies, jsontext, media, strictness
 from kube32_sim.api.errors import ApiError
 from kube32_sim.api.own import GROUP
 from kube32_sim.recording.audit import METHODS, Entry
-from kube32_sim.recording.tape import Tape
-from kube32_sim.server.call import Call
+from kube32_sim.recording.tape import RecordingBuffer
+from kube32_sim.server.call import RequestContext
 from kube32_sim.server.incoming import told
 
 
-async def record(tape: Tape, call: Call, code: int, answer: object, now: float, revision: int) -> None:
+async def record(
+    tape: RecordingBuffer, call: RequestContext, code: int, answer: object, now: float, revision: int
+) -> None:
     """Note a write that was answered.  What is about the simulator itself (group `sim.kube32.io`) is no part of it."""
     info = call.info
     if info.verb not in METHODS or info.group == GROUP or not call.row.stored:
@@ -38,7 +40,7 @@ async def record(tape: Tape, call: Call, code: int, answer: object, now: float, 
     )
 
 
-async def _body(call: Call) -> tuple[Any, str]:
+async def _body(call: RequestContext) -> tuple[Any, str]:
     """(the body as JSON has it, how it was meant): it was read before, so it is at hand."""
     data = await call.request.read()
     if not data:

@@ -17,7 +17,7 @@ QUIET_SECONDS = 60.0
 """How long nothing more is said of the same thing, in real time."""
 
 
-class Seldom:
+class LogRateLimiter:
     """Says whether something may be told again, and counts what was not told meanwhile."""
 
     def __init__(self) -> None:
@@ -38,12 +38,12 @@ class Seldom:
         return self._untold.pop(what, 0)
 
 
-class Refusals:
+class RejectionCounter:
     """Of one server.  counts: how many by status code."""
 
     def __init__(self) -> None:
         self.counts: Counter[int] = Counter()
-        self._seldom = Seldom()
+        self._seldom = LogRateLimiter()
 
     def note(self, error: ApiError) -> None:
         """Take notice of an answer, if it is for a bound."""

@@ -18,16 +18,16 @@ from aiohttp import HttpVersion11, web
 
 from kube32_sim.api import errors
 from kube32_sim.api.resources import ResourceType
-from kube32_sim.clock import RealClock, turn
-from kube32_sim.limits import DEFAULTS, Limits
+from kube32_sim.clock import RealClock, yield_to_loop
+from kube32_sim.limits import DEFAULT_LIMITS, Limits
 from kube32_sim.option_fields import flag
 from kube32_sim.registry.reading import list_page
 from kube32_sim.registry.registry import Registry
-from kube32_sim.server.forms import Form, frames_of
-from kube32_sim.server.refusals import Refusals
-from kube32_sim.storage.interface import Compacted, Storage
+from kube32_sim.server.forms import ResponseFormat, frames_of
+from kube32_sim.server.refusals import RejectionCounter
+from kube32_sim.storage.interface import CompactedError, Storage
 from kube32_sim.storage.objects import StoredObject
-from kube32_sim.storage.watching import Hub, Member, Selection
+from kube32_sim.storage.watching import Selection, WatchBroadcaster, Watcher
 
 BATCH_BYTES = 256 << 10
 """Past events are sent in pieces of about this size, waiting for the reader in between."""
@@ -71,8 +71,8 @@ class Closable(Protocol):
 class Streams:
     """All open watches and followed logs of a server: closing it ends them."""
 
-    def __init__(self, limits: Limits = DEFAULTS, refusals: Refusals | None = None) -> None:
-        self.refusals = refusals or Refusals()
+    def __init__(self, limits: Limits = DEFAULT_LIMITS, refusals: RejectionCounter | None = None) -> None:
+        self.refusals = refusals or RejectionCounter()
         self._open: set[Closable] = set()
         self._patience = RealClock()  # of the clients, whatever time it is in here
         self._limits = limits
@@ -159,10 +159,10 @@ class Stream:
         self,
         request: web.BaseRequest,
         registry: Registry,
-        hub: Hub,
+        hub: WatchBroadcaster,
         row: ResourceType,
         selection: Selection,
-        form: Form,
+        form: ResponseFormat,
         options: WatchOptions,
         protobuf: bool = False,
     ) -> None:
@@ -175,7 +175,7 @@ class Stream:
         self._frames = frames_of(row, form, request.version >= HttpVersion11, protobuf)
         self._options = options
         self._done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._member: Member | None = None
+        self._member: Watcher | None = None
         self._patience = RealClock()  # of the client, which asks to be told within its own time
         self._timers: list[Callable[[], None]] = []
         self._live = False
@@ -214,7 +214,7 @@ class Stream:
         if transport is not None and (not self._live or _behind(transport)):
             transport.abort()
 
-    def expired(self, error: Compacted) -> bytes:
+    def expired(self, error: CompactedError) -> bytes:
         """What a watch from before the kept history is told, in its stream."""
         return self._frames.frame("ERROR", orjson.dumps(errors.too_old(error.requested, error.oldest).status()))
 
@@ -241,7 +241,7 @@ class Stream:
             size += len(data)
             if size >= BATCH_BYTES:
                 await self._write(response, b"".join(waiting))
-                await turn()  # a quick reader does not keep us waiting
+                await yield_to_loop()  # a quick reader does not keep us waiting
                 waiting, size = [], 0
         if self._options.initial_end:
             waiting.append(self._bookmark(self._start, {INITIAL_END: "true"}))

@@ -18,7 +18,7 @@ from typing import Any
 from aiohttp import web
 
 from kube32_sim.hosts import bracketed
-from kube32_sim.server.refusals import Seldom
+from kube32_sim.server.refusals import LogRateLimiter
 
 log = logging.getLogger(__name__)
 
@@ -38,7 +38,7 @@ class TlsSite(web.TCPSite):
     def __init__(self, runner: web.ServerRunner, host: str, port: int, context: ssl.SSLContext, backlog: int) -> None:
         super().__init__(runner, host, port, backlog=backlog, reuse_address=True)
         self._context = context
-        self._seldom = Seldom()
+        self._seldom = LogRateLimiter()
         self._beginning: set[asyncio.Task[None]] = set()
         self._factory: Any = runner.server
 

@@ -14,7 +14,7 @@ EACH = 8
 """Writes that begin in one turn: some two milliseconds."""
 
 
-class Turns:
+class WriteThrottle:
     def __init__(self, each: int = EACH) -> None:
         self._each = each
         self._left = each

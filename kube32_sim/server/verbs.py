@@ -21,36 +21,38 @@ from kube32_sim.api.media import Accepted
 from kube32_sim.api.resources import ResourceType, Subresource
 from kube32_sim.api.strictness import STRICT
 from kube32_sim.registry import connections, logs, subresources
-from kube32_sim.registry.asked import Result
+from kube32_sim.registry.asked import WriteResult
 from kube32_sim.registry.deletion import success
 from kube32_sim.registry.reading import list_page, select
 from kube32_sim.registry.registry import Registry
 from kube32_sim.registry.tokens import Tokens
 from kube32_sim.server import virtual
 from kube32_sim.server.answers import JSON_HEADERS, Ready, answer
-from kube32_sim.server.call import Call
+from kube32_sim.server.call import RequestContext
 from kube32_sim.server.documents import TEXT
-from kube32_sim.server.forms import Form, JsonForm, MetadataForm, Shapes, TableForm
+from kube32_sim.server.forms import JsonFormat, MetadataFormat, ResponseFormat, Shapes, TableFormat
 from kube32_sim.server.incoming import read_body
 from kube32_sim.server.log_following import LogStream
 from kube32_sim.server.long_lists import send_list
 from kube32_sim.server.streaming import Stream, Streams, WatchOptions
-from kube32_sim.storage.interface import Compacted, JsonObject, Unavailable
-from kube32_sim.storage.watching import Hub
+from kube32_sim.storage.interface import CompactedError, JsonObject, StoreUnavailableError
+from kube32_sim.storage.watching import WatchBroadcaster
 
 READING = frozenset(("get", "list", "watch"))
 
 
 class Verbs:
-    def __init__(self, registry: Registry, hub: Hub, streams: Streams, tokens: Tokens | None = None) -> None:
+    def __init__(
+        self, registry: Registry, hub: WatchBroadcaster, streams: Streams, tokens: Tokens | None = None
+    ) -> None:
         """tokens: by which callers are known, for who asks whose one is."""
         self._registry = registry
         self._tokens = tokens or Tokens(None, registry.clock.now, registry.lookup, registry.signing_key)
         self._hub = hub
         self._shapes = Shapes(registry.table)
-        self._json = JsonForm(self._shapes)
+        self._json = JsonFormat(self._shapes)
         self.streams = streams
-        self._verbs: dict[str, Callable[[Call], Awaitable[web.StreamResponse]]] = {
+        self._verbs: dict[str, Callable[[RequestContext], Awaitable[web.StreamResponse]]] = {
             "get": self._get,
             "list": self._list,
             "watch": self._watch,
@@ -61,8 +63,8 @@ class Verbs:
             "deletecollection": self._delete_collection,
         }
 
-    async def __call__(self, call: Call, accept: str) -> web.StreamResponse:
-        await self._registry.clock.rested()
+    async def __call__(self, call: RequestContext, accept: str) -> web.StreamResponse:
+        await self._registry.clock.wait_until_idle()
         if call.subresource is not None:
             return await self._subresource(call, accept)
         verb = call.info.verb
@@ -71,7 +73,7 @@ class Verbs:
         call.accepted = media.negotiate(accept, call.row, watch=verb == "watch", collection=verb == "list")
         return await self._verbs[verb](call)
 
-    async def kept(self, call: Call, response: web.StreamResponse) -> bool:
+    async def kept(self, call: RequestContext, response: web.StreamResponse) -> bool:
         """Wait until everything that an answer tells of is kept for good.
 
         False where a read has to be repeated, because it told of what was undone; raises Unavailable for a write.
@@ -81,26 +83,26 @@ class Verbs:
         seen = call.seen or self._registry.store.revision
         if call.info.verb in READING:
             return await self._is_kept(seen)
-        await self._registry.store.kept(seen)
+        await self._registry.store.wait_until_durable(seen)
         return True
 
-    async def refusal_kept(self, call: Call, error: ApiError) -> bool:
+    async def refusal_kept(self, call: RequestContext, error: ApiError) -> bool:
         """The same of a refusal: False where what there was or was not for a read is otherwise now."""
-        if call.info.verb not in READING or isinstance(error, Unavailable):
+        if call.info.verb not in READING or isinstance(error, StoreUnavailableError):
             return True
         return await self._is_kept(self._registry.store.revision)
 
     async def _is_kept(self, revision: int) -> bool:
         """Wait until it is; False where it was undone."""
         try:
-            await self._registry.store.kept(revision)
-        except Unavailable:
+            await self._registry.store.wait_until_durable(revision)
+        except StoreUnavailableError:
             return False
         return True
 
     # forms
 
-    def _form(self, call: Call, *, is_list: bool) -> Form:
+    def _form(self, call: RequestContext, *, is_list: bool) -> ResponseFormat:
         accepted = call.accepted
         if accepted.form == "object":
             return self._json
@@ -108,16 +110,16 @@ class Verbs:
             from kube32_sim.api.tables import parse_include
 
             include = parse_include((call.query.get("includeObject") or ("",))[0])
-            return TableForm(self._shapes, self._registry.clock, include, accepted.version)
+            return TableFormat(self._shapes, self._registry.clock, include, accepted.version)
         media.check_form(accepted, call.row, is_list=is_list)
-        return MetadataForm(accepted.version)
+        return MetadataFormat(accepted.version)
 
     def _encoded(
         self, accepted: Accepted, body: bytes, status: int = 200, warnings: Sequence[str] = ()
     ) -> web.Response:
         return answer(body, status, accepted.content_type, warnings)
 
-    def _result(self, call: Call, result: Result) -> web.Response:
+    def _result(self, call: RequestContext, result: WriteResult) -> web.Response:
         form = self._form(call, is_list=False)
         status = 201 if result.created else 200
         if result.stored is not None:
@@ -126,7 +128,9 @@ class Verbs:
             body = form.unstored(call.row, result.object())
         return self._encoded(call.accepted, body, status, list(dict.fromkeys(result.warnings)))
 
-    def _plain(self, call: Call, obj: JsonObject, status: int = 200, warnings: Sequence[str] = ()) -> web.Response:
+    def _plain(
+        self, call: RequestContext, obj: JsonObject, status: int = 200, warnings: Sequence[str] = ()
+    ) -> web.Response:
         """An answer that is not an object of the call's type; a Status has no other form than its own."""
         if call.accepted.form == "object" or obj["kind"] == "Status":
             return self._encoded(call.accepted, orjson.dumps(obj), status, warnings)
@@ -140,7 +144,7 @@ class Verbs:
         if version is not None and not await self._registry.store.reached(version):
             raise errors.timeout_rv_too_large(version, self._registry.store.revision)
 
-    async def _get(self, call: Call) -> web.StreamResponse:
+    async def _get(self, call: RequestContext) -> web.StreamResponse:
         await self._refuse_future(options.get_options(call.query))
         form = self._form(call, is_list=False)
         call.stale = await self._registry.bring_up_to_date(call.row)
@@ -151,7 +155,7 @@ class Verbs:
             return web.Response(body=body, headers=CIMultiDict(JSON_HEADERS))
         return self._encoded(call.accepted, body)
 
-    async def _list(self, call: Call) -> web.StreamResponse:
+    async def _list(self, call: RequestContext) -> web.StreamResponse:
         wanted = options.list_options(call.query, call.row)
         form = self._form(call, is_list=True)
         version = wanted.resource_version
@@ -175,7 +179,7 @@ class Verbs:
             return await self._list(call)
         return await send_list(call.request, call.headers_sent_at_once(), call.accepted, form, call.row, page)
 
-    async def _watch(self, call: Call) -> web.StreamResponse:
+    async def _watch(self, call: RequestContext) -> web.StreamResponse:
         name = call.info.name
         wanted = options.list_options(call.query, call.row, watch=True, name=name)
         form = self._form(call, is_list=False)
@@ -201,13 +205,15 @@ class Verbs:
             response.enable_chunked_encoding()
         try:
             await stream.run(response, self.streams)
-        except Compacted as error:
+        except CompactedError as error:
             return Ready(body=stream.expired(error), headers=call.stream_headers)
         return response
 
     # writing
 
-    async def _body(self, call: Call, validation: str, row: ResourceType | None = None) -> tuple[JsonObject, list[str]]:
+    async def _body(
+        self, call: RequestContext, validation: str, row: ResourceType | None = None
+    ) -> tuple[JsonObject, list[str]]:
         data = await read_body(call.request)
         kind = media.body_media(call.request.headers.get("Content-Type", ""), protobuf=not call.row.names_in_list)
         if not call.row.stored and "update" in call.row.verbs:
@@ -216,7 +222,7 @@ class Verbs:
         call.warnings.extend(warnings)
         return obj, warnings
 
-    async def _create(self, call: Call) -> web.StreamResponse:
+    async def _create(self, call: RequestContext) -> web.StreamResponse:
         wanted = options.create_options(call.query)
         obj, warnings = await self._body(call, wanted.field_validation)
         if not call.row.stored and "get" in call.row.verbs:
@@ -228,7 +234,7 @@ class Verbs:
         result = await self._registry.create(call.asked(wanted), self._shapes.stored(call.row, obj))
         return self._result(call, replace(result, warnings=[*warnings, *result.warnings]))
 
-    async def _update(self, call: Call) -> web.StreamResponse:
+    async def _update(self, call: RequestContext) -> web.StreamResponse:
         wanted = options.update_options(call.query)
         obj, warnings = await self._body(call, wanted.field_validation)
         if not call.row.stored:
@@ -236,7 +242,7 @@ class Verbs:
         result = await self._registry.update(call.asked(wanted), self._shapes.stored(call.row, obj))
         return self._result(call, replace(result, warnings=[*warnings, *result.warnings]))
 
-    async def _patch(self, call: Call) -> web.StreamResponse:
+    async def _patch(self, call: RequestContext) -> web.StreamResponse:
         patcher, wanted = await self._patcher(call, call.row)
         if not call.row.stored:
             return await self._patch_own(call, patcher, wanted)
@@ -259,7 +265,7 @@ class Verbs:
         return self._result(call, replace(result, warnings=[*warnings, *told]))
 
     async def _patch_own(
-        self, call: Call, patcher: bodies.Patcher | Configuration, wanted: options.WriteOptions
+        self, call: RequestContext, patcher: bodies.Patcher | Configuration, wanted: options.WriteOptions
     ) -> web.StreamResponse:
         if isinstance(patcher, Configuration):
             raise errors.unsupported_media_type(f"server-side apply of {call.row.plural} is not supported: use PUT")
@@ -268,7 +274,7 @@ class Verbs:
         return self._plain(call, await self._registry.own.update(asked, obj), 200, warnings)
 
     async def _patcher(
-        self, call: Call, row: ResourceType
+        self, call: RequestContext, row: ResourceType
     ) -> tuple[bodies.Patcher | Configuration, options.WriteOptions]:
         data = await read_body(call.request)
         patcher = bodies.patcher(data, call.request.headers.get("Content-Type", ""), row)
@@ -277,14 +283,14 @@ class Verbs:
         wanted = options.patch_options(call.query, apply=True)
         return Configuration(data, row, wanted.field_validation), wanted
 
-    async def _delete_options(self, call: Call) -> options.DeleteOptions:
+    async def _delete_options(self, call: RequestContext) -> options.DeleteOptions:
         data = await read_body(call.request)
         if not data:
             return options.delete_options(call.query)
         kind = media.body_media(call.request.headers.get("Content-Type", ""))
         return options.delete_options(call.query, bodies.decode_plain(data, kind))
 
-    async def _delete(self, call: Call) -> web.StreamResponse:
+    async def _delete(self, call: RequestContext) -> web.StreamResponse:
         wanted = await self._delete_options(call)
         call.warnings.extend(self._registry.deletion_warnings(call.row, wanted))  # Also sent if the delete fails.
         doing = self._registry if call.row.stored else self._registry.own
@@ -293,7 +299,7 @@ class Verbs:
             return self._result(call, result)
         return self._plain(call, success(call.row, call.info.name, result.object()), 200, result.warnings)
 
-    async def _delete_collection(self, call: Call) -> web.StreamResponse:
+    async def _delete_collection(self, call: RequestContext) -> web.StreamResponse:
         selected = options.list_options(call.query, call.row)
         wanted = await self._delete_options(call)
         form = self._form(call, is_list=True)
@@ -307,7 +313,7 @@ class Verbs:
 
     # subresources
 
-    async def _subresource(self, call: Call, accept: str) -> web.StreamResponse:
+    async def _subresource(self, call: RequestContext, accept: str) -> web.StreamResponse:
         name, verb = call.info.subresource, call.info.verb
         if name == "log":
             media.check_log(accept)
@@ -323,7 +329,7 @@ class Verbs:
             return await self._post_subresource(call, call.subresource)
         return await self._verbs[verb](call)
 
-    async def _log(self, call: Call) -> web.StreamResponse:
+    async def _log(self, call: RequestContext) -> web.StreamResponse:
         wanted = options.log_options(call.query, call.info.name)
         log = logs.read(self._registry, call.asked(), wanted)
         if log is None:
@@ -333,14 +339,14 @@ class Verbs:
             return await LogStream(call.request, call.asked(), log, log.run).run(self._hub, self.streams)
         return answer(log.body, 200, TEXT)
 
-    async def _post_subresource(self, call: Call, sub: Subresource) -> web.StreamResponse:
+    async def _post_subresource(self, call: RequestContext, sub: Subresource) -> web.StreamResponse:
         wanted = options.create_options(call.query)
         row = bodies.expected_of(call.row, sub, await read_body(call.request))
         body, warnings = await self._body(call, wanted.field_validation, row)
         obj = await subresources.create(self._registry, call.asked(wanted), body)
         return self._plain(call, obj, 201, warnings)
 
-    async def _scale(self, call: Call) -> web.StreamResponse:
+    async def _scale(self, call: RequestContext) -> web.StreamResponse:
         sub = call.subresource
         if sub is None:
             raise errors.path_not_found()

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from kube32_sim.api import reviews
 from kube32_sim.api.users import User
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.binding import bind_named
 from kube32_sim.registry.identity import fit_namespace
 from kube32_sim.registry.registry import Registry
@@ -15,7 +15,7 @@ from kube32_sim.registry.tokens import Tokens
 from kube32_sim.storage.interface import JsonObject
 
 
-async def answer(registry: Registry, asked: Asked, obj: JsonObject, user: User, tokens: Tokens) -> JsonObject:
+async def answer(registry: Registry, asked: WriteRequest, obj: JsonObject, user: User, tokens: Tokens) -> JsonObject:
     """The answer to a POST, with apiVersion and kind.  tokens: by which callers are known."""
     if asked.row.kind == "Binding":
         return await bind_named(registry, asked, obj)
@@ -23,5 +23,5 @@ async def answer(registry: Registry, asked: Asked, obj: JsonObject, user: User, 
     if answering is not None:
         return await answering(asked, obj)
     fit_namespace(asked, obj.setdefault("metadata", {}))
-    asking = reviews.Asking(user, registry.clock.timestamp(), registry.authorizer, tokens)
+    asking = reviews.ReviewContext(user, registry.clock.timestamp(), registry.authorizer, tokens)
     return reviews.review(asked.row, obj, asking)

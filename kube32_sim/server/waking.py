@@ -12,19 +12,19 @@ from kube32_sim.api import errors
 from kube32_sim.api.errors import ApiError
 from kube32_sim.server.answers import answer, status_body
 from kube32_sim.server.handler import Handler
-from kube32_sim.server.refusals import Refusals
+from kube32_sim.server.refusals import RejectionCounter
 from kube32_sim.server.streaming import Streams
 
 log = logging.getLogger(__name__)
 
 
-class Waking:
+class LazyHandler:
     """Stands for a `Handler`.  wake: awaited with every request before the handler is there, and hands it to `use`."""
 
     wake: Callable[[], Awaitable[object]]
 
     def __init__(self) -> None:
-        self.refusals = Refusals()
+        self.refusals = RejectionCounter()
         self._handler: Handler | None = None
 
     @property

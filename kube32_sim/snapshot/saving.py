@@ -11,7 +11,7 @@ from typing import Any, Protocol
 
 from kube32_sim.api import own
 from kube32_sim.api.errors import ApiError
-from kube32_sim.client import CLOCKS, Resource, Unreachable
+from kube32_sim.client import CLOCKS, Resource, UnreachableError
 from kube32_sim.clock import RealClock, rfc3339
 
 JsonObject = dict[str, Any]
@@ -61,11 +61,11 @@ class Type:
         return f"{self.resource.group}/{self.resource.version}" if self.resource.group else self.resource.version
 
 
-class Expired(Exception):
+class RevisionExpiredError(Exception):
     """The server has forgotten the revision that is being read."""
 
 
-class Saving:
+class SnapshotSaver:
     """One reading of a cluster.  without: types that are left out."""
 
     def __init__(self, client: Asking, without: frozenset[Resource] = frozenset()) -> None:
@@ -78,7 +78,7 @@ class Saving:
         self._warnings = []
         version = (await self._client.ask("GET", "/version")).get("gitVersion")
         if not isinstance(version, str):
-            raise Unreachable("GET /version: the answer says no version, so it is no API server")
+            raise UnreachableError("GET /version: the answer says no version, so it is no API server")
         types = [one for one in await self._types() if one.resource not in self._without]
         for one in types:
             if one.resource in _COMPUTED:
@@ -119,7 +119,7 @@ class Saving:
             return await self._client.ask("GET", one.path, query)
         except ApiError as error:
             if error.code == 410:
-                raise Expired from error
+                raise RevisionExpiredError from error
             raise
 
     # which types there are
@@ -162,10 +162,12 @@ def _order(one: Type) -> int:
     return 100 + last.index(plural) if plural in last else 50
 
 
-async def save(saving: Saving, write: Callable[[JsonObject], None], progress: Callable[[int, int], None]) -> Saved:
+async def save(
+    saving: SnapshotSaver, write: Callable[[JsonObject], None], progress: Callable[[int, int], None]
+) -> Saved:
     """Write the header and every object; answers what was saved.  progress: told (types in all, types done).
 
-    Raises Expired, when a part may have been written; ApiError; Unreachable.
+    Raises RevisionExpiredError, when a part may have been written; ApiError; UnreachableError.
     """
     saved, types, revision = await saving.begin()
     write(saved.header)

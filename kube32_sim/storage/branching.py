@@ -14,7 +14,7 @@ from kube32_sim.storage.interface import JsonObject, Storage
 from kube32_sim.storage.memory import Bucket, MemoryStore
 
 
-class BranchedStore(MemoryStore):
+class ClonedStore(MemoryStore):
     """Made by `branched`.  Its listeners are its own, and so is the room for decoded objects."""
 
     def __init__(self, table: ResourceTable, clock: Clock) -> None:
@@ -47,12 +47,12 @@ class BranchedStore(MemoryStore):
         super().retype(storage, row, change)
 
 
-def branched(store: MemoryStore, table: ResourceTable, clock: Clock) -> BranchedStore:
+def branched(store: MemoryStore, table: ResourceTable, clock: Clock) -> ClonedStore:
     """What a store holds now, at once: no turn of anybody else comes between.
 
     table: of the branch, for types come and go on either side.  clock: as late as that of the store.
     """
-    made = BranchedStore(table, clock)
+    made = ClonedStore(table, clock)
     made.take(store, table)
     return made
 

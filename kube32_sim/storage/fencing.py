@@ -3,7 +3,7 @@
 A store that several processes share keeps beside its objects the term of the present leader: any text that is another
 one each time (say, the holder's identity and a number that rises).  Who takes the lead writes its Lease `taking` the
 term: Lease and term are stored in one transaction, or neither is.  What a leader writes, it writes `leading` under its
-term: such a write is stored only if that term is still the present one in that moment; otherwise it raises `Deposed`.
+term: such a write is stored only if that term is still the present one in that moment; otherwise it raises `LeadershipLostError`.
 
 Both hold for everything awaited within them, and for tasks started within them, which copy the context.  Stores that
 belong to one process do not look.
@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 
-from kube32_sim.storage.interface import Unavailable
+from kube32_sim.storage.interface import StoreUnavailableError
 
 LEADING: ContextVar[str] = ContextVar("leading", default="")
 """The term under which is written; "": under none, nothing is asked of the write."""
@@ -23,7 +23,7 @@ TAKING: ContextVar[str] = ContextVar("taking", default="")
 """The term that begins with the next write."""
 
 
-class Deposed(Unavailable):
+class LeadershipLostError(StoreUnavailableError):
     """Another has taken the lead since; nothing was written."""
 
     def __init__(self, term: str) -> None:

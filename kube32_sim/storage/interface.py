@@ -21,22 +21,22 @@ from kube32_sim.api.errors import ApiError
 
 if TYPE_CHECKING:
     from kube32_sim.api.resources import ResourceType
-    from kube32_sim.storage.objects import Event, Heartbeat, Ready, StoredObject
+    from kube32_sim.storage.objects import EncodedObject, Event, Heartbeat, StoredObject
 
 JsonObject = dict[str, Any]
 Storage = tuple[str, str]
 """(group, plural) of a type, such as ("", "pods")."""
 
 
-class KeyExists(Exception):
+class KeyExistsError(Exception):
     """create: something is stored under that key already."""
 
 
-class KeyMissing(Exception):
+class KeyNotFoundError(Exception):
     """update, delete: nothing is stored under that key."""
 
 
-class Compacted(Exception):
+class CompactedError(Exception):
     """The history asked for is no longer kept.  `oldest`: the oldest revision a watch may start after."""
 
     def __init__(self, requested: int, oldest: int) -> None:
@@ -45,7 +45,7 @@ class Compacted(Exception):
         self.oldest = oldest
 
 
-class Unavailable(ApiError):
+class StoreUnavailableError(ApiError):
     """What is written cannot be kept now, and is not done; the message says why."""
 
     def __init__(self, why: str) -> None:
@@ -56,7 +56,7 @@ class StoreError(Exception):
     """A store that cannot be opened; the message names it, says why and what to do.  Nothing in it was changed."""
 
 
-class Outrun(Exception):
+class TransactionConflictError(Exception):
     """Others have decided on the same things meanwhile: decide anew.  Nothing was written."""
 
 
@@ -64,7 +64,7 @@ class Remove:
     """Returned by an `update` function: the object goes, in the state it was last stored in."""
 
 
-class Pulse(Protocol):
+class HeartbeatWriter(Protocol):
     """Writes the heartbeats of one object, at once and without a word to those who subscribed to changes that matter.
 
     revision: of the object after the last beat.
@@ -178,7 +178,7 @@ class Store(Protocol):
     def trouble(self) -> str:
         """What keeps it from working at the moment; "" while it does."""
 
-    async def kept(self, revision: int) -> None:
+    async def wait_until_durable(self, revision: int) -> None:
         """Wait until everything up to a revision is kept for good; raises Unavailable where that was undone."""
 
     def was_undone(self, revision: int) -> bool:
@@ -201,7 +201,7 @@ class Store(Protocol):
 
     # writes
 
-    def together(self) -> AbstractContextManager[None]:
+    def atomic(self) -> AbstractContextManager[None]:
         """What is written meanwhile is kept for good as a whole or undone, where writes are `deferred`.
 
         Nothing else may have its turn before the end.
@@ -217,16 +217,16 @@ class Store(Protocol):
         """What is written meanwhile rests on nothing, but whoever decides on these without knowing it is outrun."""
 
     async def create(self, storage: Storage, key: str, obj: JsonObject) -> Change:
-        """Raises KeyExists."""
+        """Raises KeyExistsError."""
 
-    async def create_ready(self, storage: Storage, key: str, known: Ready) -> Change:
+    async def create_ready(self, storage: Storage, key: str, known: EncodedObject) -> Change:
         """The same, of an object that is encoded already.  Its values are those of the type's selectable fields."""
 
     async def update(self, storage: Storage, key: str, change: Updater, *, always: bool = False) -> Change:
-        """Raises KeyMissing, and what `change` raises.  always: a write that changes nothing is a new revision too."""
+        """Raises KeyNotFoundError, and what `change` raises.  always: a write that changes nothing is a new revision too."""
 
     async def delete(self, storage: Storage, key: str, check: Callable[[StoredObject], None]) -> Change:
-        """Raises KeyMissing, and what `check` raises."""
+        """Raises KeyNotFoundError, and what `check` raises."""
 
     def retype(self, storage: Storage, row: ResourceType, change: Callable[[JsonObject], JsonObject]) -> None:
         """A type's row is another one now: fields are read anew.
@@ -234,7 +234,7 @@ class Store(Protocol):
         change: what an object is from now on, of a copy of what it was; this is no write, and no revision.
         """
 
-    def pulse(self, storage: Storage, key: str, revision: int, heartbeat: Heartbeat) -> Pulse | None:
+    def pulse(self, storage: Storage, key: str, revision: int, heartbeat: Heartbeat) -> HeartbeatWriter | None:
         """The pulse of an object that is of this revision and tells of its last heartbeat in this way.
 
         None where that is not so, or the store cannot write without waiting: an `update` can always.

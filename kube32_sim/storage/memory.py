@@ -19,17 +19,17 @@ from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.clock import Clock
 from kube32_sim.storage.interface import (
     Change,
-    Compacted,
+    CompactedError,
     JsonObject,
-    KeyExists,
-    KeyMissing,
+    KeyExistsError,
+    KeyNotFoundError,
     Remove,
     Storage,
     Store,
     Updater,
 )
 from kube32_sim.storage.listeners import Listener, Listeners
-from kube32_sim.storage.objects import Decoded, Event, EventType, Heartbeat, Ready, StoredObject
+from kube32_sim.storage.objects import Decoded, EncodedObject, Event, EventType, Heartbeat, StoredObject
 
 TRIM_STRIDE = 16
 """Heartbeats after which the history is looked at."""
@@ -126,7 +126,7 @@ class MemoryStore:
     """See `interface.Store`.
 
     history_events, history_bytes, history_seconds bound the log: beyond any of them the oldest events are forgotten,
-    and a watch that wants to start before them is told `Compacted`.
+    and a watch that wants to start before them is told `CompactedError`.
     """
 
     optimistic = False
@@ -164,7 +164,7 @@ class MemoryStore:
     def trouble(self) -> str:
         return ""
 
-    async def kept(self, revision: int) -> None:
+    async def wait_until_durable(self, revision: int) -> None:
         return
 
     def was_undone(self, revision: int) -> bool:
@@ -185,7 +185,7 @@ class MemoryStore:
     async def close(self) -> None:
         return
 
-    def together(self) -> AbstractContextManager[None]:
+    def atomic(self) -> AbstractContextManager[None]:
         return _APART
 
     def deciding(self, *subjects: str) -> AbstractAsyncContextManager[None]:
@@ -266,7 +266,7 @@ class MemoryStore:
         if revision >= self.revision:
             return {}
         if revision < bucket.oldest:
-            raise Compacted(revision, bucket.oldest)
+            raise CompactedError(revision, bucket.oldest)
         past: dict[str, StoredObject | None] = {}
         for event in reversed(bucket.events):
             if event.revision <= revision:
@@ -277,7 +277,7 @@ class MemoryStore:
     def events_since(self, storage: Storage, revision: int) -> Sequence[Event]:
         bucket = self.bucket(storage)
         if revision < bucket.oldest:
-            raise Compacted(revision, bucket.oldest)
+            raise CompactedError(revision, bucket.oldest)
         found = []
         for event in reversed(bucket.events):
             if event.revision <= revision:
@@ -291,13 +291,13 @@ class MemoryStore:
     async def create(self, storage: Storage, key: str, obj: JsonObject) -> Change:
         bucket = self.bucket(storage)
         if key in bucket.objects:
-            raise KeyExists(key)
+            raise KeyExistsError(key)
         return self._added(bucket, self._new(bucket, key, obj))
 
-    async def create_ready(self, storage: Storage, key: str, known: Ready) -> Change:
+    async def create_ready(self, storage: Storage, key: str, known: EncodedObject) -> Change:
         bucket = self.bucket(storage)
         if key in bucket.objects:
-            raise KeyExists(key)
+            raise KeyExistsError(key)
         stored = StoredObject.of(storage, key, self.last + 1, known, bucket.row.fields, self._decoded)
         self.revision = self.last = stored.revision
         return self._added(bucket, stored)
@@ -312,7 +312,7 @@ class MemoryStore:
         bucket = self.bucket(storage)
         current: StoredObject | None = bucket.objects.get(key)
         if current is None:
-            raise KeyMissing(key)
+            raise KeyNotFoundError(key)
         result = change(current)
         if isinstance(result, Remove):
             return self._remove(bucket, current)
@@ -331,7 +331,7 @@ class MemoryStore:
         bucket = self.bucket(storage)
         current: StoredObject | None = bucket.objects.get(key)
         if current is None:
-            raise KeyMissing(key)
+            raise KeyNotFoundError(key)
         check(current)
         return self._remove(bucket, current)
 
@@ -347,12 +347,12 @@ class MemoryStore:
             self._remember(stored, old)
         self._buckets.tidy(bucket)
 
-    def pulse(self, storage: Storage, key: str, revision: int, heartbeat: Heartbeat) -> MemoryPulse | None:
+    def pulse(self, storage: Storage, key: str, revision: int, heartbeat: Heartbeat) -> MemoryHeartbeatWriter | None:
         bucket = self.bucket(storage)
         current: StoredObject | None = bucket.objects.get(key)
         if current is None or current.revision != revision or not current.tells(heartbeat):
             return None
-        return MemoryPulse(self, bucket, current, heartbeat)
+        return MemoryHeartbeatWriter(self, bucket, current, heartbeat)
 
     def renew(self, bucket: Bucket, stored: StoredObject, previous: StoredObject, text: str) -> Event:
         """Store what only a heartbeat makes another."""
@@ -475,8 +475,8 @@ def same(one: JsonObject, other: JsonObject) -> bool:
     return one == other and orjson.dumps(one, option=_SORTED) == orjson.dumps(other, option=_SORTED)
 
 
-class MemoryPulse:
-    """Writes one object's heartbeats without copying or encoding it. Implements `interface.Pulse`."""
+class MemoryHeartbeatWriter:
+    """Writes one object's heartbeats without copying or encoding it. Implements `interface.HeartbeatWriter`."""
 
     __slots__ = ("_base", "_bucket", "_current", "_store", "_told", "revision")
 

@@ -92,7 +92,7 @@ class Facts(NamedTuple):
     end: int
 
 
-class Ready(NamedTuple):
+class EncodedObject(NamedTuple):
     """An object that is encoded, and what is known of it: ready to be stored under a revision.
 
     content: see `StoredObject.content`; metadata have the order that `ready` gives them.  values: of the selectable
@@ -110,7 +110,7 @@ class Ready(NamedTuple):
 
 def ready(
     obj: JsonObject, labels: dict[str, str], values: tuple[str, ...], encode: Callable[[JsonObject], bytes]
-) -> Ready:
+) -> EncodedObject:
     """Of an object without apiVersion, kind and resourceVersion; its metadata may be put in another order."""
     metadata = obj["metadata"]
     entries = metadata.pop("managedFields", None)
@@ -119,7 +119,7 @@ def ready(
     content = encode(obj if next(iter(obj)) == "metadata" else {"metadata": metadata, **obj})
     owners = tuple([owner["uid"] for owner in metadata.get("ownerReferences") or ()])
     end = _META_START + len(orjson.dumps(metadata))
-    return Ready(content, metadata.get("uid", ""), labels, values, owners, "deletionTimestamp" in metadata, end)
+    return EncodedObject(content, metadata.get("uid", ""), labels, values, owners, "deletionTimestamp" in metadata, end)
 
 
 class StoredObject:
@@ -204,7 +204,7 @@ class StoredObject:
 
     @classmethod
     def of(
-        cls, storage: Storage, key: str, revision: int, known: Ready, paths: tuple[str, ...], cache: Decoded
+        cls, storage: Storage, key: str, revision: int, known: EncodedObject, paths: tuple[str, ...], cache: Decoded
     ) -> StoredObject:
         """As if it were made of the decoded object, which nobody needs.  paths: of the values."""
         made = object.__new__(cls)
@@ -279,9 +279,9 @@ class StoredObject:
         stamp = _stamp(self.raw, self._meta_end)
         return not stamp or self.raw.startswith(_second(heartbeat.text), stamp)
 
-    def beaten(self, revision: int, told: Heartbeat, text: str) -> Beaten:
+    def beaten(self, revision: int, told: Heartbeat, text: str) -> HeartbeatRevision:
         """The content with another text, of the same length, in the place of a heartbeat that it tells of."""
-        other = object.__new__(Beaten)
+        other = object.__new__(HeartbeatRevision)
         other.base, other.told, other.text = self, told, text
         self._share(other, revision)
         return other
@@ -317,7 +317,7 @@ class StoredObject:
         return len(self.raw)
 
 
-class Beaten(StoredObject):
+class HeartbeatRevision(StoredObject):
     """A revision in which only the time of a heartbeat is another than in `base`.
 
     There are very many of them, and hardly one is ever looked at: their bytes are made when somebody asks.
@@ -347,7 +347,7 @@ class Beaten(StoredObject):
     def _meta_end(self) -> int:  # type: ignore[override]
         return self.base._meta_end + len(str(self.revision)) - len(str(self.base.revision))
 
-    def beaten(self, revision: int, told: Heartbeat, text: str) -> Beaten:
+    def beaten(self, revision: int, told: Heartbeat, text: str) -> HeartbeatRevision:
         """From the same base: one heartbeat upon another would make their bytes an ever deeper recursion."""
         if told.field != self.told.field:
             return super().beaten(revision, told, text)

@@ -6,13 +6,13 @@ from typing import Any
 
 from kube32_sim.api.resources import ResourceTable
 from kube32_sim.clock import Clock
-from kube32_sim.limits import DEFAULTS, Limits
+from kube32_sim.limits import DEFAULT_LIMITS, Limits
 from kube32_sim.options import StorePlace
-from kube32_sim.storage.interface import Store, StoreError, Unavailable
+from kube32_sim.storage.interface import Store, StoreError, StoreUnavailableError
 from kube32_sim.storage.memory import MemoryStore
 
 
-async def open_store(place: StorePlace, table: ResourceTable, clock: Clock, limits: Limits = DEFAULTS) -> Store:
+async def open_store(place: StorePlace, table: ResourceTable, clock: Clock, limits: Limits = DEFAULT_LIMITS) -> Store:
     """A store with everything that was kept in it.  A virtual clock goes on from the time that it had reached.
 
     limits: of the history.  Raises StoreError.
@@ -38,7 +38,7 @@ async def open_store(place: StorePlace, table: ResourceTable, clock: Clock, limi
     raise StoreError(f"--store: {place.kind} is not supported")
 
 
-def cannot_start(error: Unavailable, place: StorePlace) -> StoreError:
+def cannot_start(error: StoreUnavailableError, place: StorePlace) -> StoreError:
     """What there is to say of a store that could be opened, but not written as much as a start needs to."""
     if place.kind != "sqlite":
         return StoreError(error.message)

@@ -1,12 +1,12 @@
 """The watch hub: who wants to know of which change, and in which form.
 
-Watchers that ask for the same thing in the same form share one `Group`: a change is matched and encoded once for the
+Watchers that ask for the same thing in the same form share one `WatchGroup`: a change is matched and encoded once for the
 group, and what the group gathered during one turn of the event loop is joined once and handed to each of its members.
 Groups are found by what they ask for (one name, one value of an indexed field, one namespace, everything), so an event
 costs what it concerns, not the number of watchers.
 
 A member first catches up with the past, which who joined for it reads from the store, then goes live
-(`Member.go_live`); what arrives meanwhile waits in its backlog.  Position is taken before the snapshot, in the same
+(`Watcher.go_live`); what arrives meanwhile waits in its backlog.  Position is taken before the snapshot, in the same
 instant, so nothing is lost or doubled.
 """
 
@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from kube32_sim.clock import Gauge
+from kube32_sim.clock import ActiveTaskCounter
 from kube32_sim.storage.interface import Storage, Store
 from kube32_sim.storage.objects import Event, StoredObject
 
@@ -95,7 +95,7 @@ class Selection:
         return ("DELETED", event.gone()) if before else None
 
 
-class Group:
+class WatchGroup:
     """Members that ask for the same thing in the same form.  heartbeats: whether they are told of heartbeats."""
 
     def __init__(self, storage: Storage, selection: Selection, encoder: Encoder, heartbeats: bool) -> None:
@@ -104,7 +104,7 @@ class Group:
         self.encoder = encoder
         self.heartbeats = heartbeats
         self.key = (selection.key, encoder.key, heartbeats)
-        self.members: dict[Member, Any] = {}
+        self.members: dict[Watcher, Any] = {}
         self.pending: list[Any] = []
 
     def frame(self, event: Event, made: dict[Any, Any]) -> Any | None:
@@ -134,7 +134,7 @@ class Group:
             member.cut()
 
 
-class Member:
+class Watcher:
     """One watcher.  `deliver(payload)` is called in the event loop's turn after the change, once live.
 
     limit bounds what may wait while the member catches up, by the len() of payloads (bytes, or how many changes).
@@ -142,7 +142,12 @@ class Member:
     """
 
     def __init__(
-        self, hub: Hub, group: Group, deliver: Callable[[Any], None], overflow: Callable[[], None], limit: int
+        self,
+        hub: WatchBroadcaster,
+        group: WatchGroup,
+        deliver: Callable[[Any], None],
+        overflow: Callable[[], None],
+        limit: int,
     ) -> None:
         self._hub = hub
         self.group = group
@@ -178,20 +183,20 @@ class Member:
 Scope = tuple[str, ...]
 
 
-class Hub:
+class WatchBroadcaster:
     """Groups of one store, and the turn-by-turn delivery of its events."""
 
-    def __init__(self, store: Store, gauge: Gauge, *, kept: bool = False) -> None:
+    def __init__(self, store: Store, gauge: ActiveTaskCounter, *, kept: bool = False) -> None:
         """kept: members are told of what is kept for good only."""
         self._store = store
         self._gauge = gauge
         self._kept = kept
-        self._groups: dict[Storage, dict[Scope, dict[tuple[Any, ...], Group]]] = {}
+        self._groups: dict[Storage, dict[Scope, dict[tuple[Any, ...], WatchGroup]]] = {}
         self._attentive: dict[Storage, int] = {}
         """How many groups of a type want to be told of heartbeats."""
         self._deafen: dict[Storage, Callable[[], None]] = {}
         """How to hear of the heartbeats of a type no more."""
-        self._dirty: dict[Group, None] = {}
+        self._dirty: dict[WatchGroup, None] = {}
         self.told: Counter[Storage] = Counter()
         """Events that were handed over, to each member each, by type."""
         store.subscribe(self._on_event, kept=kept)
@@ -219,7 +224,7 @@ class Hub:
         limit: int = 10_000,
         *,
         heartbeats: bool = True,
-    ) -> Member:
+    ) -> Watcher:
         """Register at the present position: everything appended after this call reaches the member.
 
         heartbeats: heartbeats too (see `Store.pulse`).
@@ -227,15 +232,15 @@ class Hub:
         self.flush()
         scopes = self._groups.setdefault(storage, {})
         groups = scopes.setdefault(self._scope(selection), {})
-        new = Group(storage, selection, encoder, heartbeats)
+        new = WatchGroup(storage, selection, encoder, heartbeats)
         group = groups.setdefault(new.key, new)
         if group is new and heartbeats:
             self._attend(storage, 1)
-        member = Member(self, group, deliver, overflow, limit)
+        member = Watcher(self, group, deliver, overflow, limit)
         group.members[member] = None
         return member
 
-    def leave(self, member: Member) -> None:
+    def leave(self, member: Watcher) -> None:
         group = member.group
         if group.members.pop(member, group) is group or group.members:
             return
@@ -267,7 +272,7 @@ class Hub:
             return ("field", *selection.exact)
         return ("namespace", selection.namespace) if selection.namespace else ("all",)
 
-    def _concerned(self, event: Event) -> Iterator[Group]:
+    def _concerned(self, event: Event) -> Iterator[WatchGroup]:
         scopes = self._groups.get(event.stored.storage)
         if not scopes:
             return

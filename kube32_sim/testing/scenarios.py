@@ -16,7 +16,7 @@ from kube32_sim.scenarios.steps import Scenario
 from kube32_sim.terminal import printable
 
 
-class ScenarioFailed(Exception):
+class ScenarioFailedError(Exception):
     """A step did not go as expected."""
 
     def __init__(self, report: Report) -> None:
@@ -50,10 +50,10 @@ class ScenarioItem(pytest.Item):
     def runtest(self) -> None:
         report = asyncio.run(run(self._scenario))
         if report.failed:
-            raise ScenarioFailed(report)
+            raise ScenarioFailedError(report)
 
     def repr_failure(self, excinfo: pytest.ExceptionInfo[BaseException], style: Any = None) -> Any:
-        if isinstance(excinfo.value, ScenarioFailed):
+        if isinstance(excinfo.value, ScenarioFailedError):
             return "\n".join(excinfo.value.lines())
         return super().repr_failure(excinfo, style)
 

@@ -13,7 +13,7 @@ from rich.table import Table
 from rich.text import Text
 
 from kube32_sim.terminal import format_table, printable
-from kube32_sim.top.picture import MEMORY, PINS, PSRAM, SHOWN, Board, Pending, Picture
+from kube32_sim.top.picture import MEMORY, PINS, PSRAM, SHOWN, Board, ClusterCache, Pending
 
 TITLES = {MEMORY: "HEAP", PSRAM: "PSRAM", PINS: "PINS"}
 KEYS = "q quit   s sort   arrows, page keys scroll"
@@ -56,7 +56,7 @@ def amount(resource: str, value: int) -> str:
 # one table, for pipes and files
 
 
-def plain(picture: Picture, sort: str) -> str:
+def plain(picture: ClusterCache, sort: str) -> str:
     """As kubectl prints tables: the boards, and below them the pods that wait."""
     boards = picture.boards(sort)
     head = ["BOARD", "STATUS", "HEAP-FREE", "HEAP%", "PSRAM-FREE", "PSRAM%", "PINS-FREE", "PINS%", "PODS"]
@@ -93,7 +93,7 @@ def _lines_below(view: View, pending: int) -> int:
     return lines if lines > 1 else 0
 
 
-def screen(picture: Picture, view: View) -> RenderableType:
+def screen(picture: ClusterCache, view: View) -> RenderableType:
     """All of a terminal, and no line more."""
     boards, pending = picture.boards(view.sort), picture.pending()
     lines = room(view, len(pending))
@@ -110,7 +110,7 @@ def _line(text: str, style: str = "") -> Text:
     return Text(printable(text), style=style, no_wrap=True, overflow="ellipsis")
 
 
-def _summary(boards: Sequence[Board], picture: Picture, view: View) -> Group:
+def _summary(boards: Sequence[Board], picture: ClusterCache, view: View) -> Group:
     ready = sum(board.status.startswith("Ready") for board in boards)
     running, pods = picture.pods()
     pending = len(picture.pending())

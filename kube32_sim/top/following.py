@@ -7,23 +7,23 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from kube32_sim.api.errors import ApiError
-from kube32_sim.client import CLOCKS, NODES, PODS, Client, Resource, Unreachable, WatchEvent
+from kube32_sim.client import CLOCKS, NODES, PODS, Client, Resource, UnreachableError, WatchEvent
 from kube32_sim.clock import RealClock, parse_time, rfc3339
 from kube32_sim.registry.clocks import NAME
-from kube32_sim.top.picture import Picture
+from kube32_sim.top.picture import ClusterCache
 
 JsonObject = dict[str, Any]
 
 FIRST_PAUSE, LONGEST_PAUSE = 0.5, 10.0
 
 
-class Following:
+class ClusterWatcher:
     """Nodes and pods of a cluster, put into a picture.  trouble: by what is followed, why it is not.
 
     heard: set when there is something new to be seen.
     """
 
-    def __init__(self, client: Client, picture: Picture) -> None:
+    def __init__(self, client: Client, picture: ClusterCache) -> None:
         self._client = client
         self._picture = picture
         self._real = RealClock()
@@ -50,7 +50,7 @@ class Following:
         try:
             status = (await self._client.get(CLOCKS, "", NAME))["status"]
             now = parse_time(status["now"])
-        except (ApiError, Unreachable, KeyError, TypeError, ValueError):
+        except (ApiError, UnreachableError, KeyError, TypeError, ValueError):
             return
         self._virtual = now if status["mode"] == "Virtual" else None
         self._ahead = now - self._real.now()
@@ -88,7 +88,7 @@ class Following:
                 self._tell(resource, "")
                 await self._watch(resource, hear)
                 why = ""
-            except (ApiError, Unreachable) as error:
+            except (ApiError, UnreachableError) as error:
                 self._revisions[resource.plural] = ""
                 why = error.message if isinstance(error, ApiError) else str(error)
                 if isinstance(error, ApiError) and error.code == 410:

@@ -16,8 +16,8 @@ from rich.live import Live
 
 from kube32_sim.clock import RealClock
 from kube32_sim.top.drawing import View, room, screen
-from kube32_sim.top.following import Following
-from kube32_sim.top.picture import SORTS, Picture
+from kube32_sim.top.following import ClusterWatcher
+from kube32_sim.top.picture import SORTS, ClusterCache
 
 SHORTEST, LONGEST = 0.1, 1.0
 """Seconds between two drawings: of a busy cluster, and while nothing but the clock moves."""
@@ -31,7 +31,7 @@ _KEYS = {
 class Screen:
     """What is looked at, and how far down."""
 
-    def __init__(self, picture: Picture, following: Following, console: Console, sort: str) -> None:
+    def __init__(self, picture: ClusterCache, following: ClusterWatcher, console: Console, sort: str) -> None:
         self._picture = picture
         self._following = following
         self._console = console
@@ -81,7 +81,7 @@ def _writes_marks(console: Console) -> bool:
     return True
 
 
-async def show(picture: Picture, following: Following, console: Console, sort: str) -> None:
+async def show(picture: ClusterCache, following: ClusterWatcher, console: Console, sort: str) -> None:
     """Until q or a signal."""
     shown = Screen(picture, following, console, sort)
     with ExitStack() as stack:
@@ -104,7 +104,7 @@ async def show(picture: Picture, following: Following, console: Console, sort: s
             task.result()
 
 
-async def _draw(live: Live, shown: Screen, picture: Picture, following: Following) -> None:
+async def _draw(live: Live, shown: Screen, picture: ClusterCache, following: ClusterWatcher) -> None:
     real = RealClock()
     while True:
         following.heard.clear()

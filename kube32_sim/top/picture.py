@@ -69,7 +69,7 @@ class _Pod:
     finished: bool
 
 
-class Picture:
+class ClusterCache:
     """namespace: whose pods are counted and told of; "": all.  changes: how often something to be seen has changed."""
 
     def __init__(self, namespace: str = "") -> None:

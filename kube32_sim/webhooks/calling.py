@@ -8,7 +8,7 @@ import orjson
 from kube32_sim.api.strategies.base import JsonObject, Lookup
 from kube32_sim.api.webhooks.review import LONGEST
 from kube32_sim.version import VERSION
-from kube32_sim.webhooks.connecting import Resolver, Unreachable, target, why
+from kube32_sim.webhooks.connecting import Resolver, WebhookUnreachableError, target, why
 
 HEADERS = {
     "User-Agent": f"kube-apiserver-admission (kube32-sim/{VERSION})",
@@ -17,7 +17,7 @@ HEADERS = {
 }
 
 
-class Caller:
+class WebhookClient:
     """Keeps connections open between calls.  Close it with `close`."""
 
     def __init__(self, cluster: Lookup) -> None:
@@ -25,7 +25,7 @@ class Caller:
         self._session: aiohttp.ClientSession | None = None
 
     async def call(self, client: JsonObject, body: JsonObject, seconds: int) -> tuple[int, bytes]:
-        """HTTP status and body of the answer.  client: a clientConfig.  Raises Unreachable."""
+        """HTTP status and body of the answer.  client: a clientConfig.  Raises WebhookUnreachableError."""
         where = target(client)
         url = f"{where.url}?timeout={seconds}s"
         try:
@@ -37,8 +37,8 @@ class Caller:
                 allow_redirects=False,
             ) as response:
                 return response.status, await _read(response)
-        except (aiohttp.ClientError, TimeoutError, OSError, ValueError, Unreachable) as error:
-            raise Unreachable(f'failed to call webhook: Post "{url}": {why(error, url)}') from None
+        except (aiohttp.ClientError, TimeoutError, OSError, ValueError, WebhookUnreachableError) as error:
+            raise WebhookUnreachableError(f'failed to call webhook: Post "{url}": {why(error, url)}') from None
 
     def _open(self) -> aiohttp.ClientSession:
         if self._session is None:
@@ -61,5 +61,5 @@ async def _read(response: aiohttp.ClientResponse) -> bytes:
         size += len(chunk)
         if size > LONGEST:
             response.close()
-            raise Unreachable(f"the answer has more than {LONGEST} bytes")
+            raise WebhookUnreachableError(f"the answer has more than {LONGEST} bytes")
     return b"".join(parts)

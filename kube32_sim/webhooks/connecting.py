@@ -27,7 +27,7 @@ _SERVICES, _ENDPOINTS = ("", "services"), ("", "endpoints")
 _DOMAIN = ".svc"
 
 
-class Unreachable(Exception):
+class WebhookUnreachableError(Exception):
     """A webhook that cannot be called; the text says why, in Go's words where Go has any."""
 
 
@@ -66,7 +66,7 @@ def _context(bundle: str) -> ssl.SSLContext:
         context.load_verify_locations(cadata=base64.b64decode(bundle).decode("ascii"))
     except (binascii.Error, UnicodeDecodeError, ssl.SSLError, ValueError):
         why = "unable to load root certificates: unable to parse bytes as PEM block"
-        raise Unreachable(f"could not get REST client: {why}") from None
+        raise WebhookUnreachableError(f"could not get REST client: {why}") from None
     return context
 
 
@@ -80,7 +80,7 @@ class Resolver(AbstractResolver):
     async def resolve(
         self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_INET
     ) -> list[ResolveResult]:
-        """Raises Unreachable for a Service that leads nowhere, and OSError."""
+        """Raises WebhookUnreachableError for a Service that leads nowhere, and OSError."""
         name, _, namespace = host.removesuffix(_DOMAIN).partition(".")
         if not host.endswith(_DOMAIN) or not namespace or "." in namespace:
             return await self._others.resolve(host, port, family)
@@ -91,17 +91,17 @@ class Resolver(AbstractResolver):
     def _behind(self, namespace: str, name: str, port: int) -> tuple[str, int]:
         service = self._cluster.get(_SERVICES, namespace, name)
         if service is None:
-            raise Unreachable(f'service "{name}" not found')
+            raise WebhookUnreachableError(f'service "{name}" not found')
         spec = service["spec"]
         if spec.get("type") == "ExternalName":
             return spec.get("externalName", ""), port
         if all(each.get("port") != port for each in spec.get("ports") or ()):
-            raise Unreachable(f'no service port {port} found for service "{name}"')
+            raise WebhookUnreachableError(f'no service port {port} found for service "{name}"')
         if not spec.get("selector"):
             address = _address(self._cluster.get(_ENDPOINTS, namespace, name) or {}, service, port)
             if address is not None:
                 return address
-        raise Unreachable(
+        raise WebhookUnreachableError(
             f'no endpoints available for service "{name}": pods are simulated, nothing listens in them; let the '
             "Service be of type ExternalName, or give the webhook a url"
         )
@@ -133,7 +133,7 @@ def why(error: BaseException, url: str) -> str:
     """What went wrong on the way to a URL, as Go says it."""
     host = urlsplit(url)
     address = f"{host.hostname}:{host.port or HTTPS}"
-    if isinstance(error, Unreachable):
+    if isinstance(error, WebhookUnreachableError):
         return str(error)
     if isinstance(error, TimeoutError):
         return "context deadline exceeded"
@@ -141,7 +141,11 @@ def why(error: BaseException, url: str) -> str:
         return _certificate(error.certificate_error, host.hostname or "")
     if isinstance(error, aiohttp.ClientConnectorDNSError):
         cause = error.os_error
-        return str(cause) if isinstance(cause, Unreachable) else f"dial tcp: lookup {host.hostname}: no such host"
+        return (
+            str(cause)
+            if isinstance(cause, WebhookUnreachableError)
+            else f"dial tcp: lookup {host.hostname}: no such host"
+        )
     if isinstance(error, aiohttp.ClientSSLError):
         return _tls(error.os_error)
     if isinstance(error, aiohttp.ClientConnectorError):

@@ -16,7 +16,7 @@ from kube32_sim.api.authorization import Authorizer
 from kube32_sim.api.confidential import is_confidential
 from kube32_sim.api.dynamic_admission.request import AdmissionRequest
 from kube32_sim.api.errors import ApiError
-from kube32_sim.api.patch import NotApplicable, apply_json_patch
+from kube32_sim.api.patch import PatchNotApplicableError, apply_json_patch
 from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.api.strategies.base import Lookup
 from kube32_sim.api.webhooks import review
@@ -24,9 +24,9 @@ from kube32_sim.api.webhooks.compiled import Webhook
 from kube32_sim.clock import Clock
 from kube32_sim.ids import Ids
 from kube32_sim.storage.interface import Store
-from kube32_sim.webhooks.calling import Caller
-from kube32_sim.webhooks.connecting import Unreachable
-from kube32_sim.webhooks.following import MUTATING, VALIDATING, Hooks
+from kube32_sim.webhooks.calling import WebhookClient
+from kube32_sim.webhooks.connecting import WebhookUnreachableError
+from kube32_sim.webhooks.following import MUTATING, VALIDATING, WebhookConfigurations
 
 log = logging.getLogger(__name__)
 
@@ -57,13 +57,13 @@ class Dispatcher:
         self, table: ResourceTable, store: Store, cluster: Lookup, authorizer: Authorizer, clock: Clock, ids: Ids
     ) -> None:
         """authorizer: whom conditions ask.  ids: for the uids of reviews."""
-        self._mutating = Hooks(table, store, MUTATING)
-        self._validating = Hooks(table, store, VALIDATING)
+        self._mutating = WebhookConfigurations(table, store, MUTATING)
+        self._validating = WebhookConfigurations(table, store, VALIDATING)
         self._cluster = cluster
         self._authorizer = authorizer
         self._clock = clock
         self._ids = ids
-        self._caller = Caller(cluster)
+        self._caller = WebhookClient(cluster)
 
     async def stop(self) -> None:
         self._mutating.stop()
@@ -136,30 +136,30 @@ class Dispatcher:
 
     # asking
 
-    def _wanted(self, hook: Webhook, request: AdmissionRequest, hooks: Hooks) -> ResourceType | None:
+    def _wanted(self, hook: Webhook, request: AdmissionRequest, hooks: WebhookConfigurations) -> ResourceType | None:
         """The version in which the webhook is to be asked; None: it is not."""
         row = hook.matching.row(request, hooks.equivalents, self._cluster)
         if row is None or hook.conditions is None:
             return row
         from kube32_sim.api.policies.evaluation import Run
-        from kube32_sim.api.policies.expressions import Fault
+        from kube32_sim.api.policies.expressions import ExpressionError
 
         try:
             matches = hook.conditions.match(Run(request, row, self._authorizer))
-        except Fault as fault:
+        except ExpressionError as fault:
             raise errors.forbidden(request.row.group, request.row.plural, request.name, str(fault)) from None
         return row if matches else None
 
     async def _asked(
         self, hook: Webhook, request: AdmissionRequest, row: ResourceType, *, mutating: bool
-    ) -> review.Answer | None:
+    ) -> review.AdmissionResponse | None:
         """None where it could not be asked, and need not be."""
         if request.dry_run and not hook.dry_run:
             raise review.no_dry_run(hook.name)
         try:
             return await self._call(hook, request, row, mutating=mutating)
-        except (Unreachable, review.Unusable) as failure:
-            quotes = isinstance(failure, review.Unusable) and is_confidential(request.row)
+        except (WebhookUnreachableError, review.InvalidResponseError) as failure:
+            quotes = isinstance(failure, review.InvalidResponseError) and is_confidential(request.row)
             why = "its answer cannot be used" if quotes else str(failure)
             if not hook.ignores:
                 raise review.failed(hook.name, why) from None
@@ -168,9 +168,9 @@ class Dispatcher:
 
     async def _call(
         self, hook: Webhook, request: AdmissionRequest, row: ResourceType, *, mutating: bool
-    ) -> review.Answer:
+    ) -> review.AdmissionResponse:
         if not hook.version:
-            raise review.Unusable(review.UNKNOWN_VERSIONS)
+            raise review.InvalidResponseError(review.UNKNOWN_VERSIONS)
         uid = self._ids.uid()
         body = review.review(uid, hook.version, request, row)
         with self._clock.outside():
@@ -181,7 +181,7 @@ class Dispatcher:
 def _patched(shown: dict[str, Any], patch: Any) -> dict[str, Any]:
     try:
         made = apply_json_patch(shown, patch)
-    except NotApplicable as failure:
+    except PatchNotApplicableError as failure:
         raise review.not_applicable(failure.why) from None
     except ApiError as failure:
         raise review.not_applicable(failure.message) from None

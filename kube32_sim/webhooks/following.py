@@ -16,7 +16,7 @@ MUTATING: Storage = (_GROUP, "mutatingwebhookconfigurations")
 VALIDATING: Storage = (_GROUP, "validatingwebhookconfigurations")
 
 
-class Hooks:
+class WebhookConfigurations:
     """Those of one kind, by the name of their configuration and then as they stand in it (upstream's order)."""
 
     def __init__(self, table: ResourceTable, store: Store, storage: Storage) -> None:

@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kube32_sim.api import schema
-from kube32_sim.api.decode import DecodeError, Unexact, decode, decode_value, empty, fast, leaves
+from kube32_sim.api.decode import DecodeError, InexactNumberError, decode, decode_value, empty, fast, leaves
 from kube32_sim.api.decode.diagnose import Diagnosis
 from kube32_sim.api.decode.types import Type
 from kube32_sim.api.errors import ApiError
@@ -126,7 +126,7 @@ def test_quantities_become_canonical(given: dict[str, Any], written: dict[str, A
 def test_numbers_that_keep_their_text_are_read_by_it() -> None:
     value = pod(resources={"limits": {"cpu": leaves.ExactNumber("1e3")}})
     assert decode_value(value, POD)[0]["spec"]["containers"][0]["resources"] == {"limits": {"cpu": "1e3"}}
-    with pytest.raises(Unexact):
+    with pytest.raises(InexactNumberError):
         decode_value(pod(resources={"limits": {"cpu": 1000.0}}), POD, exact=True)
 
 
@@ -322,7 +322,7 @@ def test_anything_decodes_or_is_refused(value: Any, key: str) -> None:
 def test_the_quick_decoder_agrees_with_the_thorough_one(value: Any, key: str) -> None:
     try:
         quick = fast.struct_decoder(key)(value)
-    except fast.Unusual:
+    except fast.SlowPathRequiredError:
         return
     thorough = Diagnosis()
     assert thorough.decode(Type("struct", "v1.X", key), value) == quick

@@ -10,13 +10,13 @@ import pytest
 
 from kube32_sim.api.builtin import builtin_table
 from kube32_sim.api.errors import ApiError
-from kube32_sim.api.openapi import Answer, OpenAPI
+from kube32_sim.api.openapi import OpenAPI, OpenAPIResponse
 from kube32_sim.api.paths import parse, parse_query
 
 OPENAPI = OpenAPI(builtin_table())
 
 
-def get(path: str, openapi: OpenAPI = OPENAPI, accept: str = "", if_none_match: str = "") -> Answer:
+def get(path: str, openapi: OpenAPI = OPENAPI, accept: str = "", if_none_match: str = "") -> OpenAPIResponse:
     path, _, query = path.partition("?")
     return openapi.answer(parse("GET", path), parse_query(query), accept, if_none_match)
 

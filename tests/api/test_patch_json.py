@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kube32_sim.api.errors import ApiError
-from kube32_sim.api.patch import NotApplicable, apply_json_patch
+from kube32_sim.api.patch import PatchNotApplicableError, apply_json_patch
 
 OBJECT = {
     "data": {"one": "1", "two": "2"},
@@ -131,7 +131,7 @@ def test_what_does_not_apply(operation: dict[str, Any]) -> None:
 )
 def test_why_it_does_not_apply(operation: dict[str, Any], why: str) -> None:
     """In the words of evanphx/json-patch, which upstream passes on of webhooks' patches."""
-    with pytest.raises(NotApplicable) as raised:
+    with pytest.raises(PatchNotApplicableError) as raised:
         apply_json_patch(OBJECT, [operation])
     assert raised.value.why == why
 

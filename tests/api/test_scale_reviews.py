@@ -12,7 +12,7 @@ from kube32_sim.api.account_tokens import claims_of
 from kube32_sim.api.authorization import ALWAYS_ALLOW
 from kube32_sim.api.errors import ApiError
 from kube32_sim.api.resources import ResourceType
-from kube32_sim.api.reviews import Asking, Known, check_token_request, review, token_request
+from kube32_sim.api.reviews import Known, ReviewContext, check_token_request, review, token_request
 from kube32_sim.api.scale import apply_scale, scale_of
 from kube32_sim.api.users import User
 from kube32_sim.clock import parse_time
@@ -100,7 +100,7 @@ class Fake:
 
 def asked(kind: str, **fields: Any) -> JsonObject:
     group = "authentication.k8s.io" if kind in ("TokenReview", "SelfSubjectReview") else "authorization.k8s.io"
-    return review(row(group, kind), fields, Asking(ADMIN, NOW, ALWAYS_ALLOW, Fake()))
+    return review(row(group, kind), fields, ReviewContext(ADMIN, NOW, ALWAYS_ALLOW, Fake()))
 
 
 ATTRIBUTES = {"verb": "get", "resource": "pods", "namespace": "ns"}

@@ -37,7 +37,7 @@ def test_any_answer_is_an_answer_or_unusable(response: dict[str, Any], version: 
     whole = {"kind": "AdmissionReview", "apiVersion": f"admission.k8s.io/{version}", "response": response}
     try:
         answer = review.read_answer(200, orjson.dumps(whole), "u", version, mutating=mutating)
-    except review.Unusable:
+    except review.InvalidResponseError:
         return
     error = review.denied("w", answer.status)
     assert 400 <= error.code <= 599
@@ -48,7 +48,7 @@ def test_any_answer_is_an_answer_or_unusable(response: dict[str, Any], version: 
 
 @given(some.integers(100, 599), some.binary(max_size=40))
 def test_any_bytes_are_unusable(code: int, data: bytes) -> None:
-    with pytest.raises(review.Unusable):
+    with pytest.raises(review.InvalidResponseError):
         review.read_answer(code, data, "u", "v1", mutating=True)
 
 
@@ -73,7 +73,7 @@ PATCHES = [
 @pytest.mark.parametrize(("mutating", "response", "why"), PATCHES)
 def test_patches(mutating: bool, response: dict[str, Any], why: str) -> None:
     whole = {"kind": "AdmissionReview", "apiVersion": "admission.k8s.io/v1", "response": {"uid": "u", **response}}
-    with pytest.raises(review.Unusable) as failure:
+    with pytest.raises(review.InvalidResponseError) as failure:
         review.read_answer(200, orjson.dumps(whole), "u", "v1", mutating=mutating)
     assert why in str(failure.value)
 
@@ -96,7 +96,7 @@ HTTP = {
 
 @pytest.mark.parametrize("code", HTTP)
 def test_http_failures(code: int) -> None:
-    with pytest.raises(review.Unusable) as failure:
+    with pytest.raises(review.InvalidResponseError) as failure:
         review.read_answer(code, b" said\n", "u", "v1", mutating=False)
     assert str(failure.value) == f"failed to call webhook: {HTTP[code]}"
 

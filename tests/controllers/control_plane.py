@@ -19,9 +19,9 @@ from kube32_sim.registry.registry import Registry
 from kube32_sim.registry.subresources import unbind
 from kube32_sim.runtime.loop import Runner
 from kube32_sim.runtime.recorder import Recorder
-from kube32_sim.runtime.view import StoreView
+from kube32_sim.runtime.view import StoreLister
 from kube32_sim.storage.memory import MemoryStore
-from kube32_sim.storage.watching import Hub
+from kube32_sim.storage.watching import WatchBroadcaster
 
 
 class Client(LocalClient):
@@ -39,12 +39,12 @@ class ControlPlane:
         self.clock = VirtualClock()
         table = builtin_table()
         self.store = MemoryStore(table, self.clock)
-        self.view = StoreView(self.store)
+        self.view = StoreLister(self.store)
         self.scheduler = Scheduler()
         self.scheduler.load(self.store)
         self.store.subscribe(self.scheduler.cache.observe, [("", "nodes"), ("", "pods")], [("", "nodes")])
         ids = Ids(0)
-        hub = Hub(self.store, self.clock.gauge)
+        hub = WatchBroadcaster(self.store, self.clock.gauge)
         self.journal = Journal(self.clock)
         addresses = Allocators(ids, "10.96.0.0/16", (30000, 32767))
         hooks = WriteHooks(addresses, self.scheduler if binds else None, self._announce, ids, [self.journal])

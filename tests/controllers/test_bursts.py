@@ -77,7 +77,7 @@ def test_while_very_many_pods_wait_for_a_node_more_come_slowly():
     due = NOW - 3.0 + PATIENCE
     plan = plan_deployment(deployment, waiting, NOW)
     assert not kinds(plan, Create)
-    assert plan.again_at == due
+    assert plan.requeue_at == due
     assert len(kinds(plan_deployment(deployment, waiting, due), Create)) == BURST
     assert room(waiting * 2, due + 2.9 * PATIENCE) == (0, NOW - 3.0 + 4 * PATIENCE)
     for pod in waiting:
@@ -125,7 +125,7 @@ def test_a_job_comes_back_for_pods_that_are_to_wait():
     waiting = [make_pod(job, "Job", age=3.0) for _ in range(MANY_WAITING)]
     plan = plan_job(job, waiting, NOW)
     assert not kinds(plan, Create)
-    assert plan.again_at == NOW - 3.0 + PATIENCE
+    assert plan.requeue_at == NOW - 3.0 + PATIENCE
 
 
 def test_an_indexed_job_of_a_billion_indexes_starts_the_first_free_ones():
@@ -144,7 +144,7 @@ def test_an_indexed_job_of_a_billion_indexes_starts_the_first_free_ones():
 def test_the_pods_a_job_left_go_in_bursts():
     job = make_job()
     view = FakeView({PODS: [job_pod(job) for _ in range(2 * BURST)]})
-    plan = JobController().plan("default/sum/uid-sum", view, NOW)
+    plan = JobController().reconcile("default/sum/uid-sum", view, NOW)
     assert len(kinds(plan, Delete)) == len(kinds(plan, Patch)) == BURST
 
 

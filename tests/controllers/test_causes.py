@@ -77,7 +77,7 @@ def test_pods_of_a_deployment_that_is_gone_say_which_it_was():
         def owned(self, resource, uid):
             return [deployment_pod(make_deployment())]
 
-    (cause,) = causes(DeploymentController().plan("default/web/uid-web", View(), NOW), Delete)
+    (cause,) = causes(DeploymentController().reconcile("default/web/uid-web", View(), NOW), Delete)
     assert (cause.reason, cause.about) == ("OwnerGone", WEB._replace(revision=0))
 
 

@@ -168,7 +168,7 @@ def test_min_ready_seconds_holds_the_update_back():
     pods = [daemon_pod("a", "app:2", ready=True, age=10), daemon_pod("b", ready=True)]
     plan = plan_daemonset(daemonset, pods, nodes("a", "b"), NOW)
     assert deleted(plan) == []
-    assert plan.again_at == NOW + 20
+    assert plan.requeue_at == NOW + 20
     assert deleted(plan_daemonset(daemonset, pods, nodes("a", "b"), NOW + 20)) == ["web-b"]
 
 
@@ -182,7 +182,7 @@ def test_on_delete_leaves_updates_to_the_user():
 def test_a_failed_pod_makes_room_after_a_wait():
     failed = daemon_pod("a", phase="Failed", age=10)
     plan = plan_daemonset(make_daemonset(), [failed], nodes("a"), NOW)
-    assert (created_on(plan), deleted(plan), plan.again_at) == ([], [], NOW + 50)
+    assert (created_on(plan), deleted(plan), plan.requeue_at) == ([], [], NOW + 50)
     plan = plan_daemonset(make_daemonset(), [failed], nodes("a"), NOW + 50)
     assert deleted(plan) == ["web-a"]
     assert "FailedDaemonPod" in [event.reason for event in of(plan, Emit)]
@@ -251,4 +251,4 @@ def test_pods_of_a_deleted_daemonset_are_deleted():
     pod = daemon_pod("a")
     view = FakeView({PODS: [pod], NODES: nodes("a")})
     (key,) = DaemonSetController().keys(PODS, pod, view)
-    assert deleted(DaemonSetController().plan(key, view, NOW)) == ["web-a"]
+    assert deleted(DaemonSetController().reconcile(key, view, NOW)) == ["web-a"]

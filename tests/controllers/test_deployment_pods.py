@@ -198,7 +198,7 @@ def test_min_ready_seconds_delays_availability_and_the_rollout():
     pods = [deployment_pod(deployment, ready=True), deployment_pod(deployment, "app:2", ready=True, age=10)]
     plan = plan_deployment(deployment, pods, NOW)
     assert deleted(plan) == []
-    assert plan.again_at == NOW + 20
+    assert plan.requeue_at == NOW + 20
     assert len(deleted(plan_deployment(deployment, pods, NOW + 20))) == 1
 
 
@@ -232,7 +232,7 @@ def test_while_paused_pods_that_fail_at_once_are_replaced_ever_more_slowly_too()
     settle(deployment)
     failed = [deployment_pod(deployment, phase="Failed", age=0), deployment_pod(deployment, phase="Failed", age=60)]
     plan = plan_deployment(deployment, failed, NOW)
-    assert (deleted(plan), of(plan, Create), plan.again_at) == ([], [], NOW + 60)
+    assert (deleted(plan), of(plan, Create), plan.requeue_at) == ([], [], NOW + 60)
     (create,) = of(plan_deployment(deployment, failed, NOW + 60), Create)
     assert create.obj["metadata"]["labels"] == failed[0]["metadata"]["labels"]
 
@@ -284,12 +284,12 @@ def test_pods_that_fail_at_once_are_replaced_ever_more_slowly():
     failed = [deployment_pod(deployment, phase="Failed", age=0)]
     plan = plan_deployment(deployment, failed, NOW)
     assert of(plan, Create) == []
-    assert plan.again_at == NOW + 1
+    assert plan.requeue_at == NOW + 1
     assert len(of(plan_deployment(deployment, failed, NOW + 1), Create)) == 1
     failed.append(deployment_pod(deployment, phase="Failed", age=60))
-    assert plan_deployment(deployment, failed, NOW).again_at == NOW + 60
+    assert plan_deployment(deployment, failed, NOW).requeue_at == NOW + 60
     failed.append(deployment_pod(deployment, phase="Failed", age=590))
-    assert plan_deployment(deployment, failed, NOW).again_at == NOW + 300
+    assert plan_deployment(deployment, failed, NOW).requeue_at == NOW + 300
 
 
 def test_a_failing_pod_does_not_hold_up_the_replacement_of_another():
@@ -323,7 +323,7 @@ def test_pods_whose_owner_deployment_is_deleted_are_deleted():
     loop = DeploymentController()
     keys = set(loop.keys(DEPLOYMENTS, deployment, view)) | set(loop.keys(PODS, pods[0], view))
     assert keys == {"default/web/uid-web"}
-    plan = loop.plan("default/web/uid-web", view, NOW)
+    plan = loop.reconcile("default/web/uid-web", view, NOW)
     assert deleted(plan) == [pod["metadata"]["name"] for pod in pods]
 
 
@@ -345,10 +345,10 @@ def test_a_reference_that_is_wrong_in_part_costs_nobody_else_a_pod(wrong):
     mine, stray = deployment_pod(deployment, ready=True), deployment_pod(deployment, ready=True)
     stray["metadata"]["ownerReferences"][0].update(wrong)
     view = FakeView({DEPLOYMENTS: [deployment], PODS: [mine, stray]})
-    assert deleted(DeploymentController().plan("default/web", view, NOW)) == []
+    assert deleted(DeploymentController().reconcile("default/web", view, NOW)) == []
     for loop in (DeploymentController(), DaemonSetController(), JobController()):
         for key in loop.keys(PODS, stray, view):
-            assert deleted(loop.plan(key, view, NOW)) == [stray["metadata"]["name"]]
+            assert deleted(loop.reconcile(key, view, NOW)) == [stray["metadata"]["name"]]
 
 
 def test_a_pod_of_another_namespace_is_not_the_deployments():
@@ -356,9 +356,9 @@ def test_a_pod_of_another_namespace_is_not_the_deployments():
     mine, stray = deployment_pod(deployment, ready=True), deployment_pod(deployment, ready=True)
     stray["metadata"]["namespace"] = "other"
     view = FakeView({DEPLOYMENTS: [deployment], PODS: [mine, stray]})
-    assert deleted(DeploymentController().plan("default/web", view, NOW)) == []
+    assert deleted(DeploymentController().reconcile("default/web", view, NOW)) == []
     (key,) = DeploymentController().keys(PODS, stray, view)
-    assert deleted(DeploymentController().plan(key, view, NOW)) == [stray["metadata"]["name"]]
+    assert deleted(DeploymentController().reconcile(key, view, NOW)) == [stray["metadata"]["name"]]
 
 
 def test_a_pod_leads_to_its_deployment_and_others_to_nothing():
@@ -373,4 +373,4 @@ def test_a_pod_leads_to_its_deployment_and_others_to_nothing():
 def test_nothing_is_done_in_a_namespace_that_is_being_deleted():
     namespace = {"metadata": {"name": "default", "deletionTimestamp": "2026-01-01T00:00:00Z"}}
     view = FakeView({DEPLOYMENTS: [make_deployment(1)], NAMESPACES: [namespace]})
-    assert DeploymentController().plan("default/web", view, NOW).actions == ()
+    assert DeploymentController().reconcile("default/web", view, NOW).actions == ()

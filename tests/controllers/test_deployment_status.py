@@ -102,7 +102,7 @@ def test_a_rollout_without_progress_times_out_and_says_when_to_look():
     step(deployment, [])
     pods = [deployment_pod(deployment)]
     step(deployment, pods, NOW + 10)
-    assert plan_deployment(deployment, pods, NOW + 20).again_at == NOW + 71
+    assert plan_deployment(deployment, pods, NOW + 20).requeue_at == NOW + 71
     assert step(deployment, pods, NOW + 70) is None
     step(deployment, pods, NOW + 71)
     assert conditions(deployment)["Progressing"] == ("False", "ProgressDeadlineExceeded")

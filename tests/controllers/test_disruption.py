@@ -40,7 +40,7 @@ def planned(pdb, selected, found=None, now=NOW):
     plan = plan_budget(pdb, selected, scales(4) if found is None else found, now)
     updates = [action for action in plan.actions if isinstance(action, Update)]
     events = [(action.reason, action.message) for action in plan.actions if isinstance(action, Emit)]
-    return (updates[0].obj["status"] if updates else None), events, plan.again_at
+    return (updates[0].obj["status"] if updates else None), events, plan.requeue_at
 
 
 def counts(status):
@@ -171,7 +171,7 @@ def test_a_budget_that_selects_nothing_allows_nothing_and_says_so():
 
 def scales_of(pod, objects):
     view = FakeView({PODS: [pod], BUDGETS: [budget(maxUnavailable=1)], **objects})
-    (action, *_) = DisruptionController(builtin_table()).plan("default/web", view, NOW).actions
+    (action, *_) = DisruptionController(builtin_table()).reconcile("default/web", view, NOW).actions
     status = action.obj["status"]
     return status["conditions"][0]["message"] or status["expectedPods"]
 

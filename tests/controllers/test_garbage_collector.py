@@ -52,8 +52,8 @@ class Heap:
         keys, self.keys = self.keys, []
         return keys
 
-    def plan(self, key):
-        return self.collector.plan(key, None, 0.0).actions
+    def reconcile(self, key):
+        return self.collector.reconcile(key, None, 0.0).actions
 
 
 @pytest.fixture
@@ -83,7 +83,7 @@ async def test_an_object_with_a_present_owner_is_not_even_looked_at(heap):
     stored = await heap.add("d", owner("o"))
     await heap.change(stored, labels={"a": "b"})
     assert heap.take() == []
-    assert heap.plan("uid-d") == ()
+    assert heap.reconcile("uid-d") == ()
 
 
 async def test_dependents_of_an_object_that_is_gone_are_deleted(heap):
@@ -91,25 +91,25 @@ async def test_dependents_of_an_object_that_is_gone_are_deleted(heap):
     await heap.add("d", owner("o"))
     await heap.remove(gone)
     assert heap.take() == ["uid-d"]
-    assert heap.plan("uid-d") == (delete("d"),)
+    assert heap.reconcile("uid-d") == (delete("d"),)
 
 
 async def test_an_object_created_with_an_absent_owner_is_deleted(heap):
     await heap.add("d", owner("never"))
     assert heap.take() == ["uid-d"]
-    assert heap.plan("uid-d") == (delete("d"),)
+    assert heap.reconcile("uid-d") == (delete("d"),)
 
 
 async def test_an_owner_of_the_same_name_with_another_uid_is_not_the_owner(heap):
     await heap.add("o")
     await heap.add("d", owner("o", uid="uid-earlier"))
-    assert heap.plan(heap.take()[0]) == (delete("d"),)
+    assert heap.reconcile(heap.take()[0]) == (delete("d"),)
 
 
 async def test_with_one_owner_left_only_the_other_reference_goes(heap):
     await heap.add("o")
     await heap.add("d", owner("o"), owner("gone"))
-    (patch,) = heap.plan(heap.take()[0])
+    (patch,) = heap.reconcile(heap.take()[0])
     assert isinstance(patch, Patch)
     assert patch.patch["metadata"]["ownerReferences"] == [owner("o")]
     assert patch.patch["metadata"]["uid"] == "uid-d"
@@ -117,7 +117,7 @@ async def test_with_one_owner_left_only_the_other_reference_goes(heap):
 
 async def test_an_owner_of_a_kind_that_is_not_served_is_believed(heap):
     await heap.add("d", owner("x", kind="Widget", api_version="example.com/v1"))
-    assert heap.plan(heap.take()[0]) == ()
+    assert heap.reconcile(heap.take()[0]) == ()
 
 
 @pytest.mark.parametrize(
@@ -133,7 +133,7 @@ async def test_an_owner_that_was_seen_to_go_is_gone_though_its_kind_went_too(hea
     await heap.remove(widget)
     heap.table.remove(row)
     assert heap.take()[:1] == ["uid-d"]
-    assert (heap.plan("uid-d"), heap.plan("uid-e")) == ((delete("d"),), (delete("e"),) if collected else ())
+    assert (heap.reconcile("uid-d"), heap.reconcile("uid-e")) == ((delete("d"),), (delete("e"),) if collected else ())
 
 
 async def test_owners_that_went_are_forgotten_with_their_dependents_and_not_before(heap):
@@ -149,7 +149,7 @@ async def test_owners_that_went_are_forgotten_with_their_dependents_and_not_befo
         await heap.remove(gone)
         await heap.remove(dependent)
     assert len(heap.collector._gone) <= MANY
-    assert heap.plan("uid-left") == (delete("left"),)
+    assert heap.reconcile("uid-left") == (delete("left"),)
 
 
 async def test_a_cluster_scoped_owner_holds_what_is_in_namespaces(heap):
@@ -157,13 +157,13 @@ async def test_a_cluster_scoped_owner_holds_what_is_in_namespaces(heap):
     await heap.add("d", owner("n", kind="Node"))
     assert heap.take() == []
     await heap.remove(node)
-    assert heap.plan(heap.take()[0]) == (delete("d"),)
+    assert heap.reconcile(heap.take()[0]) == (delete("d"),)
 
 
 async def test_an_owner_in_another_namespace_counts_as_absent_and_is_told(heap):
     await heap.add("o", namespace="other")
     await heap.add("d", owner("o"))
-    event, deletion = heap.plan(heap.take()[0])
+    event, deletion = heap.reconcile(heap.take()[0])
     assert isinstance(event, Emit)
     assert event.reason == "OwnerRefInvalidNamespace"
     assert deletion == delete("d")
@@ -171,7 +171,7 @@ async def test_an_owner_in_another_namespace_counts_as_absent_and_is_told(heap):
 
 async def test_a_cluster_scoped_object_with_a_namespaced_owner_stays(heap):
     await heap.add("n", owner("gone"), storage=NODES)
-    (event,) = heap.plan(heap.take()[0])
+    (event,) = heap.reconcile(heap.take()[0])
     assert event.reason == "OwnerRefInvalidNamespace"
 
 
@@ -181,20 +181,20 @@ async def test_foreground_deletes_dependents_first_and_waits_for_those_that_bloc
     await heap.add("n", owner("o"))
     await heap.change(top, finalizers=["foregroundDeletion"], **DELETING)
     assert heap.take() == ["uid-o"]
-    assert heap.plan("uid-o") == (delete("b"), delete("n"))
+    assert heap.reconcile("uid-o") == (delete("b"), delete("n"))
     await heap.change(blocking, finalizers=["x.example/y"], **DELETING)
-    assert heap.plan("uid-o") == (delete("n"),)
+    assert heap.reconcile("uid-o") == (delete("n"),)
     heap.take()
     await heap.remove(blocking)
     assert heap.take() == ["uid-o"]
-    *_, last = heap.plan("uid-o")
+    *_, last = heap.reconcile("uid-o")
     assert isinstance(last, Patch)
     assert last.patch["metadata"]["finalizers"] is None
 
 
 async def test_foreground_keeps_other_finalizers(heap):
     await heap.add("o", finalizers=["a.example/b", "foregroundDeletion"], **DELETING)
-    (patch,) = heap.plan("uid-o")
+    (patch,) = heap.reconcile("uid-o")
     assert patch.patch["metadata"]["finalizers"] == ["a.example/b"]
 
 
@@ -202,14 +202,14 @@ async def test_foreground_goes_down_the_whole_tree(heap):
     await heap.add("o", finalizers=["foregroundDeletion"], **DELETING)
     await heap.add("m", owner("o", block=True))
     await heap.add("leaf", owner("m"))
-    assert heap.plan("uid-o") == (delete("m", "Foreground"),)
+    assert heap.reconcile("uid-o") == (delete("m", "Foreground"),)
 
 
 async def test_a_dependent_that_has_another_owner_only_loses_its_reference_to_one_that_waits(heap):
     await heap.add("o", finalizers=["foregroundDeletion"], **DELETING)
     await heap.add("p")
     await heap.add("d", owner("o", block=True), owner("p"))
-    (patch,) = heap.plan("uid-o")
+    (patch,) = heap.reconcile("uid-o")
     assert patch.name == "d"
     assert patch.patch["metadata"]["ownerReferences"] == [owner("p")]
 
@@ -217,30 +217,30 @@ async def test_a_dependent_that_has_another_owner_only_loses_its_reference_to_on
 async def test_orphan_takes_the_references_away_then_lets_the_owner_go(heap):
     await heap.add("o", finalizers=["orphan"], **DELETING)
     stored = await heap.add("d", owner("o"))
-    (patch,) = heap.plan("uid-o")
+    (patch,) = heap.reconcile("uid-o")
     assert (patch.name, patch.patch["metadata"]["ownerReferences"]) == ("d", None)
     heap.take()
     await heap.change(stored, ownerReferences=None)
     assert heap.take() == ["uid-o"]
-    (patch,) = heap.plan("uid-o")
+    (patch,) = heap.reconcile("uid-o")
     assert (patch.name, patch.patch["metadata"]["finalizers"]) == ("o", None)
 
 
 async def test_patches_apply_only_to_what_was_seen(heap):
     stored = await heap.add("o", finalizers=["orphan"], **DELETING)
-    (patch,) = heap.plan("uid-o")
+    (patch,) = heap.reconcile("uid-o")
     assert patch.patch["metadata"]["resourceVersion"] == str(stored.revision)
 
 
 async def test_objects_that_are_being_deleted_are_left_to_it(heap):
     await heap.add("d", owner("gone"), finalizers=["x.example/y"], **DELETING)
-    assert heap.plan("uid-d") == ()
+    assert heap.reconcile("uid-d") == ()
 
 
 async def test_computed_objects_are_left_alone(heap):
     await heap.add("s", owner("gone", kind="Service"), storage=("discovery.k8s.io", "endpointslices"))
     assert heap.take() == []
-    assert heap.plan("uid-s") == ()
+    assert heap.reconcile("uid-s") == ()
 
 
 async def test_the_first_sweep_looks_at_what_was_stored_before(heap):
@@ -273,16 +273,16 @@ async def test_in_a_circle_of_owners_that_wait_one_stops_to_block(heap):
     await _waiting(heap, "a", owner("c", block=True), owner("other", block=True))
     await _waiting(heap, "b", owner("a", block=True))
     last = await heap.add("c", owner("b", block=True))
-    assert heap.plan("uid-a") == ()
+    assert heap.reconcile("uid-a") == ()
     await heap.change(last, finalizers=["foregroundDeletion"], **DELETING)
     heap.take()
-    (patch,) = heap.plan("uid-a")
+    (patch,) = heap.reconcile("uid-a")
     assert patch.patch["metadata"]["ownerReferences"] == [owner("c"), owner("other")]
     await heap.change(heap.store.by_uid("uid-a"), ownerReferences=patch.patch["metadata"]["ownerReferences"])
     assert "uid-c" in heap.take()
-    (patch,) = heap.plan("uid-c")
+    (patch,) = heap.reconcile("uid-c")
     assert patch.patch["metadata"]["finalizers"] is None
-    assert heap.plan("uid-b") == ()
+    assert heap.reconcile("uid-b") == ()
 
 
 async def test_only_owners_in_the_circle_stop_to_block(heap):
@@ -291,17 +291,17 @@ async def test_only_owners_in_the_circle_stop_to_block(heap):
     await _waiting(heap, "b", owner("a", block=True))
     await _waiting(heap, "leaf", owner("b", block=True))
     await heap.add("pod", owner("leaf", block=True), **DELETING)
-    assert heap.plan("uid-top") == ()
-    assert heap.plan("uid-leaf") == ()
+    assert heap.reconcile("uid-top") == ()
+    assert heap.reconcile("uid-leaf") == ()
 
 
 async def test_an_owner_of_very_many_is_dealt_with_in_bursts(heap):
     await _waiting(heap, "o")
     for number in range(BURST + 1):
         await heap.add(f"d{number:03}", owner("o"))
-    plan = heap.collector.plan("uid-o", None, 5.0)
+    plan = heap.collector.reconcile("uid-o", None, 5.0)
     assert len(plan.actions) == BURST
-    assert plan.again_at == 6.0
+    assert plan.requeue_at == 6.0
 
 
 @pytest.mark.parametrize("members", ["a", "ab", "abc"])

@@ -205,7 +205,7 @@ def test_with_replacement_policy_failed_it_is_replaced_when_it_has_ended():
 def test_the_active_deadline_fails_the_job():
     job = make_job(activeDeadlineSeconds=60)
     pod = job_pod(job)
-    assert step(job, [pod]).again_at == NOW + 60
+    assert step(job, [pod]).requeue_at == NOW + 60
     plan = step(job, [pod], NOW + 60)
     assert len(of(plan, Delete)) == 1
     assert conditions(job) == {"FailureTarget": ("True", "DeadlineExceeded")}
@@ -255,7 +255,7 @@ def test_time_to_live_deletes_the_finished_job():
     job = make_job(ttlSecondsAfterFinished=30)
     step(job, [job_pod(job, "Succeeded")])
     plan = plan_job(job, [], NOW + 10)
-    assert (plan.actions, plan.again_at) == ((), NOW + 30)
+    assert (plan.actions, plan.requeue_at) == ((), NOW + 30)
     (deletion,) = plan_job(job, [], NOW + 30).actions
     assert (deletion.resource, deletion.name, deletion.propagation) == (JOBS, "sum", "Foreground")
 
@@ -322,7 +322,7 @@ def test_pods_of_a_deleted_job_are_let_go_and_deleted():
     view, loop = FakeView({PODS: [pod]}), JobController()
     (key,) = loop.keys(PODS, pod, view)
     assert list(loop.keys(JOBS, job, view)) == [key]
-    release, deletion = loop.plan(key, view, NOW).actions
+    release, deletion = loop.reconcile(key, view, NOW).actions
     assert release.patch["metadata"]["finalizers"] is None
     assert deletion.name == pod["metadata"]["name"]
 
@@ -332,5 +332,5 @@ def test_a_tracked_pod_whose_job_let_it_go_is_released():
     del pod["metadata"]["ownerReferences"]
     view, loop = FakeView({PODS: [pod]}), JobController()
     (key,) = loop.keys(PODS, pod, view)
-    (release,) = loop.plan(key, view, NOW).actions
+    (release,) = loop.reconcile(key, view, NOW).actions
     assert release.patch["metadata"]["finalizers"] is None

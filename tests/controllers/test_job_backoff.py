@@ -49,12 +49,12 @@ def test_indexes_with_a_limit_of_their_own_wait_alone():
     assert resting(job, pods, NOW) == {1: NOW + 10}
     plan = step(job, pods)
     assert sorted(create.obj["metadata"]["generateName"] for create in of(plan, Create)) == ["sum-0-", "sum-2-"]
-    assert plan.again_at == NOW + 10
+    assert plan.requeue_at == NOW + 10
 
 
 def test_the_job_comes_back_when_the_wait_is_over():
     job = make_job(backoffLimit=99)
     pods = [ended(job, "Failed", 0) for _ in range(7)]
     plan = step(job, pods)
-    assert (of(plan, Create), plan.again_at) == ([], NOW + 10)
+    assert (of(plan, Create), plan.requeue_at) == ([], NOW + 10)
     assert len(of(step(job, pods, NOW + 10), Create)) == 1

@@ -10,7 +10,7 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.client import EVENTS, NODES, PODS, Resource
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 
 CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
 ZONE, HOSTNAME = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
@@ -274,7 +274,7 @@ async def test_a_dry_run_evicts_nobody(world: World) -> None:
     containers = [{"name": "c", "image": "i", "resources": {"requests": {"cpu": "2"}}}]
     body = {"metadata": {"name": "urgent"}, "spec": {"containers": containers, "priorityClassName": "high"}}
     registry = world.cluster.registry
-    asked = Asked(registry.table.by_storage(("", "pods")), "default", dry_run=True)
+    asked = WriteRequest(registry.table.by_storage(("", "pods")), "default", dry_run=True)
     made = (await registry.create(asked, body)).object()
     assert made["status"]["nominatedNodeName"] == "n1"
     await world.cluster.advance("2s")

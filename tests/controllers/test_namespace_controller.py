@@ -90,12 +90,12 @@ def test_every_active_namespace_gets_a_default_service_account():
     loop = ServiceAccountController()
     view = FakeView({NAMESPACES: [active]})
     assert list(loop.keys(NAMESPACES, active, view)) == ["a"]
-    (create,) = loop.plan("a", view, NOW).actions
+    (create,) = loop.reconcile("a", view, NOW).actions
     assert isinstance(create, Create)
     assert create.obj["metadata"] == {"name": "default", "namespace": "a"}
-    assert loop.plan("a", FakeView({NAMESPACES: [leaving]}), NOW).actions == ()
+    assert loop.reconcile("a", FakeView({NAMESPACES: [leaving]}), NOW).actions == ()
     account = item("default")
-    assert loop.plan("a", FakeView({NAMESPACES: [active], SERVICE_ACCOUNTS: [account]}), NOW).actions == ()
+    assert loop.reconcile("a", FakeView({NAMESPACES: [active], SERVICE_ACCOUNTS: [account]}), NOW).actions == ()
 
 
 def test_a_deleted_default_service_account_is_looked_at_others_are_not():

@@ -10,7 +10,7 @@ from scheduling_objects import node, pod
 
 from kube32_sim.client import LEASES, NODES, PODS
 from kube32_sim.clock import EPOCH, rfc3339, rfc3339_micro
-from kube32_sim.runtime.actions import Delete, Emit, Patch, Plan, Update
+from kube32_sim.runtime.actions import Delete, Emit, Patch, ReconcileResult, Update
 
 NOW = EPOCH + 100
 NO_SCHEDULE = {"key": UNREACHABLE, "effect": "NoSchedule"}
@@ -46,7 +46,7 @@ def told(plan):
 
 
 def test_a_node_that_renews_is_left_alone_until_it_could_be_lost():
-    assert reconcile(Observed(node("n"), NOW + 7, None), 15.0, NOW) == Plan((), NOW + 7)
+    assert reconcile(Observed(node("n"), NOW + 7, None), 15.0, NOW) == ReconcileResult((), NOW + 7)
 
 
 def test_stage_1_unknown_no_schedule_and_node_not_ready():
@@ -67,7 +67,7 @@ def test_stage_1_unknown_no_schedule_and_node_not_ready():
     assert patch == Patch(NODES, "", "n", {"spec": {"taints": [{"key": "mine", "effect": "NoSchedule"}, NO_SCHEDULE]}})
     about = {"kind": "Node", "apiVersion": "v1", "name": "n", "uid": "uid-n"}
     assert event == Emit(about, "Normal", "NodeNotReady", "Node n status is now: NodeNotReady", "node-controller")
-    assert plan.again_at == NOW + 15
+    assert plan.requeue_at == NOW + 15
 
 
 def test_stage_1_of_a_node_that_never_said_anything():
@@ -79,9 +79,11 @@ def test_stage_1_of_a_node_that_never_said_anything():
 
 def test_stage_2_no_execute_with_time_added():
     obj = down(NO_SCHEDULE)
-    assert reconcile(Observed(obj, NOW, NOW), 15.0, NOW + 14) == Plan((), NOW + 15)
+    assert reconcile(Observed(obj, NOW, NOW), 15.0, NOW + 14) == ReconcileResult((), NOW + 15)
     plan = reconcile(Observed(obj, NOW, NOW), 15.0, NOW + 15)
-    assert plan == Plan((Patch(NODES, "", "n", {"spec": {"taints": [NO_SCHEDULE, no_execute(NOW + 15)]}}),), None)
+    assert plan == ReconcileResult(
+        (Patch(NODES, "", "n", {"spec": {"taints": [NO_SCHEDULE, no_execute(NOW + 15)]}}),), None
+    )
 
 
 def test_stage_2_may_come_with_stage_1():
@@ -100,12 +102,12 @@ def test_stage_3_evicts_whose_toleration_has_expired_and_waits_for_the_next():
     plan = reconcile(Observed(obj, NOW, NOW, pods), 15.0, NOW + 300)
     assert [action.obj["metadata"]["name"] for action in plan.actions if isinstance(action, Update)] == ["none", "now"]
     assert told(plan) == ["Evicted", "Evicted"]
-    assert plan.again_at == NOW + 400
+    assert plan.requeue_at == NOW + 400
 
 
 def test_a_taint_in_place_is_never_put_on_again():
     obj = down(no_execute(NOW - 50), NO_SCHEDULE)
-    assert reconcile(Observed(obj, NOW, NOW), 15.0, NOW + 100) == Plan()
+    assert reconcile(Observed(obj, NOW, NOW), 15.0, NOW + 100) == ReconcileResult()
 
 
 def test_a_taint_without_time_gets_one():
@@ -117,7 +119,7 @@ def test_a_taint_without_time_gets_one():
 def test_time_added_tells_whole_seconds_only_and_what_was_due_is_more_exact():
     pods = (pod("p", tolerations=[tolerates(300)], node_name="n", phase="Running"),)
     obj = down(NO_SCHEDULE, no_execute(NOW + 15))
-    assert reconcile(Observed(obj, NOW, NOW + 0.7, pods), 15.0, NOW + 315.6) == Plan((), NOW + 315.7)
+    assert reconcile(Observed(obj, NOW, NOW + 0.7, pods), 15.0, NOW + 315.6) == ReconcileResult((), NOW + 315.7)
     assert told(reconcile(Observed(obj, NOW, NOW + 0.7, pods), 15.0, NOW + 315.7)) == ["Evicted"]
     assert told(reconcile(Observed(obj, NOW, NOW - 20, pods), 15.0, NOW + 315)) == ["Evicted"]
 
@@ -129,7 +131,7 @@ def test_a_taint_from_the_future_is_dated_anew():
     plan = reconcile(Observed(obj, NOW, NOW + 3500, pods), 15.0, NOW)
     (patch,) = plan.actions
     assert patch.patch == {"spec": {"taints": [NO_SCHEDULE, no_execute(NOW)]}}
-    assert plan.again_at == NOW + 300
+    assert plan.requeue_at == NOW + 300
 
 
 def test_only_what_the_kubelet_alone_can_know_is_unknown():
@@ -154,7 +156,7 @@ def test_recovery_clears_both_taints_and_says_node_ready():
     assert update.obj["status"]["conditions"][0]["lastTransitionTime"] == rfc3339(NOW + 40)
     assert patch.patch == {"spec": {"taints": [{"key": "mine", "effect": "NoExecute"}]}}
     assert event.reason == "NodeReady"
-    assert plan.again_at == NOW + 50
+    assert plan.requeue_at == NOW + 50
 
 
 def test_recovery_leaves_the_condition_to_a_kubelet_that_has_reported():
@@ -247,7 +249,7 @@ def test_terminating_pods_are_removed_when_their_toleration_expires():
     leaving = pod("p", tolerations=[tolerates(300)], node_name="n", phase="Running")
     leaving["metadata"]["deletionTimestamp"] = rfc3339(NOW)
     seen = Observed(down(NO_SCHEDULE, no_execute(NOW)), NOW, NOW, (leaving,))
-    assert reconcile(seen, 15.0, NOW + 299) == Plan((), NOW + 300)
+    assert reconcile(seen, 15.0, NOW + 299) == ReconcileResult((), NOW + 300)
     assert reconcile(seen, 15.0, NOW + 300).actions == (Delete(PODS, "default", "p", "uid-p", grace_period_seconds=0),)
 
 
@@ -307,7 +309,9 @@ def test_pods_of_a_node_that_is_back_are_ready_again_unless_their_kubelet_says_w
 def test_a_pod_that_is_held_by_finalizers_is_not_removed_again():
     held = pod("p", node_name="n", phase="Running")
     held["metadata"] |= {"deletionTimestamp": rfc3339(NOW), "deletionGracePeriodSeconds": 0}
-    assert reconcile(Observed(down(NO_SCHEDULE, no_execute(NOW)), NOW, NOW, (held,)), 15.0, NOW + 1) == Plan()
+    assert (
+        reconcile(Observed(down(NO_SCHEDULE, no_execute(NOW)), NOW, NOW, (held,)), 15.0, NOW + 1) == ReconcileResult()
+    )
 
 
 # the loop

@@ -15,9 +15,9 @@ def test_pods_of_a_vanished_node_fail_and_go_after_forty_seconds():
     bound = pod(ready=True, nodeName="gone")
     view, loop = FakeView({PODS: [bound]}), PodGarbageCollector()
     (key,) = loop.keys(PODS, bound, view)
-    plan = loop.plan(key, view, NOW)
-    assert (plan.actions, plan.again_at) == ((), NOW + 40)
-    fail, delete = loop.plan(key, view, NOW + 40).actions
+    plan = loop.reconcile(key, view, NOW)
+    assert (plan.actions, plan.requeue_at) == ((), NOW + 40)
+    fail, delete = loop.reconcile(key, view, NOW + 40).actions
     assert isinstance(fail, Patch)
     assert fail.patch["status"]["phase"] == "Failed"
     ready, target = fail.patch["status"]["conditions"]
@@ -32,60 +32,60 @@ def test_a_node_that_comes_back_in_time_keeps_its_pods():
     objects = {PODS: [bound]}
     view, loop = FakeView(objects), PodGarbageCollector()
     (key,) = loop.keys(NODES, node, view)
-    loop.plan(key, view, NOW)
+    loop.reconcile(key, view, NOW)
     objects[NODES] = [node]
-    assert loop.plan(key, view, NOW + 39).actions == ()
+    assert loop.reconcile(key, view, NOW + 39).actions == ()
     del objects[NODES]
-    assert loop.plan(key, view, NOW + 60).again_at == NOW + 100
+    assert loop.reconcile(key, view, NOW + 60).requeue_at == NOW + 100
 
 
 def test_a_pod_that_its_finalizers_hold_is_not_removed_again():
     held = pod(ready=True, nodeName="gone", deleting=True)
     held["metadata"]["deletionGracePeriodSeconds"] = 0
     loop, view = PodGarbageCollector(), FakeView({PODS: [held]})
-    loop.plan("node/gone", view, NOW)
-    assert [type(action) for action in loop.plan("node/gone", view, NOW + 40).actions] == [Patch]
+    loop.reconcile("node/gone", view, NOW)
+    assert [type(action) for action in loop.reconcile("node/gone", view, NOW + 40).actions] == [Patch]
 
 
 def test_only_the_pod_that_was_looked_at_fails():
     bound = pod(ready=True, nodeName="gone")
     loop, view = PodGarbageCollector(), FakeView({PODS: [bound]})
-    loop.plan("node/gone", view, NOW)
-    fail, _ = loop.plan("node/gone", view, NOW + 40).actions
+    loop.reconcile("node/gone", view, NOW)
+    fail, _ = loop.reconcile("node/gone", view, NOW + 40).actions
     assert fail.patch["metadata"] == {"uid": bound["metadata"]["uid"]}
 
 
 def test_finished_pods_of_a_vanished_node_just_go():
     done = pod(phase="Succeeded", nodeName="gone")
     loop, view = PodGarbageCollector(), FakeView({PODS: [done]})
-    loop.plan("node/gone", view, NOW)
-    assert [type(action) for action in loop.plan("node/gone", view, NOW + 40).actions] == [Delete]
+    loop.reconcile("node/gone", view, NOW)
+    assert [type(action) for action in loop.reconcile("node/gone", view, NOW + 40).actions] == [Delete]
 
 
 def test_a_node_whose_last_pod_has_gone_is_forgotten():
     """Pods bound to its name later get their 40 seconds, and it is not remembered for ever."""
     objects = {PODS: [pod(phase="Succeeded", nodeName="gone")]}
     view, loop = FakeView(objects), PodGarbageCollector()
-    loop.plan("node/gone", view, NOW)
+    loop.reconcile("node/gone", view, NOW)
     done = objects[PODS].pop()
     assert list(loop.keys(PODS, done, view)) == ["node/gone"]
-    loop.plan("node/gone", view, NOW + 40)
+    loop.reconcile("node/gone", view, NOW + 40)
     assert list(loop.keys(PODS, done, view)) == []
     objects[PODS].append(pod(ready=True, nodeName="gone"))
-    assert loop.plan("node/gone", view, NOW + 100).again_at == NOW + 140
+    assert loop.reconcile("node/gone", view, NOW + 100).requeue_at == NOW + 140
 
 
 def test_a_clock_set_back_makes_the_wait_no_longer():
     view, loop = FakeView({PODS: [pod(ready=True, nodeName="gone")]}), PodGarbageCollector()
-    loop.plan("node/gone", view, NOW)
-    assert loop.plan("node/gone", view, NOW - 3600).again_at == NOW - 3600 + 40
+    loop.reconcile("node/gone", view, NOW)
+    assert loop.reconcile("node/gone", view, NOW - 3600).requeue_at == NOW - 3600 + 40
 
 
 def test_a_terminating_pod_without_a_node_is_removed():
     leaving = pod(deleting=True)
     view, loop = FakeView({PODS: [leaving]}), PodGarbageCollector()
     (key,) = loop.keys(PODS, leaving, view)
-    (delete,) = loop.plan(key, view, NOW).actions
+    (delete,) = loop.reconcile(key, view, NOW).actions
     assert delete.grace_period_seconds == 0
     assert plan_unscheduled(pod()).actions == ()
     assert plan_unscheduled(pod(deleting=True, nodeName="a")).actions == ()

@@ -9,7 +9,7 @@ from kube32_sim.api.builtin import builtin_table
 from kube32_sim.client import DEPLOYMENTS, PODS, SERVICES, Resource
 from kube32_sim.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from kube32_sim.runtime.actions import Plan
+from kube32_sim.runtime.actions import ReconcileResult
 from kube32_sim.storage.memory import MemoryStore
 
 CLAIMS = ("", "persistentvolumeclaims")
@@ -81,8 +81,8 @@ def test_scopes_hold_and_what_nobody_serves_is_not_counted():
 
 def test_what_is_said_already_is_not_said_again():
     done = {"hard": {"pods": "4"}, "used": {"pods": "0"}}
-    assert plan_quota(quota(done), {("", "pods"): []}) == Plan()
-    assert plan_quota(quota(done, {"pods": "5"}), {("", "pods"): []}) != Plan()
+    assert plan_quota(quota(done), {("", "pods"): []}) == ReconcileResult()
+    assert plan_quota(quota(done, {"pods": "5"}), {("", "pods"): []}) != ReconcileResult()
 
 
 def test_only_changes_that_make_a_difference_are_looked_at():

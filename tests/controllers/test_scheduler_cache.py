@@ -5,7 +5,7 @@ from collections import Counter
 
 import pytest
 from kube32_controllers.scheduler_cache import Decision, SchedulerCache
-from kube32_controllers.scheduler_figures import node_figures, pod_request
+from kube32_controllers.scheduler_figures import node_resources, pod_request
 from scheduling_objects import container, node, pod
 
 from kube32_sim.kestrel import choosing, ranking
@@ -30,7 +30,7 @@ def plain_decision(nodes, pods, spec):
     """nodes, pods: key -> (object, revision)."""
     request, scores, reasons = pod_request(spec), [], Counter()
     for name, (obj, revision) in nodes.items():
-        figures = node_figures(obj)
+        figures = node_resources(obj)
         for other, other_revision in pods.values():
             if other["spec"].get("nodeName") == name and unreported(other, other_revision, revision):
                 taken = pod_request(other["spec"]).amounts

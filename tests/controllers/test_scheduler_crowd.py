@@ -10,7 +10,7 @@ from kube32_controllers.scheduler import REFUSALS, STRIDE, unschedulable
 from scheduling_objects import container, node, pod
 
 from kube32_sim.client import EVENTS, NODES, PODS
-from kube32_sim.clock import turn
+from kube32_sim.clock import yield_to_loop
 
 
 class Turns:
@@ -32,7 +32,7 @@ class Turns:
         while True:
             self.most = {what: max(most, self.done[what]) for what, most in self.most.items()}
             self.done = dict.fromkeys(self.done, 0)
-            await turn()
+            await yield_to_loop()
 
     async def during(self, work):
         """What was done in all, and at most in one go, while that ran."""

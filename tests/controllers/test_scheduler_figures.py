@@ -3,7 +3,7 @@
 from collections import Counter
 
 import pytest
-from kube32_controllers.scheduler_figures import NOT_READY, UNSCHEDULABLE, amount, node_figures, pod_request
+from kube32_controllers.scheduler_figures import NOT_READY, UNSCHEDULABLE, amount, node_resources, pod_request
 from scheduling_objects import container, node, pod
 
 from kube32_sim.api.requests import DEFAULT_MEMORY
@@ -20,7 +20,7 @@ def evaluate(figures, request):
 def verdict(requests, *, spec=None, **node_args):
     node_args.setdefault("allocatable", PLENTY)
     request = pod_request(pod("p", requests, **(spec or {}))["spec"])
-    return evaluate(node_figures(node("n", **node_args)), request)
+    return evaluate(node_resources(node("n", **node_args)), request)
 
 
 def needs(**spec):
@@ -31,12 +31,12 @@ def test_filter_1_unschedulable_status_present_ready_true():
     assert verdict({}, unschedulable=True, ready=False) == UNSCHEDULABLE
     assert verdict({}, ready=False) == NOT_READY
     bare = {"metadata": {"name": "n"}, "spec": {}}
-    assert evaluate(node_figures(bare), pod_request({})) == NOT_READY
-    assert evaluate(node_figures({**bare, "status": {}}), pod_request({})) == NOT_READY
+    assert evaluate(node_resources(bare), pod_request({})) == NOT_READY
+    assert evaluate(node_resources({**bare, "status": {}}), pod_request({})) == NOT_READY
 
 
 def test_filter_2_node_name():
-    figures = node_figures(node("n", allocatable=PLENTY))
+    figures = node_resources(node("n", allocatable=PLENTY))
     assert evaluate(figures, pod_request({}, node_name="other")) == WRONG_NAME
     assert isinstance(evaluate(figures, pod_request({}, node_name="n")), int)
 
@@ -155,7 +155,7 @@ def test_ignored_are_cpu_hardware_pins_taints_and_affinity():
     )
     tainted = node("n", allocatable=PLENTY)
     tainted["spec"]["taints"] = [{"key": "a", "effect": "NoSchedule"}]
-    assert evaluate(node_figures(tainted), pod_request({"containers": [container()]})) == free
+    assert evaluate(node_resources(tainted), pod_request({"containers": [container()]})) == free
 
 
 def test_score_is_the_mean_of_memory_and_gpio_after_binding():

@@ -19,7 +19,7 @@ from workload_objects import NOW, FakeView
 from kube32_sim.api.account_tokens import claims_of
 from kube32_sim.cluster import Cluster
 from kube32_sim.registry.tokens import Tokens
-from kube32_sim.runtime.actions import Delete, Patch, Plan
+from kube32_sim.runtime.actions import Delete, Patch, ReconcileResult
 
 JsonObject = dict[str, Any]
 ACCOUNT = {"metadata": {"name": "sa", "namespace": "ns", "uid": "u1"}}
@@ -53,9 +53,9 @@ def test_a_secret_is_filled() -> None:
 
 def test_a_secret_that_has_all_is_left_alone() -> None:
     full = secret("u1", token="dG9rZW4=", namespace="bnM=")
-    assert plan_token(full, ACCOUNT, "") == Plan()
-    assert plan_token(secret(kind="Opaque"), ACCOUNT, "") == Plan()
-    assert plan_token(None, ACCOUNT, "") == Plan()
+    assert plan_token(full, ACCOUNT, "") == ReconcileResult()
+    assert plan_token(secret(kind="Opaque"), ACCOUNT, "") == ReconcileResult()
+    assert plan_token(None, ACCOUNT, "") == ReconcileResult()
     (patch,) = plan_token(full, ACCOUNT, "PEM").actions
     assert isinstance(patch, Patch)
     assert patch.patch["data"] == {"ca.crt": "UEVN"}
@@ -72,7 +72,7 @@ def test_an_account_concerns_the_secrets_that_name_it() -> None:
     loop = ServiceAccountTokenController()
     assert list(loop.keys(SERVICE_ACCOUNTS, ACCOUNT, view)) == ["ns/s"]
     assert list(loop.keys(SECRETS, secret(), view)) == ["ns/s"]
-    assert loop.plan("ns/s", view, NOW).actions == (Delete(SECRETS, "ns", "s", "s1"),)
+    assert loop.reconcile("ns/s", view, NOW).actions == (Delete(SECRETS, "ns", "s", "s1"),)
 
 
 async def test_the_token_of_a_secret_is_good_until_it_is_deleted(virtual_cluster: Cluster) -> None:

@@ -40,7 +40,7 @@ def test_a_claim_that_no_pod_uses_goes():
     view = FakeView({CLAIMS: [claim()]})
     loop = VolumeProtection()
     assert list(loop.keys(CLAIMS, claim(), view)) == ["claim/default/disk"]
-    assert loop.plan("claim/default/disk", view, NOW).actions == released(CLAIMS, claim(), "default")
+    assert loop.reconcile("claim/default/disk", view, NOW).actions == released(CLAIMS, claim(), "default")
 
 
 @pytest.mark.parametrize(
@@ -54,7 +54,7 @@ def test_a_claim_that_no_pod_uses_goes():
 )
 def test_a_pod_that_has_a_node_keeps_its_claims(volumes, node, goes):
     view = FakeView({CLAIMS: [claim()], PODS: [pod(volumes, node)]})
-    assert bool(VolumeProtection().plan("claim/default/disk", view, NOW).actions) is goes
+    assert bool(VolumeProtection().reconcile("claim/default/disk", view, NOW).actions) is goes
 
 
 def test_a_claim_is_looked_at_when_its_pod_has_gone():
@@ -69,14 +69,14 @@ def test_a_claim_is_looked_at_when_its_pod_has_gone():
 
 def test_what_is_not_being_deleted_keeps_its_finalizer():
     view = FakeView({CLAIMS: [claim(deleting=False)]})
-    assert VolumeProtection().plan("claim/default/disk", view, NOW).actions == ()
-    assert VolumeProtection().plan("claim/default/none", view, NOW).actions == ()
+    assert VolumeProtection().reconcile("claim/default/disk", view, NOW).actions == ()
+    assert VolumeProtection().reconcile("claim/default/none", view, NOW).actions == ()
 
 
 @pytest.mark.parametrize(("phase", "goes"), [("Bound", False), ("Released", True), ("", True)])
 def test_a_bound_volume_stays(phase, goes):
     volume = protected("v", "kubernetes.io/pv-protection") | {"status": {"phase": phase}}
-    actions = VolumeProtection().plan("volume/v", FakeView({VOLUMES: [volume]}), NOW).actions
+    actions = VolumeProtection().reconcile("volume/v", FakeView({VOLUMES: [volume]}), NOW).actions
     assert actions == (released(VOLUMES, volume) if goes else ())
 
 
@@ -85,5 +85,5 @@ def test_a_class_stays_while_it_is_named():
     user = claim(deleting=False, volumeAttributesClassName="fast")
     loop = VolumeProtection()
     assert list(loop.keys(CLAIMS, user, FakeView({}))) == ["claim/default/disk", "class/fast"]
-    assert loop.plan("class/fast", FakeView({CLASSES: [found], CLAIMS: [user]}), NOW).actions == ()
-    assert loop.plan("class/fast", FakeView({CLASSES: [found]}), NOW).actions == released(CLASSES, found)
+    assert loop.reconcile("class/fast", FakeView({CLASSES: [found], CLAIMS: [user]}), NOW).actions == ()
+    assert loop.reconcile("class/fast", FakeView({CLASSES: [found]}), NOW).actions == released(CLASSES, found)

@@ -20,7 +20,7 @@ import pytest
 
 from kube32_sim.api.builtin import builtin_table
 from kube32_sim.api.errors import ApiError
-from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS, SERVICES, Client, Unreachable
+from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS, SERVICES, Client, UnreachableError
 from kube32_sim.clock import RealClock
 from kube32_sim.http_client import HttpClient
 from kube32_sim.kubeconfig import Access
@@ -116,7 +116,7 @@ async def run(client: Client, name: str) -> None:
 
 
 async def follow(client: Client, since: str, wanted: Wanted) -> None:
-    with suppress(Unreachable):
+    with suppress(UnreachableError):
         async with client.watch(PODS, "default", resource_version=since) as events:
             async for event in events:
                 hear(wanted, event.object)
@@ -147,7 +147,7 @@ async def one_round(url: str, pid: int, wanted: Wanted, seed: str) -> None:
         for _ in range(chance.randrange(40)):
             await asyncio.sleep(0)
         os.kill(pid, signal.SIGKILL)
-        with suppress(Unreachable):
+        with suppress(UnreachableError):
             await last
         await watching
 

@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim.client import PODS
 from kube32_sim.cluster import Cluster
-from kube32_sim.explaining.notes import Notes
+from kube32_sim.explaining.notes import JournalIndex
 from kube32_sim.explaining.story import causes_of
 from kube32_sim.registry.journal import CREATED
 from kube32_sim.registry.journal import PODS as POD_STORAGE
@@ -26,7 +26,7 @@ async def stories(seed: int) -> list[str]:
         cluster.store.subscribe(follow, [POD_STORAGE])
         await Round(cluster, 1).run()
         there = {one["metadata"]["uid"] for one in (await cluster.client.list(PODS)).items}
-        notes = Notes(cluster.journal)
+        notes = JournalIndex(cluster.journal)
         pods = [noted for noted in cluster.journal if noted.storage == POD_STORAGE and noted.did == CREATED]
         assert len(pods) > 30
         lines = []

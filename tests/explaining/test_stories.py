@@ -9,7 +9,7 @@ import pytest
 
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, Client
 from kube32_sim.cluster import Cluster
-from kube32_sim.explaining.notes import Notes
+from kube32_sim.explaining.notes import JournalIndex
 from kube32_sim.explaining.story import Link, causes_of
 from tests.support.objects import pod
 from tests.support.scenario import FAULT, FINISHES, template, workload
@@ -34,7 +34,7 @@ async def deploy(cluster: Cluster, replicas: int = 3, namespace: str = "default"
 
 
 def chain(cluster: Cluster, uid: str) -> list[Link]:
-    return causes_of(Notes(cluster.journal), uid)
+    return causes_of(JournalIndex(cluster.journal), uid)
 
 
 def chain_of(cluster: Cluster, one: JsonObject) -> list[Link]:

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.api.errors import ApiError
-from kube32_sim.client import FORKS, NODES, PODS, Unreachable
+from kube32_sim.client import FORKS, NODES, PODS, UnreachableError
 from kube32_sim.cluster import Cluster
 from kube32_sim.http_client import HttpClient
 from kube32_sim.kubeconfig import Access
@@ -55,7 +55,7 @@ async def test_made_read_and_removed() -> None:
             gone = await client.delete(FORKS, "", "one")
             assert gone["status"] == "Success"
             assert gone["details"]["uid"] == made["metadata"]["uid"]
-            with pytest.raises(Unreachable):
+            with pytest.raises(UnreachableError):
                 await there.list(NODES)
         assert (await client.list(FORKS)).items == []
         with pytest.raises(ApiError) as caught:
@@ -195,7 +195,7 @@ async def test_a_fork_that_works_ends_in_the_middle_of_an_advance() -> None:
             branch = cluster._forking._forks.branch("one")._cluster
             await eventually(lambda: branch.clock.now() > cluster.clock.now(), "the fork's time moves")
             await client.delete(FORKS, "", "one")
-            with pytest.raises((ApiError, Unreachable)):
+            with pytest.raises((ApiError, UnreachableError)):
                 await driving
 
 

@@ -12,7 +12,7 @@ from kube32_sim.clock import RealClock, VirtualClock
 from kube32_sim.cluster import Cluster
 from kube32_sim.http_client import HttpClient
 from kube32_sim.ids import Ids
-from kube32_sim.kubelet.process import Boards
+from kube32_sim.kubelet.process import KubeletGroup
 from tests.support.etcd import Etcd, fresh_prefix
 from tests.support.objects import MAPS, config_map, node, pod
 from tests.support.scenario import FAULT, template, workload
@@ -117,7 +117,7 @@ async def test_a_node_that_nobody_runs_stays_lost() -> None:
 async def test_boards_of_other_processes_are_played_on() -> None:
     """Over HTTP, by the real clock; in the fork they go by its own."""
     async with Cluster(nodes=0) as cluster, HttpClient(cluster.access) as http:
-        boards = Boards(lambda _: http, RealClock(), Ids(), [("far", "esp32-c3")])
+        boards = KubeletGroup(lambda _: http, RealClock(), Ids(), [("far", "esp32-c3")])
         await boards.start()
         await cluster.client.create(PODS, "default", pod("p"))
 

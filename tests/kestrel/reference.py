@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from tests.kestrel.reference_specs import (
-    Invalid,
+    InvalidSpecError,
     Node,
     Pod,
     Taint,
@@ -47,7 +47,7 @@ def perform(cluster: Cluster, operation: Any) -> Any:
         return INVALID_ARGUMENTS
     try:
         return method(cluster, *arguments)
-    except Invalid as invalid:
+    except InvalidSpecError as invalid:
         return str(invalid)
 
 
@@ -158,14 +158,14 @@ class Cluster:
     def add_node(self, name: Any, spec: Any) -> bool:
         node = read_node(name, spec)
         if node.name in self.nodes:
-            raise Invalid("error: node exists")
+            raise InvalidSpecError("error: node exists")
         self.nodes[node.name] = node
         return True
 
     def submit(self, name: Any, spec: Any) -> str:
         pod = read_pod(name, spec)
         if pod.name in self.pods:
-            raise Invalid("error: pod exists")
+            raise InvalidSpecError("error: pod exists")
         node = self.place(pod) or self.preempt_for(pod)
         return UNSCHEDULABLE if node is None else node.name
 
@@ -183,14 +183,14 @@ class Cluster:
 
     def node_status(self, name: Any) -> dict[str, Any]:
         if not isinstance(name, str) or name not in self.nodes:
-            raise Invalid("error: no such node")
+            raise InvalidSpecError("error: no such node")
         pods = self.nodes[name].pods
         cpu_used, mem_used = usage(pods)
         return {"cpu_used": cpu_used, "mem_used": mem_used, "pods": sorted(pod.name for pod in pods)}
 
     def events(self, n: Any) -> list[str]:
         if not is_int(n, least=0):
-            raise Invalid(INVALID_ARGUMENTS)
+            raise InvalidSpecError(INVALID_ARGUMENTS)
         return self.log[max(0, len(self.log) - n) :]
 
     def pending(self) -> list[str]:
@@ -203,7 +203,7 @@ class Cluster:
     def bulk_nodes(self, params: Any) -> int:
         check_bulk_nodes(params)
         if any(f"{params['prefix']}-{i}" in self.nodes for i in range(params["count"])):
-            raise Invalid("error: node exists")
+            raise InvalidSpecError("error: node exists")
         for i in range(params["count"]):
             spec = {"cpu": params["cpu"], "mem": params["mem"], "zone": f"zone-{i % params['zones']}"}
             self.add_node(f"{params['prefix']}-{i}", spec)
@@ -212,7 +212,7 @@ class Cluster:
     def bulk_submit(self, params: Any) -> dict[str, Any]:
         check_bulk_submit(params)
         if any(f"{params['prefix']}-{i}" in self.pods for i in range(params["count"])):
-            raise Invalid("error: pod exists")
+            raise InvalidSpecError("error: pod exists")
         logged = len(self.log)
         results = {name: self.submit(name, spec) for name, spec in generated_specs(params)}
         final = {name: self.where(name) if name in self.pods else "-" for name in results}
@@ -230,7 +230,7 @@ class Cluster:
 
     def pod(self, name: Any) -> Pod:
         if not isinstance(name, str) or name not in self.pods:
-            raise Invalid("error: no such pod")
+            raise InvalidSpecError("error: no such pod")
         return self.pods[name]
 
     def pending_pods(self) -> list[Pod]:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 
-class Invalid(Exception):
+class InvalidSpecError(Exception):
     """Its text is the result of the operation."""
 
 
@@ -161,18 +161,18 @@ def is_limits(value: Any, requests: dict[str, int]) -> bool:
 
 def read_node(name: Any, spec: Any) -> Node:
     if not is_name(name):
-        raise Invalid("error: invalid arguments")
+        raise InvalidSpecError("error: invalid arguments")
     if not is_node_spec(spec):
-        raise Invalid("error: invalid node spec")
+        raise InvalidSpecError("error: invalid node spec")
     taints = [Taint(taint["key"], taint.get("value", ""), taint["effect"]) for taint in spec.get("taints", [])]
     return Node(name, spec["cpu"], spec["mem"], spec["zone"], spec.get("labels", {}), taints)
 
 
 def read_pod(name: Any, spec: Any) -> Pod:
     if not is_name(name):
-        raise Invalid("error: invalid arguments")
+        raise InvalidSpecError("error: invalid arguments")
     if not is_pod_spec(spec):
-        raise Invalid("error: invalid pod spec")
+        raise InvalidSpecError("error: invalid pod spec")
     affinity = spec.get("affinity", {})
     return Pod(
         name=name,
@@ -199,7 +199,7 @@ def read_term(spec: dict[str, Any]) -> Term:
 def check_bulk_nodes(params: Any) -> None:
     wanted = {"prefix": is_name, "count": at_least(0), "zones": at_least(1), "cpu": at_least(1), "mem": at_least(1)}
     if not has_keys(params, wanted):
-        raise Invalid("error: invalid arguments")
+        raise InvalidSpecError("error: invalid arguments")
 
 
 def check_bulk_submit(params: Any) -> None:
@@ -213,4 +213,4 @@ def check_bulk_submit(params: Any) -> None:
         "priorities": lambda value: list_of(is_int)(value) and value != [],
     }
     if not has_keys(params, wanted):
-        raise Invalid("error: invalid arguments")
+        raise InvalidSpecError("error: invalid arguments")

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from kube32_sim.kubelet.pod_life import Advanced, PodLife, advance, begin
+from kube32_sim.kubelet.pod_life import Advanced, PodState, advance, begin
 
 T0 = 1_767_225_600.0
 
@@ -51,5 +51,5 @@ def reasons(step: Advanced) -> list[str]:
     return [happening.reason for happening in step.happenings]
 
 
-def runs(life: PodLife) -> list[bool]:
+def runs(life: PodState) -> list[bool]:
     return [container.running is not None for container in life.containers]

@@ -8,7 +8,7 @@ import pytest_asyncio
 from kube32_sim.client import EVENTS, LEASES, NODES, PODS
 from kube32_sim.clock import VirtualClock, parse_time
 from kube32_sim.cluster import Cluster
-from kube32_sim.kubelet.agent import Board
+from kube32_sim.kubelet.agent import Kubelet
 from kube32_sim.kubelet.boards import profiles
 from kube32_sim.options import ServeOptions
 
@@ -25,8 +25,8 @@ class Bench:
         self.ids = cluster.ids
         self.board = self.new_board()
 
-    def new_board(self) -> Board:
-        return Board(self.client, self.clock, self.ids, NODE, profiles()["esp32-s3"])
+    def new_board(self) -> Kubelet:
+        return Kubelet(self.client, self.clock, self.ids, NODE, profiles()["esp32-s3"])
 
     async def run_pod(self, name: str, annotations: dict[str, str] | None = None, **spec: Any) -> None:
         """Create a pod bound to the board, and let what follows happen.  annotations: without their prefix."""

@@ -9,16 +9,16 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.client import PODS
-from kube32_sim.kubelet.agent import STRIDE, Board
+from kube32_sim.kubelet.agent import STRIDE, Kubelet
 
 SPEC = {"nodeName": "linux-0", "containers": [{"name": "c", "image": "i"}]}
 
 
 async def test_others_have_turns_between_its_pods(monkeypatch: pytest.MonkeyPatch) -> None:
     turns, tended = 0, list[int]()
-    tend = Board._tend
+    tend = Kubelet._tend
 
-    async def tend_and_note(board: Board, *entries: Any) -> None:
+    async def tend_and_note(board: Kubelet, *entries: Any) -> None:
         tended.append(turns)
         await tend(board, *entries)
 
@@ -32,7 +32,7 @@ async def test_others_have_turns_between_its_pods(monkeypatch: pytest.MonkeyPatc
         await cluster.settle()
         for number in range(STRIDE * 5):
             await cluster.client.create(PODS, "default", {"metadata": {"name": f"p{number}"}, "spec": SPEC})
-        monkeypatch.setattr(Board, "_tend", tend_and_note)
+        monkeypatch.setattr(Kubelet, "_tend", tend_and_note)
         task = asyncio.create_task(others())
         await cluster.settle()
         task.cancel()

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube32_sim.kubelet import addresses
-from kube32_sim.kubelet.boards import KIB, Chip, Profile, boards
+from kube32_sim.kubelet.boards import KIB, Chip, NodeType, boards
 from kube32_sim.kubelet.node_object import amounts, heartbeat, lease_object, node_object
 
 NAMES = sorted(boards())
@@ -166,7 +166,7 @@ def test_pod_addresses_are_used_again() -> None:
     assert addresses.pod_ip(7, {second}) in taken
 
 
-def c3() -> Profile:
+def c3() -> NodeType:
     return boards()["esp32-c3"]
 
 

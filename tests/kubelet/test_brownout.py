@@ -11,7 +11,7 @@ from kube32_sim.client import EVENTS, LEASES, NODES, PODS
 from kube32_sim.cluster import Cluster
 from kube32_sim.http_client import HttpClient
 from kube32_sim.ids import Ids
-from kube32_sim.kubelet.agent import BOOT_SECONDS, Board, Pace
+from kube32_sim.kubelet.agent import BOOT_SECONDS, HeartbeatConfig, Kubelet
 from kube32_sim.kubelet.boards import profiles
 from tests.support.waiting import eventually
 
@@ -173,7 +173,7 @@ async def test_off_while_it_boots_is_off() -> None:
 
 async def test_an_agent_that_is_started_anew_is_no_reboot() -> None:
     async with Cluster(nodes=0, clock="virtual") as cluster:
-        made = Board(cluster.client, cluster.clock, Ids(1), "esp32-0", profiles()["esp32-s3"])
+        made = Kubelet(cluster.client, cluster.clock, Ids(1), "esp32-0", profiles()["esp32-s3"])
         made.start()
         await cluster.settle()
         await annotate(cluster, "brownout")
@@ -181,7 +181,7 @@ async def test_an_agent_that_is_started_anew_is_no_reboot() -> None:
         await annotate(cluster, None)
         boot = await boot_id(cluster)
         await made.stop()
-        again = Board(cluster.client, cluster.clock, Ids(1), "esp32-0", profiles()["esp32-s3"])
+        again = Kubelet(cluster.client, cluster.clock, Ids(1), "esp32-0", profiles()["esp32-s3"])
         again.start()
         await cluster.advance(30)
         assert await boot_id(cluster) == boot
@@ -190,7 +190,7 @@ async def test_an_agent_that_is_started_anew_is_no_reboot() -> None:
 
 async def test_a_board_over_http_resets_too() -> None:
     async with Cluster(nodes=0) as cluster, HttpClient(cluster.access, program="kubelet") as client:
-        board = Board(client, cluster.clock, Ids(1), "esp32-0", profiles()["esp32-s3"], Pace(report=1.0))
+        board = Kubelet(client, cluster.clock, Ids(1), "esp32-0", profiles()["esp32-s3"], HeartbeatConfig(report=1.0))
         board.start()
         await board.registered.wait()
         await run_pod(cluster, "p")

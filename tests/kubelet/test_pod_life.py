@@ -11,10 +11,10 @@ from kube32_sim.kubelet.claims import Rejection
 from kube32_sim.kubelet.pod_life import (
     LOST,
     Advanced,
-    ContainerLife,
-    Ended,
-    Happening,
-    PodLife,
+    ContainerState,
+    PodLifecycleEvent,
+    PodState,
+    TerminatedState,
     advance,
     begin,
     lose,
@@ -27,33 +27,33 @@ def test_containers_start_in_their_order_with_a_kubelets_events() -> None:
     _, happenings = begin(pod("app", init=({"name": "prepare", "image": "prepare:1"},)), T0)
     present = "already present on machine and can be accessed by the pod"
     assert happenings == (
-        Happening("Normal", "Pulled", f'Container image "prepare:1" {present}', "spec.initContainers{prepare}"),
-        Happening("Normal", "Created", "Container created", "spec.initContainers{prepare}"),
-        Happening("Normal", "Started", "Container started", "spec.initContainers{prepare}"),
-        Happening("Normal", "Pulled", f'Container image "app:1" {present}', "spec.containers{app}"),
-        Happening("Normal", "Created", "Container created", "spec.containers{app}"),
-        Happening("Normal", "Started", "Container started", "spec.containers{app}"),
+        PodLifecycleEvent("Normal", "Pulled", f'Container image "prepare:1" {present}', "spec.initContainers{prepare}"),
+        PodLifecycleEvent("Normal", "Created", "Container created", "spec.initContainers{prepare}"),
+        PodLifecycleEvent("Normal", "Started", "Container started", "spec.initContainers{prepare}"),
+        PodLifecycleEvent("Normal", "Pulled", f'Container image "app:1" {present}', "spec.containers{app}"),
+        PodLifecycleEvent("Normal", "Created", "Container created", "spec.containers{app}"),
+        PodLifecycleEvent("Normal", "Started", "Container started", "spec.containers{app}"),
     )
 
 
 def test_nothing_is_due_for_a_pod_that_runs_for_ever() -> None:
     step = live(pod(), 0, 86400)
-    assert step == Advanced(PodLife(T0, T0 + 86400, (), (ContainerLife("app", running=T0),)))
+    assert step == Advanced(PodState(T0, T0 + 86400, (), (ContainerState("app", running=T0),)))
 
 
 def test_init_containers_are_done_and_sidecars_run() -> None:
     life, _ = begin(pod("app", init=({"name": "prepare"}, {"name": "log", "restartPolicy": "Always"})), T0)
-    assert life.init == (ContainerLife("prepare", ended=Ended(0, T0, T0)), ContainerLife("log", running=T0))
+    assert life.init == (ContainerState("prepare", ended=TerminatedState(0, T0, T0)), ContainerState("log", running=T0))
 
 
 def test_run_seconds_and_exit_code() -> None:
     given = pod(policy="Never", annotations={"run-seconds": "3", "exit-code": "7"})
-    assert live(given, 0).again_at == T0 + 3
+    assert live(given, 0).requeue_at == T0 + 3
     assert runs(live(given, 2.9).life) == [True]
     step = live(given, 2.9, 5)
-    assert step.life.containers == (ContainerLife("app", ended=Ended(7, T0, T0 + 3)),)
+    assert step.life.containers == (ContainerState("app", ended=TerminatedState(7, T0, T0 + 3)),)
     assert step.life.over
-    assert step.again_at is None
+    assert step.requeue_at is None
 
 
 @pytest.mark.parametrize(
@@ -100,9 +100,9 @@ def test_restarts_wait_ten_seconds_doubled_up_to_five_minutes() -> None:
     waits, now = [], T0
     for _ in range(9):
         step = advance(given, life, now)
-        assert step.again_at is not None
-        waits.append(step.again_at - now)
-        life, now = step.life, step.again_at
+        assert step.requeue_at is not None
+        waits.append(step.requeue_at - now)
+        life, now = step.life, step.requeue_at
     assert waits == [10, 20, 40, 80, 160, 300, 300, 300, 300]
     assert life.containers[0].restarts == 9  # the first one did not wait
 
@@ -122,13 +122,13 @@ def test_a_long_run_starts_the_back_off_anew() -> None:
 def test_the_back_off_event_is_a_kubelets() -> None:
     step = live(pod(annotations={"run-seconds": "1"}), 2)
     message = "Back-off restarting failed container app in pod p_n(u)"
-    assert step.happenings[-1] == Happening("Warning", "BackOff", message, "spec.containers{app}")
+    assert step.happenings[-1] == PodLifecycleEvent("Warning", "BackOff", message, "spec.containers{app}")
 
 
 def test_a_pod_becomes_ready_later() -> None:
     given = pod(annotations={"ready-after-seconds": "2.5"})
-    assert live(given, 0).again_at == T0 + 2.5
-    assert live(given, 2.5).again_at is None
+    assert live(given, 0).requeue_at == T0 + 2.5
+    assert live(given, 2.5).requeue_at is None
 
 
 def test_deletion_stops_containers_at_once() -> None:
@@ -139,9 +139,9 @@ def test_deletion_stops_containers_at_once() -> None:
         ("Killing", "Stopping container a"),
         ("Killing", "Stopping container b"),
     ]
-    assert [container.ended for container in step.life.containers] == [Ended(143, T0, T0 + 4)] * 2
+    assert [container.ended for container in step.life.containers] == [TerminatedState(143, T0, T0 + 4)] * 2
     assert step.gone
-    assert step.again_at is None
+    assert step.requeue_at is None
 
 
 @pytest.mark.parametrize(("sleep", "grace", "until"), [(5, 30, 5), (60, 30, 30), (5, 0, 0)])
@@ -152,7 +152,7 @@ def test_a_pre_stop_sleep_is_slept_within_the_grace_period(sleep: int, grace: in
     step = advance(deleted(given, grace), life, T0)
     assert step.gone == (until == 0)
     if until:
-        assert step.again_at == T0 + until
+        assert step.requeue_at == T0 + until
         assert not advance(given, step.life, T0 + until - 0.1).gone
     assert advance(given, step.life, T0 + until).gone
 
@@ -163,7 +163,7 @@ def test_nothing_is_restarted_during_deletion() -> None:
     life, _ = begin(given, T0)
     step = advance(deleted(given), life, T0)
     step = advance(given, step.life, T0 + 15)
-    assert step.life.containers == (ContainerLife("app", ended=Ended(0, T0, T0 + 10)),)
+    assert step.life.containers == (ContainerState("app", ended=TerminatedState(0, T0, T0 + 10)),)
     assert step.gone
 
 
@@ -171,7 +171,7 @@ def test_deletion_of_a_pod_in_back_off_keeps_the_code_of_its_last_run() -> None:
     given = pod(annotations={"run-seconds": "1", "exit-code": "3"})
     step = live(given, 2)
     step = advance(deleted(given), step.life, T0 + 5)
-    assert step.life.containers[0].ended == Ended(3, T0 + 1, T0 + 2)
+    assert step.life.containers[0].ended == TerminatedState(3, T0 + 1, T0 + 2)
     assert step.happenings == ()
     assert step.gone
 
@@ -181,22 +181,22 @@ def test_a_finished_pod_that_is_deleted_is_gone_at_once() -> None:
     step = live(given, 2)
     assert not step.gone
     assert advance(deleted(given), step.life, T0 + 9) == Advanced(
-        PodLife(T0, T0 + 9, (), step.life.containers, stopping=T0 + 9), gone=True
+        PodState(T0, T0 + 9, (), step.life.containers, stopping=T0 + 9), gone=True
     )
 
 
 def test_sidecars_end_with_the_containers() -> None:
     given = pod(policy="Never", init=({"name": "log", "restartPolicy": "Always"},), annotations={"run-seconds": "2"})
-    assert live(given, 2).life.init == (ContainerLife("log", ended=Ended(143, T0, T0 + 2)),)
+    assert live(given, 2).life.init == (ContainerState("log", ended=TerminatedState(143, T0, T0 + 2)),)
 
 
 def test_active_deadline() -> None:
     given = pod(activeDeadlineSeconds=30)
-    assert live(given, 0).again_at == T0 + 30
+    assert live(given, 0).requeue_at == T0 + 30
     step = live(given, 40)
     message = "Pod was active on the node longer than the specified deadline"
     assert step.life.failed == Rejection("DeadlineExceeded", message)
-    assert step.life.containers[0].ended == Ended(143, T0, T0 + 30)
+    assert step.life.containers[0].ended == TerminatedState(143, T0, T0 + 30)
     assert reasons(step) == ["DeadlineExceeded", "Killing"]
 
 
@@ -205,7 +205,7 @@ def test_a_refused_pod_starts_nothing() -> None:
     life, happenings = refuse(pod(), T0, why)
     assert life.over
     assert happenings == (
-        Happening("Warning", "OutOfmemory", "Node didn't have enough resource: memory, requested: 2"),
+        PodLifecycleEvent("Warning", "OutOfmemory", "Node didn't have enough resource: memory, requested: 2"),
     )
     assert not advance(pod(), life, T0 + 99).gone
     assert advance(deleted(pod()), life, T0 + 99).gone
@@ -235,9 +235,9 @@ def test_a_container_for_one_clients_input_ends_as_nobody_can_send_any(policy: s
     given = pod(policy=policy)
     given["spec"]["containers"][0] |= {"stdin": True, "stdinOnce": True}
     step = live(given, 1)
-    assert step.again_at == (T0 + INPUT_SECONDS if ends else None)
+    assert step.requeue_at == (T0 + INPUT_SECONDS if ends else None)
     (container,) = live(given, 100).life.containers
-    assert container.ended == (Ended(0, T0, T0 + INPUT_SECONDS) if ends else None)
+    assert container.ended == (TerminatedState(0, T0, T0 + INPUT_SECONDS) if ends else None)
     given["metadata"]["annotations"] = {"sim.kube32.io/run-seconds": "50", "sim.kube32.io/exit-code": "3"}
     (container,) = live(given, 49).life.containers
     assert container.running == T0
@@ -247,24 +247,26 @@ def test_an_end_that_is_asked_for_late_is_now() -> None:
     given = pod(policy="Never")
     step = live(given, 60)
     given["metadata"]["annotations"]["sim.kube32.io/run-seconds"] = "5"
-    assert advance(given, step.life, T0 + 61).life.containers[0].ended == Ended(0, T0, T0 + 60)
+    assert advance(given, step.life, T0 + 61).life.containers[0].ended == TerminatedState(0, T0, T0 + 60)
 
 
 @pytest.mark.parametrize("policy", ["Always", "OnFailure", "Never"])
 def test_power_loss_ends_a_pod_whatever_its_policy(policy: str) -> None:
     given = pod("a", policy=policy, init=({"name": "log", "restartPolicy": "Always"},))
     life, happening = lose(live(given, 10).life, T0 + 10, T0 + 50)
-    assert life.containers == (ContainerLife("a", ended=Ended(255, T0, T0 + 10)),)
-    assert life.init == (ContainerLife("log", ended=Ended(255, T0, T0 + 10)),)
+    assert life.containers == (ContainerState("a", ended=TerminatedState(255, T0, T0 + 10)),)
+    assert life.init == (ContainerState("log", ended=TerminatedState(255, T0, T0 + 10)),)
     assert life.failed == LOST
-    assert happening == Happening("Warning", "Terminated", "The board was switched off, and nothing is left of the pod")
+    assert happening == PodLifecycleEvent(
+        "Warning", "Terminated", "The board was switched off, and nothing is left of the pod"
+    )
     assert advance(given, life, T0 + 50) == Advanced(life, gone=True)
 
 
 def test_power_loss_keeps_how_a_container_in_back_off_had_ended() -> None:
     given = pod(annotations={"run-seconds": "1", "exit-code": "3"})
     life, _ = lose(live(given, 2).life, T0 + 5, T0 + 50)
-    assert life.containers[0].ended == Ended(3, T0 + 1, T0 + 2)
+    assert life.containers[0].ended == TerminatedState(3, T0 + 1, T0 + 2)
 
 
 ANNOTATIONS: Any = st.fixed_dictionaries(
@@ -294,8 +296,8 @@ def test_a_life_is_the_same_however_often_it_is_looked_at(
         now += pause
         step = advance(given_pod, step.life, now)
         happened += len(step.happenings)
-        assert step.again_at is None or step.again_at > now
+        assert step.requeue_at is None or step.requeue_at > now
     once = live(given_pod, now - T0)
     assert once.life == step.life
-    assert once.again_at == step.again_at
+    assert once.requeue_at == step.requeue_at
     assert len(once.happenings) == happened

@@ -9,14 +9,14 @@ from hypothesis import strategies as st
 
 from kube32_sim.clock import rfc3339
 from kube32_sim.kubelet.claims import Rejection
-from kube32_sim.kubelet.pod_life import Advanced, PodLife, advance, begin, refuse
+from kube32_sim.kubelet.pod_life import Advanced, PodState, advance, begin, refuse
 from kube32_sim.kubelet.pod_status import pod_status, resume, status_patch
 from tests.kubelet.pods import T0, deleted, live, pod
 
 HOST, IP = "172.16.0.1", "10.128.0.1"
 
 
-def status_of(given_pod: dict[str, Any], life: PodLife) -> dict[str, Any]:
+def status_of(given_pod: dict[str, Any], life: PodState) -> dict[str, Any]:
     return pod_status(given_pod, life, HOST, IP)
 
 
@@ -185,7 +185,7 @@ def test_a_restarted_agent_goes_on_where_the_old_one_was(
 
 
 def without_notes(step: Advanced) -> tuple[Any, ...]:
-    return step.happenings, step.again_at, step.gone
+    return step.happenings, step.requeue_at, step.gone
 
 
 def test_conditions_of_others_survive() -> None:

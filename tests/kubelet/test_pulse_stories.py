@@ -19,7 +19,7 @@ from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS
 from kube32_sim.clock import rfc3339, rfc3339_micro
 from kube32_sim.cluster import Cluster
 from kube32_sim.local_client import LocalClient
-from kube32_sim.storage.interface import Compacted
+from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.objects import StoredObject
 from kube32_sim.storage.watching import Selection
 from tests.support.objects import node, pod, pod_spec
@@ -193,7 +193,7 @@ class Story:
             self.told.append(await answer.text())
         store = self.cluster.store
         revision, nodes = self.dice.choice(self.past) if self.past else (0, [])
-        with suppress(Compacted):
+        with suppress(CompactedError):
             assert [stored.raw for stored in store.snapshot(STORAGES[0], "", revision)] == nodes
             self.told.append(f"{len(store.events_since(STORAGES[1], revision))} events since {revision}")
         self.past.append((store.revision, [stored.raw for stored in store.list(STORAGES[0])]))

@@ -11,18 +11,18 @@ from typing import Any, cast
 import pytest
 
 from kube32_sim.api.errors import ApiError, conflict
-from kube32_sim.client import LEASES, PODS, Unreachable, WatchEvent
+from kube32_sim.client import LEASES, PODS, UnreachableError, WatchEvent
 from kube32_sim.clock import VirtualClock
 from kube32_sim.http_client import HttpClient
-from kube32_sim.kubelet.servers import LONG_PATIENCE, PATIENCE, Servers
+from kube32_sim.kubelet.servers import LONG_PATIENCE, PATIENCE, FailoverClient
 
 LEASE = {"metadata": {"name": "board", "resourceVersion": "5"}}
 AWAY = ApiError(503, "ServiceUnavailable", "etcd does not answer")
 TIMEOUT = 5.0
 
 
-def refused() -> Unreachable:
-    error = Unreachable("Connection refused")
+def refused() -> UnreachableError:
+    error = UnreachableError("Connection refused")
     error.__cause__ = OSError("refused")
     return error
 
@@ -42,7 +42,7 @@ class Played:
         self.asked += 1
         if self.silent:
             await self.clock.advance(TIMEOUT)
-            raise Unreachable("no answer in time") from TimeoutError()
+            raise UnreachableError("no answer in time") from TimeoutError()
         if failure is not None:
             raise failure
         return {"from": self.url}
@@ -71,7 +71,7 @@ class Row:
     def __init__(self, count: int) -> None:
         self.clock = VirtualClock()
         self.played = [Played(f"http://{number}", self.clock) for number in range(count)]
-        self.client = Servers([cast(HttpClient, each) for each in self.played], self.clock)
+        self.client = FailoverClient([cast(HttpClient, each) for each in self.played], self.clock)
 
     async def get(self) -> str:
         return str((await self.client.get(PODS, "default", "a"))["from"])
@@ -176,7 +176,7 @@ async def test_nobody_is_there() -> None:
     row = Row(3)
     for played in row.played:
         played.reads = refused()
-    with pytest.raises(Unreachable, match="refused"):
+    with pytest.raises(UnreachableError, match="refused"):
         await row.get()
     assert all(played.asked for played in row.played)
 

@@ -8,7 +8,7 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.api.managed.applying import Conflict, applied
+from kube32_sim.api.managed.applying import ApplyConflictError, applied
 from kube32_sim.api.managed.checking import faults
 from kube32_sim.api.managed.comparing import compared, owned, with_structs
 from kube32_sim.api.managed.entries import Manager, Owners
@@ -142,7 +142,7 @@ def test_histories(history, last):
         assert all(one.fields for one in owners.values())
     try:
         made, left = applied(write("X"), owners, live, last, force=False)
-    except Conflict as conflict:
+    except ApplyConflictError as conflict:
         for manager, fields in conflict.conflicts.items():
             assert difference(fields, owners[manager].fields) == {} != fields
         return

@@ -181,7 +181,9 @@ async def test_what_kestrel_remembers_is_bounded(cluster: Cluster, monkeypatch: 
     from kube32_sim.preview import answering, remembered
 
     made = []
-    monkeypatch.setattr(answering, "Remembered", lambda store: made.append(1) or remembered.Remembered(store))
+    monkeypatch.setattr(
+        answering, "TranslationCache", lambda store: made.append(1) or remembered.TranslationCache(store)
+    )
     for kept, times in ((1, 2), (100, 1)):
         monkeypatch.setattr(answering, "MOST_KEPT", kept)
         made.clear()

@@ -7,9 +7,9 @@ import pytest
 
 from kube32_sim.kestrel import run
 from kube32_sim.kestrel.cluster import Cluster
-from kube32_sim.kestrel.specs import InvalidSpec, parse_node, parse_pod
+from kube32_sim.kestrel.specs import InvalidSpecError, parse_node, parse_pod
 from kube32_sim.preview.kestrel import KestrelPlacer
-from kube32_sim.preview.placements import ClusterState, PreviewError, Verdict, Victim, WantedPod
+from kube32_sim.preview.placements import ClusterState, NodeResult, PreviewError, Victim, WantedPod
 from tests.kestrel.sequences import sequence
 from tests.kestrel.shorthand import node, pod, term
 from tests.preview.translated import (
@@ -99,8 +99,8 @@ def test_preemption_of_pods_of_the_cluster():
     assert (found.node, found.score, found.victims) == ("n1", None, (Victim("default/old", 0),))
     assert found.message == "Successfully assigned default/urgent to n1 after evicting 1 pod"
     assert found.verdicts == (
-        Verdict("n1", "Insufficient cpu", detail="2 asked, 1 free of 4"),
-        Verdict("n2", "node(s) had untolerated taint(s)", detail="dedicated=:NoSchedule"),
+        NodeResult("n1", "Insufficient cpu", detail="2 asked, 1 free of 4"),
+        NodeResult("n2", "node(s) had untolerated taint(s)", detail="dedicated=:NoSchedule"),
     )
 
 
@@ -149,11 +149,11 @@ def test_verdicts():
     )
     [found] = placements(state, pod_object("web", spec), details=True)
     assert found.verdicts == (
-        Verdict("free", score=62, percentages=(("cpu", 62), ("memory", 63))),
-        Verdict("plain", "node(s) didn't match Pod's node affinity/selector", detail="disk=ssd"),
-        Verdict("small", "Insufficient cpu", detail="1500m asked, 1 free of 1"),
-        Verdict("taken", "node(s) didn't match pod anti-affinity rules"),
-        Verdict("thin", "Insufficient memory", detail="3000Mi asked, 1536Mi free of 1536Mi"),
+        NodeResult("free", score=62, percentages=(("cpu", 62), ("memory", 63))),
+        NodeResult("plain", "node(s) didn't match Pod's node affinity/selector", detail="disk=ssd"),
+        NodeResult("small", "Insufficient cpu", detail="1500m asked, 1 free of 1"),
+        NodeResult("taken", "node(s) didn't match pod anti-affinity rules"),
+        NodeResult("thin", "Insufficient memory", detail="3000Mi asked, 1536Mi free of 1536Mi"),
     )
     assert (found.node, found.score, found.tied) == ("free", 62, ())
 
@@ -170,7 +170,7 @@ def runs(flavour: str, seed: int):
     """The nodes of a random sequence, and one submit for each name, of what is valid."""
     nodes, pods = {}, {}
     for operation in sequence(flavour, seed):
-        with suppress(InvalidSpec):
+        with suppress(InvalidSpecError):
             match operation:
                 case ["add_node", str(name), spec] if parse_node(name, spec):
                     nodes.setdefault(name, operation)
@@ -312,7 +312,7 @@ def test_a_node_may_have_more_than_fits():
         [node("n1", 4, 8), node("n2", 4, 8)], on_node(pod_object("p", {"requests": {"cpu": 9, "mem": 1}}), "n1")
     )
     [found] = placements(state, pod_object("q", {"requests": {"cpu": 1, "mem": 1}}), details=True)
-    assert found.verdicts[0] == Verdict("n1", "Insufficient cpu", detail="1m asked, -5m free of 4m")
+    assert found.verdicts[0] == NodeResult("n1", "Insufficient cpu", detail="1m asked, -5m free of 4m")
     assert found.node == "n2"
 
 

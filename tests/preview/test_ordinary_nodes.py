@@ -12,7 +12,7 @@ from kube32_sim import Cluster, cli
 from kube32_sim.api.node_state import reports_free
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.kubelet.resuming import running_nodes
-from kube32_sim.top.picture import Picture
+from kube32_sim.top.picture import ClusterCache
 from tests.snapshot.loads import load_files
 
 PREVIEWS = Resource("sim.kube32.io", "v1alpha1", "schedulingpreviews")
@@ -107,7 +107,7 @@ async def test_live_scheduler_and_previews_subtract_running_pods(tmp_path: Path,
         await cluster.advance(12)
         node = await client.get(NODES, "", "linux-0")
         assert node["status"]["allocatable"]["memory"] == "15Gi"
-        top = Picture()
+        top = ClusterCache()
         top.list_nodes([node])
         top.list_pods((await client.list(PODS)).items)
         assert top.boards()[0].free["memory"] == 5 << 30

@@ -7,11 +7,11 @@ from dataclasses import replace
 import pytest
 import yaml
 
-from kube32_sim.preview.placements import Placement, Verdict, Victim, WantedPod
+from kube32_sim.preview.placements import NodeResult, Placement, Victim, WantedPod
 from kube32_sim.preview.printing import OUTPUTS, render
 
 SCORED = ("memory", "esp32.io/gpio")
-TAINT = Verdict("s3", "node(s) had untolerated taint(s)", detail="board=s3:NoSchedule")
+TAINT = NodeResult("s3", "node(s) had untolerated taint(s)", detail="board=s3:NoSchedule")
 
 
 def wanted(name: str, namespace: str = "default", owner: str = "") -> WantedPod:
@@ -27,19 +27,19 @@ def placed(
     owner: str = "",
     tied: tuple[str, ...] = (),
     victims: tuple[Victim, ...] = (),
-    verdicts: tuple[Verdict, ...] = (),
+    verdicts: tuple[NodeResult, ...] = (),
 ) -> Placement:
     pod = wanted(name, namespace, owner)
     message = f"Successfully assigned {namespace}/{name} to {node}"
     return Placement(pod, node, score, message, tied, victims, verdicts)
 
 
-def unplaced(name: str, message: str, verdicts: tuple[Verdict, ...] = ()) -> Placement:
+def unplaced(name: str, message: str, verdicts: tuple[NodeResult, ...] = ()) -> Placement:
     return Placement(wanted(name), "", None, message, verdicts=verdicts)
 
 
-def feasible(node: str, score: int, *left: int) -> Verdict:
-    return Verdict(node, score=score, percentages=tuple(zip(SCORED, left, strict=True)))
+def feasible(node: str, score: int, *left: int) -> NodeResult:
+    return NodeResult(node, score=score, percentages=tuple(zip(SCORED, left, strict=True)))
 
 
 def lines(placements: Sequence[Placement], output: str = "table") -> list[str]:
@@ -110,7 +110,7 @@ def test_what_is_special_about_a_placed_pod_is_told() -> None:
 
 def test_wide_has_a_block_a_pod_with_the_chosen_node_marked() -> None:
     first = (feasible("esp32-1", 88, 93, 84), feasible("esp32-2", 88, 93, 84), feasible("esp32-3", 9, 9, 10), TAINT)
-    short = Verdict("esp32-1", "Insufficient memory", detail="1Mi asked, 12Ki free")
+    short = NodeResult("esp32-1", "Insufficient memory", detail="1Mi asked, 12Ki free")
     printed = lines(
         [
             placed("web-0", "esp32-1", 88, owner="Deployment/web", tied=("esp32-1", "esp32-2"), verdicts=first),
@@ -143,7 +143,7 @@ def test_wide_has_a_block_a_pod_with_the_chosen_node_marked() -> None:
 
 def test_wide_tells_of_victims_and_of_the_node_they_free() -> None:
     victims = (Victim("default/low-a", 0, "n2"), Victim("default/low-b", -5))
-    verdicts = (Verdict("n1", "Insufficient cpu", detail="500m asked, 0 free"), Verdict("n2", "Insufficient cpu"))
+    verdicts = (NodeResult("n1", "Insufficient cpu", detail="500m asked, 0 free"), NodeResult("n2", "Insufficient cpu"))
     assert lines([placed("urgent", "n1", None, victims=victims, verdicts=verdicts)], "wide")[3:] == [
         "default/urgent: n1",
         "  NODE   SCORE   REASON",
@@ -160,7 +160,7 @@ ESCAPED = r"a\nb\r\t\x00\x1b[2J\x9b31m\x7f\u202e\u2028\ud800"
 
 
 def hostile() -> Placement:
-    verdicts = (Verdict(HOSTILE, HOSTILE, detail=HOSTILE), Verdict("n", score=1, percentages=((HOSTILE, 1),)))
+    verdicts = (NodeResult(HOSTILE, HOSTILE, detail=HOSTILE), NodeResult("n", score=1, percentages=((HOSTILE, 1),)))
     victims = (Victim(HOSTILE, 0, HOSTILE),)
     pod = WantedPod({"metadata": {"name": HOSTILE, "namespace": HOSTILE}}, HOSTILE)
     return Placement(pod, HOSTILE, 1, HOSTILE, (HOSTILE, "n"), victims, verdicts)

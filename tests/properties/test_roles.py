@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kube32_sim.api.authorization import Attributes
-from kube32_sim.api.rbac.policy import Policy
+from kube32_sim.api.rbac.policy import RbacAuthorizer
 from kube32_sim.api.users import User
 from tests.support.rbac import PlainPolicy, binding
 
@@ -71,7 +71,7 @@ users = st.builds(
 def test_the_index_decides_as_a_plain_reading_does(
     made: list[tuple[str, tuple[str, str], Any]], asked: list[tuple[User, Attributes]]
 ) -> None:
-    policy = Policy()
+    policy = RbacAuthorizer()
     roles: dict[tuple[str, str], Any] = {}
     stored: dict[tuple[str, str], Any] = {}
     plain = PlainPolicy(roles, stored)

@@ -10,7 +10,7 @@ import pytest
 from kube32_sim.api.errors import ApiError
 from kube32_sim.client import SERVICES, Resource
 from kube32_sim.cluster import Cluster
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 
 JsonObject = dict[str, Any]
 ADDRESSES = Resource("networking.k8s.io", "v1", "ipaddresses")
@@ -56,7 +56,7 @@ async def test_an_address_is_there_before_its_service_and_goes_after_it(cluster:
     assert int(found["metadata"]["resourceVersion"]) < int(made["metadata"]["resourceVersion"])
     assert cluster.store.revision == int(made["metadata"]["resourceVersion"])
     await cluster.client.delete(SERVICES, "default", "a")
-    await cluster.clock.rested()
+    await cluster.clock.wait_until_idle()
     assert await names(cluster) == ["10.96.0.1"]
 
 
@@ -72,7 +72,7 @@ async def test_what_needs_no_address_has_none(cluster: Cluster) -> None:
     made = await cluster.client.update(SERVICES, "default", changed)
     assert await names(cluster) == ["10.96.0.1", "10.96.0.77"]
     await cluster.client.update(SERVICES, "default", {**made, "spec": {**made["spec"], "type": "ExternalName"}})
-    await cluster.clock.rested()
+    await cluster.clock.wait_until_idle()
     assert await names(cluster) == ["10.96.0.1"]
 
 
@@ -80,7 +80,7 @@ async def test_dry_runs_and_refusals_take_no_address(cluster: Cluster) -> None:
     row = cluster.registry.table.by_path("", "v1", "services")
     assert row is not None
     before = cluster.store.revision
-    await cluster.registry.create(Asked(row, "default", "", dry_run=True), service("a"))
+    await cluster.registry.create(WriteRequest(row, "default", "", dry_run=True), service("a"))
     assert "already allocated" in await refused(
         cluster.client.create(SERVICES, "default", service("a", clusterIP="10.96.0.1"))
     )

@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.registry import unfinished_types
-from kube32_sim.storage.interface import Unavailable
+from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.registry.test_undone import Disk
@@ -32,14 +32,14 @@ async def test_a_definition_goes_though_its_end_was_undone_once(
 
         async def released(name: str) -> None:
             monkeypatch.setattr(customs, "_release", release)
-            await store.kept(store.revision)
+            await store.wait_until_durable(store.revision)
             disk.full = True
             await release(name)
 
         await cluster.client.create(CRDS, "", definition())
         await eventually(lambda: _nobody_looks(cluster), "it is done")
         monkeypatch.setattr(customs, "_release", released)
-        with pytest.raises(Unavailable):
+        with pytest.raises(StoreUnavailableError):
             await cluster.client.delete(CRDS, "", NAME)
         await disk.fails()
         there = store.get(STORED, NAME)
@@ -47,7 +47,7 @@ async def test_a_definition_goes_though_its_end_was_undone_once(
         assert there.deleting
         await disk.has_room()
         await eventually(lambda: store.get(STORED, NAME) is None, "it goes")
-        await store.kept(store.revision)
+        await store.wait_until_durable(store.revision)
         await eventually(lambda: _nobody_looks(cluster), "nobody looks any more")
 
 

@@ -12,7 +12,7 @@ from kube32_sim.api.errors import ApiError
 from kube32_sim.api.options import DeleteOptions
 from kube32_sim.client import NODES, PODS, Client
 from kube32_sim.cluster import Cluster
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from tests.support.objects import MAPS, config_map, node, pod
 
 JsonObject = dict[str, Any]
@@ -164,8 +164,8 @@ async def test_grace_beyond_all_time_is_cut_to_what_can_be_written(cluster: Clus
 # collections
 
 
-def everything(cluster: Cluster, storage: tuple[str, str]) -> Asked:
-    return Asked(cluster.registry.table.by_storage(storage), "default")
+def everything(cluster: Cluster, storage: tuple[str, str]) -> WriteRequest:
+    return WriteRequest(cluster.registry.table.by_storage(storage), "default")
 
 
 async def test_a_collection_is_deleted_as_it_was_found(cluster: Cluster) -> None:
@@ -241,7 +241,7 @@ async def test_deleting_while_others_write(cluster: Cluster) -> None:
 @pytest.mark.parametrize("condition", [DeleteOptions(uid=""), DeleteOptions(resource_version="")])
 async def test_an_empty_precondition_is_met_by_nothing(cluster: Cluster, condition: DeleteOptions) -> None:
     await cluster.client.create(MAPS, "default", config_map("a"))
-    asked = Asked(cluster.registry.table.by_storage(("", "configmaps")), "default", "a")
+    asked = WriteRequest(cluster.registry.table.by_storage(("", "configmaps")), "default", "a")
     error = await refused(cluster.registry.delete(asked, condition))
     assert error.code == 409
     assert "in the precondition ()" in error.message

@@ -10,20 +10,20 @@ from hypothesis import strategies as st
 
 from kube32_sim.api.fault_scenarios import Request, read
 from kube32_sim.clock import VirtualClock
-from kube32_sim.registry.fault_scenarios import MOST_TOLD, Running
+from kube32_sim.registry.fault_scenarios import MOST_TOLD, ActiveScenario
 from tests.support.faults import rule
 
 JsonObject = dict[str, Any]
 REQUEST = Request("get", "", "pods", "default", "a", "me", "bob")
 
 
-def running(*rules: JsonObject, seed: int = 0, clock: VirtualClock | None = None) -> Running:
+def running(*rules: JsonObject, seed: int = 0, clock: VirtualClock | None = None) -> ActiveScenario:
     scenario, wrong = read({"seed": seed, "rules": list(rules)})
     assert not wrong
-    return Running(scenario, clock or VirtualClock())
+    return ActiveScenario(scenario, clock or VirtualClock())
 
 
-def hits(works: Running, many: int, request: Request = REQUEST) -> list[int]:
+def hits(works: ActiveScenario, many: int, request: Request = REQUEST) -> list[int]:
     """The numbers, from 1, of those requests that fail."""
     return [number for number in range(1, many + 1) if works.meet(request, "/p").failing is not None]
 

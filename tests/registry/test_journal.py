@@ -10,8 +10,8 @@ import pytest
 from kube32_sim.api.errors import ApiError
 from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS, Client
 from kube32_sim.cluster import Cluster
-from kube32_sim.registry.asked import Asked
-from kube32_sim.registry.journal import CHANGED, CREATED, DELETED, REMOVED, Journal, Noted
+from kube32_sim.registry.asked import WriteRequest
+from kube32_sim.registry.journal import CHANGED, CREATED, DELETED, REMOVED, Journal, JournalEntry
 from tests.support.objects import MAPS, config_map, node, pod
 from tests.support.scenario import template, workload
 
@@ -19,11 +19,11 @@ JsonObject = dict[str, Any]
 
 
 @pytest.fixture
-def noted(cluster: Cluster) -> Callable[[], list[Noted]]:
+def noted(cluster: Cluster) -> Callable[[], list[JournalEntry]]:
     """What has been noted since it was asked last."""
     journal = cluster.journal
 
-    def news() -> list[Noted]:
+    def news() -> list[JournalEntry]:
         found = list(journal)
         journal.forget()
         return found
@@ -32,11 +32,11 @@ def noted(cluster: Cluster) -> Callable[[], list[Noted]]:
     return news
 
 
-def short(notes: list[Noted]) -> list[tuple[str, str]]:
+def short(notes: list[JournalEntry]) -> list[tuple[str, str]]:
     return [(one.did, one.name) for one in notes]
 
 
-async def test_a_pod_comes_and_goes(cluster: Cluster, noted: Callable[[], list[Noted]]) -> None:
+async def test_a_pod_comes_and_goes(cluster: Cluster, noted: Callable[[], list[JournalEntry]]) -> None:
     client = cluster.client.of("kubectl-create")
     made = await client.create(PODS, "default", pod("p", spec={"nodeName": "n"}))
     (one,) = noted()
@@ -50,7 +50,7 @@ async def test_a_pod_comes_and_goes(cluster: Cluster, noted: Callable[[], list[N
 
 
 async def test_one_that_goes_at_once_is_asked_to_and_removed_in_one(
-    cluster: Cluster, noted: Callable[[], list[Noted]]
+    cluster: Cluster, noted: Callable[[], list[JournalEntry]]
 ) -> None:
     await cluster.client.create(PODS, "default", pod("p"))
     await cluster.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
@@ -58,7 +58,7 @@ async def test_one_that_goes_at_once_is_asked_to_and_removed_in_one(
 
 
 async def test_reports_heartbeats_labels_and_other_types_are_not_noted(
-    cluster: Cluster, noted: Callable[[], list[Noted]]
+    cluster: Cluster, noted: Callable[[], list[JournalEntry]]
 ) -> None:
     client = cluster.client
     await client.create(PODS, "default", pod("p"))
@@ -77,7 +77,9 @@ async def test_reports_heartbeats_labels_and_other_types_are_not_noted(
     assert noted() == []
 
 
-async def test_what_is_refused_or_only_tried_is_not_noted(cluster: Cluster, noted: Callable[[], list[Noted]]) -> None:
+async def test_what_is_refused_or_only_tried_is_not_noted(
+    cluster: Cluster, noted: Callable[[], list[JournalEntry]]
+) -> None:
     client = cluster.client
     await client.create(PODS, "default", pod("p"))
     noted()
@@ -87,7 +89,7 @@ async def test_what_is_refused_or_only_tried_is_not_noted(cluster: Cluster, note
         await client.delete(PODS, "default", "p", options={"preconditions": {"uid": "other"}})
     await client.delete(PODS, "default", "p", options={"dryRun": ["All"]})
     row = cluster.registry.table.by_storage(("", "pods"))
-    await cluster.registry.create(Asked(row, "default", "q", dry_run=True), pod("q"))
+    await cluster.registry.create(WriteRequest(row, "default", "q", dry_run=True), pod("q"))
     assert noted() == []
 
 
@@ -103,7 +105,7 @@ async def test_what_is_refused_or_only_tried_is_not_noted(cluster: Cluster, note
     ],
 )
 async def test_what_is_done_to_a_node(
-    cluster: Cluster, noted: Callable[[], list[Noted]], change: JsonObject, told: str
+    cluster: Cluster, noted: Callable[[], list[JournalEntry]], change: JsonObject, told: str
 ) -> None:
     await cluster.client.create(NODES, "", node("n"))
     await cluster.client.patch(NODES, "", "n", change)
@@ -111,7 +113,9 @@ async def test_what_is_done_to_a_node(
     assert f"{detail.field}: {detail.before!r} -> {detail.after!r}" == told
 
 
-async def changed(client: Client, change: JsonObject, noted: Callable[[], list[Noted]]) -> list[tuple[str, str, str]]:
+async def changed(
+    client: Client, change: JsonObject, noted: Callable[[], list[JournalEntry]]
+) -> list[tuple[str, str, str]]:
     await client.create(DEPLOYMENTS, "default", workload("web", template("web"), replicas=1))
     noted()
     await client.patch(DEPLOYMENTS, "default", "web", change)
@@ -120,14 +124,14 @@ async def changed(client: Client, change: JsonObject, noted: Callable[[], list[N
     return [tuple(detail) for detail in one.details]
 
 
-async def test_what_is_changed_in_a_workload(cluster: Cluster, noted: Callable[[], list[Noted]]) -> None:
+async def test_what_is_changed_in_a_workload(cluster: Cluster, noted: Callable[[], list[JournalEntry]]) -> None:
     change = {"spec": {"replicas": 2, "template": template("web", "j" * 100)}}
     replicas, image = await changed(cluster.client, change, noted)
     assert replicas == ("spec.replicas", "1", "2")
     assert image == ("spec.template.spec.containers[c].image", "i", "j" * 59 + "…")
 
 
-async def test_a_large_change_is_told_in_part(cluster: Cluster, noted: Callable[[], list[Noted]]) -> None:
+async def test_a_large_change_is_told_in_part(cluster: Cluster, noted: Callable[[], list[JournalEntry]]) -> None:
     change = {"spec": {"template": {"metadata": {"labels": {f"l{number}": "x" for number in range(50)}}}}}
     details = await changed(cluster.client, change, noted)
     assert details[0] == ("spec.template.metadata.labels.l0", "", "x")
@@ -142,7 +146,7 @@ async def test_the_newest_are_kept_and_it_says_since_when_all_are(cluster: Clust
         made = await cluster.client.create(PODS, "default", pod(f"p{number}"))
         stored = cluster.store.get(("", "pods"), f"default/{made['metadata']['name']}")
         assert stored is not None
-        journal.created(Asked(row, "default", stored.name), stored)
+        journal.created(WriteRequest(row, "default", stored.name), stored)
         await cluster.advance("1s")
     assert [one.name for one in journal] == ["p2", "p3", "p4"]
     assert journal.since == cluster.clock.now() - 3

@@ -12,7 +12,7 @@ from kube32_sim.client import NODES, PODS
 from kube32_sim.clock import VirtualClock
 from kube32_sim.cluster import Cluster
 from kube32_sim.registry import logs
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from tests.support.objects import node, pod
 
 JsonObject = dict[str, Any]
@@ -40,7 +40,7 @@ async def tell(cluster: Cluster, state: JsonObject, last: JsonObject | None = No
 def read(cluster: Cluster, **wanted: Any) -> logs.Log | None:
     row = cluster.registry.table.by_path("", "v1", "pods")
     assert row is not None
-    return logs.read(cluster.registry, Asked(row, "default", "p", "log"), LogOptions(**wanted))
+    return logs.read(cluster.registry, WriteRequest(row, "default", "p", "log"), LogOptions(**wanted))
 
 
 def shown(cluster: Cluster, **wanted: Any) -> str:

@@ -13,7 +13,7 @@ from kube32_sim.api.errors import ApiError
 from kube32_sim.client import PODS, SERVICES, Resource
 from kube32_sim.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 
 JsonObject = dict[str, Any]
 QUOTAS = Resource("", "v1", "resourcequotas")
@@ -64,7 +64,7 @@ async def test_a_dry_run_is_counted_and_leaves_room(counting: Cluster) -> None:
     await quota(counting, pods="1")
     row = counting.registry.table.by_path("", "v1", "pods")
     assert row is not None
-    asked = Asked(row, "default", "", dry_run=True)
+    asked = WriteRequest(row, "default", "", dry_run=True)
 
     def body(name: str) -> JsonObject:
         return {"metadata": {"name": name}, "spec": {"containers": [container()]}}

@@ -27,7 +27,7 @@ async def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncItera
     async with Cluster(port=0, nodes=0, store=f"sqlite:{tmp_path / 'store'}") as cluster:
         await cluster.client.create(SERVICES, "default", SERVICE)
         await cluster.client.get(ENDPOINTS, "default", "web")
-        await cluster.store.kept(cluster.store.revision)
+        await cluster.store.wait_until_durable(cluster.store.revision)
         yield cluster
 
 
@@ -54,7 +54,7 @@ async def test_computed_objects_are_read_as_they_are_with_a_warning(
     service = await cluster.client.get(SERVICES, "default", "web")
     service["metadata"]["labels"] = {"a": "b"}  # which the Endpoints are to have as well
     await cluster.client.update(SERVICES, "default", service)
-    await cluster.store.kept(cluster.store.revision)
+    await cluster.store.wait_until_durable(cluster.store.revision)
     disk.full = True
     assert (await request_("DELETE", f"{SERVICES_PATH}/web"))[0] == 503
     await disk.fails()

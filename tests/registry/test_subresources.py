@@ -13,7 +13,7 @@ from kube32_sim.api.errors import ApiError
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.cluster import Cluster
 from kube32_sim.registry import subresources
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from tests.support.objects import REPLICASETS, pod, replica_set
 
 JsonObject = dict[str, Any]
@@ -25,10 +25,12 @@ async def refused(work: Awaitable[Any]) -> ApiError:
     return caught.value
 
 
-def asked(cluster: Cluster, resource: Resource, name: str, subresource: str = "", namespace: str = "default") -> Asked:
+def asked(
+    cluster: Cluster, resource: Resource, name: str, subresource: str = "", namespace: str = "default"
+) -> WriteRequest:
     row = cluster.registry.table.by_path(resource.group, resource.version, resource.plural)
     assert row is not None
-    return Asked(row, namespace if row.namespaced else "", name, subresource)
+    return WriteRequest(row, namespace if row.namespaced else "", name, subresource)
 
 
 # binding

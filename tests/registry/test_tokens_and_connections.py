@@ -13,7 +13,7 @@ from kube32_sim.api.users import User
 from kube32_sim.client import NODES, PODS, SERVICES, Resource
 from kube32_sim.cluster import Cluster
 from kube32_sim.registry import connections, subresources
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.tokens import Tokens
 from kube32_sim.server import virtual
 from tests.support.objects import node, pod
@@ -24,10 +24,10 @@ SECRETS = Resource("", "v1", "secrets")
 ENDPOINTS = Resource("", "v1", "endpoints")
 
 
-def asked(cluster: Cluster, plural: str, name: str, subresource: str) -> Asked:
+def asked(cluster: Cluster, plural: str, name: str, subresource: str) -> WriteRequest:
     row = cluster.registry.table.by_path("", "v1", plural)
     assert row is not None
-    return Asked(row, "default" if row.namespaced else "", name, subresource)
+    return WriteRequest(row, "default" if row.namespaced else "", name, subresource)
 
 
 async def token(cluster: Cluster, reference: JsonObject | None = None, **metadata: Any) -> JsonObject:
@@ -196,9 +196,11 @@ async def test_a_local_review_is_of_the_namespace_of_its_path(cluster: Cluster) 
     assert row is not None
     tokens = Tokens(None, cluster.clock.now, cluster.registry.lookup)
     spec = {"user": "u", "resourceAttributes": {"verb": "get", "resource": "pods", "namespace": "default"}}
-    answer = await virtual.answer(cluster.registry, Asked(row, "default"), {"spec": spec}, User("system:admin"), tokens)
+    answer = await virtual.answer(
+        cluster.registry, WriteRequest(row, "default"), {"spec": spec}, User("system:admin"), tokens
+    )
     assert answer["metadata"] == {"namespace": "default"}
     assert not answer["status"]["allowed"]
     body = {"metadata": {"namespace": "other"}, "spec": spec}
     with pytest.raises(ApiError, match="does not match the namespace sent on the request"):
-        await virtual.answer(cluster.registry, Asked(row, "default"), body, User("system:admin"), tokens)
+        await virtual.answer(cluster.registry, WriteRequest(row, "default"), body, User("system:admin"), tokens)

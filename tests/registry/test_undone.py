@@ -14,7 +14,7 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.api.steering import FAULT
 from kube32_sim.client import DEPLOYMENTS, EXPLANATIONS, NODES, PODS, SERVICES, Resource
-from kube32_sim.leading import LocalBoards
+from kube32_sim.leading import LocalKubelets
 from kube32_sim.storage.interface import JsonObject
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
@@ -90,7 +90,7 @@ async def test_endpoints_that_could_not_be_kept_are_computed_anew(
             return stored is not None and stored.object()["status"].get("phase") == "Running"
 
         await eventually(running, "the pod runs")
-        await store.kept(store.revision)
+        await store.wait_until_durable(store.revision)
         disk.full = True
         assert await addresses(cluster) == (1, 1)
         await disk.fails()
@@ -105,10 +105,10 @@ async def test_a_board_does_not_keep_a_fault_that_could_not_be_kept(
     async with Cluster(port=0, nodes=1, store=f"sqlite:{tmp_path / 'store'}") as cluster:
         store = cluster.store
         assert isinstance(store, SqliteStore)
-        (local,) = (part for part in cluster._stack if isinstance(part, LocalBoards))
+        (local,) = (part for part in cluster._stack if isinstance(part, LocalKubelets))
         assert local._boards is not None
         (board,) = local._boards._boards
-        await store.kept(store.revision)
+        await store.wait_until_durable(store.revision)
         disk = Disk(store)
         disk.full = True
         disk.answers.clear()
@@ -128,7 +128,7 @@ async def undone(cluster: Cluster) -> AsyncIterator[None]:
     """What is written meanwhile is taken back at the end."""
     store = cluster.store
     assert isinstance(store, SqliteStore)
-    await store.kept(store.revision)
+    await store.wait_until_durable(store.revision)
     disk = Disk(store)
     disk.full = True
     disk.answers.clear()

@@ -16,7 +16,7 @@ from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.cluster import Cluster
 from kube32_sim.registry import steps as steps_module
 from kube32_sim.registry import subresources
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from tests.support.objects import BUDGETS, MAPS, config_map, node, pod, service
 
 JsonObject = dict[str, Any]
@@ -24,10 +24,10 @@ JsonObject = dict[str, Any]
 
 def asked(
     cluster: Cluster, resource: Resource, name: str = "", subresource: str = "", *, dry_run: bool = False
-) -> Asked:
+) -> WriteRequest:
     row = cluster.registry.table.by_path(resource.group, resource.version, resource.plural)
     assert row is not None
-    return Asked(row, "default" if row.namespaced else "", name, subresource, dry_run)
+    return WriteRequest(row, "default" if row.namespaced else "", name, subresource, dry_run)
 
 
 async def refused(work: Awaitable[Any]) -> ApiError:
@@ -121,7 +121,7 @@ async def test_a_dry_run_leaves_no_trace(scheduling: Cluster) -> None:
     assert (await client.get(BUDGETS, "default", "b"))["status"]["disruptionsAllowed"] == 1
     before = traces(cluster)
 
-    def dry(resource: Resource, name: str = "", subresource: str = "") -> Asked:
+    def dry(resource: Resource, name: str = "", subresource: str = "") -> WriteRequest:
         return asked(cluster, resource, name, subresource, dry_run=True)
 
     def changed(current: JsonObject) -> JsonObject:

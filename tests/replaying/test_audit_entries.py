@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.recording.audit import Entry, NoEntry, from_json, to_json
+from kube32_sim.recording.audit import Entry, InvalidAuditEntryError, from_json, to_json
 
 REAL = {
     "kind": "Event",
@@ -78,7 +78,7 @@ def test_what_is_wrong_is_named(change: dict[str, object], field: str | None) ->
     if field is None:
         assert from_json({**REAL, **change}) is not None
         return
-    with pytest.raises(NoEntry, match=f"^{field}: "):
+    with pytest.raises(InvalidAuditEntryError, match=f"^{field}: "):
         from_json({**REAL, **change})
 
 

@@ -19,8 +19,8 @@ from kube32_sim.http_client import HttpClient
 from kube32_sim.recording import tape
 from kube32_sim.recording.history import BOUND, EVICTED, compare
 from kube32_sim.replaying import files
-from kube32_sim.replaying.playing import Played, options_of, play
-from kube32_sim.replaying.taking import Taking
+from kube32_sim.replaying.playing import ReplayResult, options_of, play
+from kube32_sim.replaying.taking import RecordingClient
 from kube32_sim.snapshot.files import content
 from tests.support.objects import config_map, pod, pod_spec
 
@@ -47,7 +47,7 @@ async def recorded(cluster: Cluster, path: Path) -> AsyncIterator[Client]:
     """What is done meanwhile by a client outside is recorded into a file."""
     lines: list[bytes] = []
     async with HttpClient(cluster.access, program="somebody") as client:
-        taking = Taking(client, "test", lambda obj: lines.append(orjson.dumps(obj)))
+        taking = RecordingClient(client, "test", lambda obj: lines.append(orjson.dumps(obj)))
         await taking.begin()
         yield client
         await taking.end()
@@ -58,7 +58,7 @@ def written(path: Path, data: bytes) -> None:
     path.write_bytes(data)
 
 
-async def replayed(path: Path, **options: Any) -> tuple[files.Recording, Played]:
+async def replayed(path: Path, **options: Any) -> tuple[files.Recording, ReplayResult]:
     recording = files.read(str(path))
     return recording, await play(recording, Cluster(options_of(recording, **options)))
 

@@ -14,7 +14,7 @@ from kube32_sim.client import PODS, Resource
 from kube32_sim.cluster import Cluster
 from kube32_sim.http_client import HttpClient
 from kube32_sim.recording import tape
-from kube32_sim.replaying.taking import Taking
+from kube32_sim.replaying.taking import RecordingClient
 from tests.support.faults import SCENARIO, rule, scenario
 from tests.support.objects import config_map, pod
 from tests.support.waiting import eventually
@@ -123,7 +123,7 @@ async def test_what_a_fault_hides_is_recorded_as_it_was(
 async def test_text_with_any_end_of_line_in_it_is_taken(cluster: Cluster) -> None:
     taken: list[JsonObject] = []
     async with HttpClient(cluster.access, program="somebody") as client:
-        taking = Taking(client, "test", taken.append)
+        taking = RecordingClient(client, "test", taken.append)
         await taking.begin()
         data = {"a": "b\u2028c\x85d\x0ce"}
         await client.create(MAPS, "default", {**config_map("a"), "data": data})

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.kubelet import servers
-from kube32_sim.kubelet.agent import RENEWALS, Pace
+from kube32_sim.kubelet.agent import RENEWALS, HeartbeatConfig
 from tests.support.etcd import Etcd, fresh_prefix
 from tests.support.http import Http
 from tests.support.replicas import STABLE, Replica, expire_lease, running_replicas
@@ -64,7 +64,7 @@ def renewals(client: Http) -> dict[str, str]:
 
 
 def test_failover_timeout_leaves_time_to_renew_the_default_lease() -> None:
-    lease = Pace().lease
+    lease = HeartbeatConfig().lease
     assert 2 * lease / RENEWALS + servers.PATIENCE < lease
 
 

@@ -10,7 +10,7 @@ import pytest
 from kube32_sim.client import LEASES, Resource
 from kube32_sim.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from kube32_sim.runtime.leader_election import Elector
+from kube32_sim.runtime.leader_election import LeaderElector
 from tests.support.etcd import Etcd
 from tests.support.replicas import ELECTION
 from tests.support.waiting import eventually
@@ -35,15 +35,15 @@ async def test_it_writes_nothing(etcd: Etcd, monkeypatch: pytest.MonkeyPatch, ca
         blind = old.candidate.elector
         await eventually(lambda: blind.leading, "the first leads")
         await eventually(lambda: old.store.count(("", "nodes")) == 1, "its board is there")
-        tried, looks, blocked = Elector._try, asyncio.Event(), asyncio.Event()
+        tried, looks, blocked = LeaderElector._try, asyncio.Event(), asyncio.Event()
 
-        async def never(elector: Elector, patience: float) -> bool:
+        async def never(elector: LeaderElector, patience: float) -> bool:
             if elector is blind:
                 blocked.set()
                 await looks.wait()
             return await tried(elector, patience)
 
-        monkeypatch.setattr(Elector, "_try", never)
+        monkeypatch.setattr(LeaderElector, "_try", never)
         await eventually(blocked.is_set, "the first stops renewing")
         await old.client.patch(LEASES, "kube-system", "kube32-sim", {"spec": {"leaseDurationSeconds": 1}})
         async with Cluster(options(etcd, "deposed")) as new:

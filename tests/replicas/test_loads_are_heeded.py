@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.client import Resource
-from kube32_sim.storage.interface import Outrun
+from kube32_sim.storage.interface import TransactionConflictError
 from tests.snapshot.loads import config_map, load_objects
 from tests.support.etcd import Etcd
 from tests.support.waiting import eventually
@@ -34,7 +34,7 @@ async def test_who_decided_before_the_load_is_outrun(etcd: Etcd, obj: dict[str, 
     subject = f"{obj['kind'].lower()}s"
     async with Cluster(**common) as one, Cluster(**common) as other, other.store.deciding(subject):
         await load_objects(one, [obj])
-        with pytest.raises(Outrun):
+        with pytest.raises(TransactionConflictError):
             await other.store.create(("", "configmaps"), "default/late", config_map("late"))
 
 

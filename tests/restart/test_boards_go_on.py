@@ -12,7 +12,7 @@ from kube32_sim.clock import RealClock, parse_time
 from kube32_sim.cluster import Cluster
 from kube32_sim.http_client import HttpClient
 from kube32_sim.ids import Ids
-from kube32_sim.kubelet.process import Boards
+from kube32_sim.kubelet.process import KubeletGroup
 from tests.support.objects import pod, service
 from tests.support.restarting import Manner, Outliving
 from tests.support.waiting import eventually
@@ -189,8 +189,8 @@ async def test_boards_of_another_process_go_on_when_that_is_started_anew() -> No
     """They speak HTTP, to a server that runs on."""
     async with Cluster(nodes=0, port=0) as cluster, HttpClient(cluster.access) as http:
 
-        async def boards() -> Boards:
-            made = Boards(lambda _: http, RealClock(), Ids(), [("mine", "esp32-s3")])
+        async def boards() -> KubeletGroup:
+            made = KubeletGroup(lambda _: http, RealClock(), Ids(), [("mine", "esp32-s3")])
             await made.start()
             return made
 

@@ -12,8 +12,8 @@ import pytest
 from kube32_sim.client import LEASES, NODES, Resource
 from kube32_sim.cluster import Cluster
 from kube32_sim.kubelet import process
-from kube32_sim.kubelet.agent import Pace
-from kube32_sim.leading import LocalBoards
+from kube32_sim.kubelet.agent import HeartbeatConfig
+from kube32_sim.leading import LocalKubelets
 from tests.support.etcd import Etcd
 from tests.support.loop_time import pace_event_loop
 from tests.support.restarting import Outliving
@@ -52,7 +52,7 @@ async def test_a_webhook_that_is_away(tmp_path: Path, caplog: pytest.LogCaptureF
         (line,) = told(caplog)
         assert line.startswith("2 of 2 boards cannot register yet, and try again: esp32-0: ")
         assert "away.example.com" in line
-        (local,) = (part for part in cluster._stack if isinstance(part, LocalBoards))
+        (local,) = (part for part in cluster._stack if isinstance(part, LocalKubelets))
         boards = local._made()._boards
         assert not any(board.registered.is_set() for board in boards)
         await cluster.client.delete(VALIDATING, "", "away")
@@ -117,7 +117,7 @@ async def test_a_leader_of_several(etcd: Etcd, caplog: pytest.LogCaptureFixture)
 async def test_boards_of_another_process(caplog: pytest.LogCaptureFixture) -> None:
     async with Cluster(nodes=0, clock="real") as cluster:
         await refuse(cluster, rule(["nodes"], ["CREATE"]))
-        boards = asyncio.create_task(process.run_boards([cluster.access], ["desk"], "esp32-s3", Pace()))
+        boards = asyncio.create_task(process.run_boards([cluster.access], ["desk"], "esp32-s3", HeartbeatConfig()))
         await eventually(lambda: bool(told(caplog)), "what refuses them is told")
         await cluster.client.delete(VALIDATING, "", "away")
         await eventually(lambda: cluster.store.count(("", "nodes")) == 1, "the board has come nevertheless")

@@ -11,7 +11,7 @@ import pytest
 
 from kube32_sim.client import LEASES, NODES, PODS
 from kube32_sim.clock import parse_time, rfc3339_micro
-from kube32_sim.loops import Loops
+from kube32_sim.loops import ControllerManager
 from tests.rules.conftest import MakeWorld
 from tests.rules.test_node_lifecycle import NO_SCHEDULE, evicted, last_renewal, node_of, unplugged, wait_until
 from tests.rules.world import VirtualWorld, World, condition, events_of, is_ready, taints
@@ -262,7 +262,7 @@ async def restarted(world: World, down: float) -> AsyncIterator[None]:
     await world.wait(down)
     options = replace(cluster.options, controllers="*,-scheduler")
     table, store, client = cluster.registry.table, cluster.store, cluster.client
-    loops = Loops(options, None, table, store, client, cluster.recorder, cluster.clock)
+    loops = ControllerManager(options, None, table, store, client, cluster.recorder, cluster.clock)
     loops.start()
     await cluster.settle()
     yield

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 import pytest_asyncio
-from kube32_controllers.scheduler_figures import node_figures, pod_request
+from kube32_controllers.scheduler_figures import node_resources, pod_request
 
 from kube32_sim.api.errors import ApiError
 from kube32_sim.client import NODES, PODS
@@ -72,7 +72,7 @@ async def test_s13_quantities_are_kubernetes(alone: World, text: str, value: int
 @pytest.mark.rule("S14")
 async def test_s14_a_suffix_that_nobody_knows_makes_the_amount_0() -> None:
     room = {"memory": "100Foo", "esp32.io/gpio": "10", "esp32.io/i2c": "2xyz"}
-    figures = node_figures(node("n", allocatable=room, capacity=room))
+    figures = node_resources(node("n", allocatable=room, capacity=room))
     assert dict(zip(KUBE32.fitted, figures.free, strict=True))["memory"] == 0
     asked = pod_request({"containers": [container({"memory": "12Foo", "esp32.io/gpio": "3Qi"})]})
     assert isinstance(evaluate(KUBE32, asked, figures), int)
@@ -243,10 +243,10 @@ async def test_s19_percentages_are_whole_and_0_of_no_capacity(status: JsonObject
     made = {"metadata": {"name": "n"}, "status": {"conditions": [{"type": "Ready", "status": "True"}], **status}}
     asked = pod_request({"containers": [container({"memory": "50Ki", "esp32.io/gpio": "5"})]})
     expected = "Insufficient esp32.io/gpio" if score is None else score
-    assert evaluate(KUBE32, asked, node_figures(made)) == expected
+    assert evaluate(KUBE32, asked, node_resources(made)) == expected
     without_pins = pod_request({"containers": [container({"memory": "50Ki"})]})
     if score is None:
-        assert evaluate(KUBE32, without_pins, node_figures(made)) == 50 // 2
+        assert evaluate(KUBE32, without_pins, node_resources(made)) == 50 // 2
 
 
 @pytest.mark.rule("S19")

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 import pytest_asyncio
-from kube32_controllers.scheduler_figures import node_figures, pod_request
+from kube32_controllers.scheduler_figures import node_resources, pod_request
 
 from kube32_sim.client import NODES
 from kube32_sim.kestrel.filters import evaluate
@@ -61,7 +61,7 @@ async def test_s4_a_cordoned_board_gets_no_pods(world: World) -> None:
 
 @pytest.mark.rule("S5")
 async def test_s5_a_name_that_the_pod_gives_is_the_nodes() -> None:
-    figures = node_figures(node("n"))
+    figures = node_resources(node("n"))
     wanted = "node(s) didn't match the requested node name"
     assert evaluate(KUBE32, pod_request({}, node_name="other"), figures) == wanted
     assert isinstance(evaluate(KUBE32, pod_request({}, node_name="n"), figures), int)

@@ -6,10 +6,10 @@ import logging
 from test_loop import MAPS, STORAGE, Looking, Noted, stage
 
 from kube32_sim.api import errors
-from kube32_sim.clock import turn
-from kube32_sim.runtime.actions import Delete, Plan, Update
+from kube32_sim.clock import yield_to_loop
+from kube32_sim.runtime.actions import Delete, ReconcileResult, Update
 from kube32_sim.runtime.apply import apply
-from kube32_sim.runtime.view import StoreView
+from kube32_sim.runtime.view import StoreLister
 
 
 async def test_a_long_plan_lets_others_run_and_can_be_stopped_in_between():
@@ -18,12 +18,12 @@ async def test_a_long_plan_lets_others_run_and_can_be_stopped_in_between():
     work = asyncio.ensure_future(apply(actions, client, client))
     turns = 0
     while not work.done():
-        await turn()
+        await yield_to_loop()
         turns += 1
     assert turns >= 10
     client.calls.clear()
     work = asyncio.ensure_future(apply(actions, client, client))
-    await turn()
+    await yield_to_loop()
     work.cancel()
     await asyncio.gather(work, return_exceptions=True)
     assert work.cancelled()
@@ -36,9 +36,9 @@ async def test_what_an_owner_has_plenty_of_is_read_step_by_step_yet_up_to_date()
         for number in range(600):
             await on.put(f"m{number:03}")
             await on.store.update(STORAGE, f"d/m{number:03}", lambda old: _owned(old, owner))
-        view = StoreView(on.store)
+        view = StoreLister(on.store)
         work = asyncio.ensure_future(view.read(MAPS, "o"))
-        await turn()
+        await yield_to_loop()
         assert not work.done()
         read = await work
         await on.store.update(STORAGE, "d/m007", lambda old: {**old.copy(), "data": {"new": "1"}})
@@ -68,7 +68,7 @@ async def test_a_loop_says_what_its_plan_will_read():
 async def test_a_failure_that_lasts_is_told_once_until_it_changes_or_ends(caplog):
     async with stage() as on:
         await on.put("a")
-        loop = Looking(lambda key, now: Plan((Update(MAPS, "d", {"metadata": {"name": "a"}}),)))
+        loop = Looking(lambda key, now: ReconcileResult((Update(MAPS, "d", {"metadata": {"name": "a"}}),)))
 
         async def refused(why):
             caplog.clear()

@@ -17,7 +17,7 @@ from kube32_sim.clock import parse_time
 from kube32_sim.cluster import Cluster
 from kube32_sim.ids import Ids
 from kube32_sim.options import ServeOptions
-from kube32_sim.runtime.leader_election import BORROWS, Duties, Elector, Rules
+from kube32_sim.runtime.leader_election import BORROWS, LeaderCallbacks, LeaderElector, Rules
 from kube32_sim.storage.fencing import LEADING
 from tests.support.waiting import eventually
 
@@ -85,15 +85,15 @@ class World:
         self.terms: dict[str, str] = {}
         self.told: list[str] = []
         self.clients: dict[str, Cut] = {}
-        self._started: list[Elector] = []
+        self._started: list[LeaderElector] = []
 
-    async def candidate(self, who: str, client: Cut | None = None) -> Elector:
-        async def duties() -> Duties:
+    async def candidate(self, who: str, client: Cut | None = None) -> LeaderElector:
+        async def duties() -> LeaderCallbacks:
             return Term(self.terms, who)
 
         client = self.clients[who] = client or Cut(self.cluster.client)
         clock, ids = self.cluster.clock, Ids(len(self._started))
-        elector = Elector(client, clock, ids, RULES, who, duties, self.told.append)
+        elector = LeaderElector(client, clock, ids, RULES, who, duties, self.told.append)
         elector.start()
         self._started.append(elector)
         await clock.settle()
@@ -158,7 +158,7 @@ async def test_a_renewal_that_came_between_does_not_keep_it(world: World) -> Non
 
 
 async def test_a_lease_that_was_taken_in_the_moment_of_the_end_is_let_go(world: World) -> None:
-    elector = Elector(Silent(world.cluster.client), world.cluster.clock, Ids(0), RULES, "silent", _never)
+    elector = LeaderElector(Silent(world.cluster.client), world.cluster.clock, Ids(0), RULES, "silent", _never)
     elector.start()
     await eventually(lambda: world.cluster.store.get(STORED, f"{RULES.namespace}/{RULES.name}"), "the lease is taken")
     assert (await world.lease())["holderIdentity"] == "silent"
@@ -166,7 +166,7 @@ async def test_a_lease_that_was_taken_in_the_moment_of_the_end_is_let_go(world: 
     assert "holderIdentity" not in await world.lease()
 
 
-async def _never() -> Duties:
+async def _never() -> LeaderCallbacks:
     raise AssertionError("it does not know that it leads")
 
 
@@ -262,13 +262,13 @@ async def test_a_term_that_fails_is_begun_again(world: World, at: str) -> None:
                 raise OSError("no")
             await super().start()
 
-    async def duties() -> Duties:
+    async def duties() -> LeaderCallbacks:
         tries.append(LEADING.get())
         if at == "make" and len(tries) < 3:
             raise ApiError(503, "ServiceUnavailable", "etcd does not answer")
         return Failing(world.terms, "it")
 
-    elector = Elector(world.cluster.client, world.cluster.clock, Ids(0), RULES, "it", duties)
+    elector = LeaderElector(world.cluster.client, world.cluster.clock, Ids(0), RULES, "it", duties)
     elector.start()
     await world.cluster.advance(4 * SHORTLY)
     assert (list(world.terms), len(tries)) == (["it"], 3)
@@ -280,11 +280,11 @@ async def test_a_term_that_fails_is_begun_again(world: World, at: str) -> None:
 async def test_whose_terms_keep_failing_lets_another_lead(world: World) -> None:
     tries: list[str] = []
 
-    async def duties() -> Duties:
+    async def duties() -> LeaderCallbacks:
         tries.append(LEADING.get())
         raise OSError("no")
 
-    elector = Elector(world.cluster.client, world.cluster.clock, Ids(0), RULES, "it", duties)
+    elector = LeaderElector(world.cluster.client, world.cluster.clock, Ids(0), RULES, "it", duties)
     elector.start()
     await world.cluster.clock.settle()
     await world.candidate("other")
@@ -296,13 +296,13 @@ async def test_whose_terms_keep_failing_lets_another_lead(world: World) -> None:
 async def test_whose_terms_keep_failing_tries_again_if_nobody_else_leads(world: World) -> None:
     tries: list[str] = []
 
-    async def duties() -> Duties:
+    async def duties() -> LeaderCallbacks:
         tries.append(LEADING.get())
         if len(tries) <= 3:
             raise OSError("no")
         return Term(world.terms, "it")
 
-    elector = Elector(world.cluster.client, world.cluster.clock, Ids(0), RULES, "it", duties)
+    elector = LeaderElector(world.cluster.client, world.cluster.clock, Ids(0), RULES, "it", duties)
     elector.start()
     await world.cluster.advance(3 * RULES.retry_period)
     assert (len(tries), (await world.lease()).get("holderIdentity")) == (3, None)
@@ -335,10 +335,10 @@ async def test_all_of_a_term_is_stopped_whatever_becomes_of_a_part(
     loops, boards, recorder = Part("loops"), Part("boards", fails=True), Part("recorder")
     more: Any = (none, none, world.cluster.clock)
 
-    async def duties() -> Duties:
-        return leading.Term(loops, boards, recorder, *more)  # type: ignore[arg-type]
+    async def duties() -> LeaderCallbacks:
+        return leading.LeaderTerm(loops, boards, recorder, *more)  # type: ignore[arg-type]
 
-    elector = Elector(world.cluster.client, world.cluster.clock, Ids(0), RULES, "it", duties)
+    elector = LeaderElector(world.cluster.client, world.cluster.clock, Ids(0), RULES, "it", duties)
     elector.start()
     await world.cluster.clock.settle()
     await elector.stop()
@@ -346,11 +346,11 @@ async def test_all_of_a_term_is_stopped_whatever_becomes_of_a_part(
     assert "the end of a term of kube32-sim is not as it should be" in caplog.text
 
 
-def borrower(world: World, who: str) -> Elector:
-    async def none() -> Duties:
+def borrower(world: World, who: str) -> LeaderElector:
+    async def none() -> LeaderCallbacks:
         raise AssertionError("who borrows has no duties")
 
-    return Elector(world.cluster.client, world.cluster.clock, Ids(7), RULES, who + BORROWS, none)
+    return LeaderElector(world.cluster.client, world.cluster.clock, Ids(7), RULES, who + BORROWS, none)
 
 
 async def test_who_borrows_the_lease_has_it_at_once_and_gives_it_back(world: World) -> None:

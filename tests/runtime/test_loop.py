@@ -8,12 +8,12 @@ import pytest
 from kube32_sim.api import errors
 from kube32_sim.api.builtin import builtin_table
 from kube32_sim.client import PODS, Resource
-from kube32_sim.clock import EPOCH, VirtualClock, turn
-from kube32_sim.runtime.actions import Create, Delete, Emit, Loop, Patch, Plan, SweepingLoop, Update
+from kube32_sim.clock import EPOCH, VirtualClock, yield_to_loop
+from kube32_sim.runtime.actions import Controller, Create, Delete, Emit, Patch, ReconcileResult, SweepingLoop, Update
 from kube32_sim.runtime.apply import apply
-from kube32_sim.runtime.loop import Agenda, Runner
-from kube32_sim.runtime.view import StoreView
-from kube32_sim.storage.interface import Unavailable
+from kube32_sim.runtime.loop import DelayingQueue, Runner
+from kube32_sim.runtime.view import StoreLister
+from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.memory import MemoryStore
 
 MAPS = Resource("", "v1", "configmaps")
@@ -48,19 +48,19 @@ class Noted:
         self.calls.append(("event", emit.reason, emit.message))
 
 
-class Looking(Loop):
+class Looking(Controller):
     """A loop that notes (seconds since the start, key) and answers what `answer` says."""
 
     name = "looking"
     watches = (MAPS,)
 
     def __init__(self, answer=None):
-        self.seen, self.answer = [], answer or (lambda key, now: Plan())
+        self.seen, self.answer = [], answer or (lambda key, now: ReconcileResult())
 
     def keys(self, resource, obj, view):
         return (f"{obj['metadata']['namespace']}/{obj['metadata']['name']}",)
 
-    def plan(self, key, view, now):
+    def reconcile(self, key, view, now):
         self.seen.append((round(now - EPOCH, 6), key))
         return self.answer(key, now)
 
@@ -73,7 +73,7 @@ class Stage:
         self.runners = []
 
     def run(self, loop, interval):
-        runner = Runner(loop, StoreView(self.store), self.client, self.client, self.clock, interval)
+        runner = Runner(loop, StoreLister(self.store), self.client, self.client, self.clock, interval)
         runner.start()
         self.runners.append(runner)
 
@@ -151,7 +151,7 @@ async def test_again_at_is_kept_to_the_interval_and_replaced_by_a_later_plan():
     wanted = {"d/a": EPOCH + 2.5}
     async with stage() as on:
         await on.put("a")
-        loop = Looking(lambda key, now: Plan(again_at=wanted.pop(key, None)))
+        loop = Looking(lambda key, now: ReconcileResult(requeue_at=wanted.pop(key, None)))
         on.run(loop, 1.0)
         await on.clock.advance(10.0)
         assert [when for when, _ in loop.seen] == [0.0, 3.0]
@@ -166,7 +166,7 @@ async def test_again_at_is_kept_to_the_interval_and_replaced_by_a_later_plan():
 async def test_a_loop_that_is_due_all_the_time_lets_time_go_on():
     async with stage() as on:
         await on.put("a")
-        loop = Looking(lambda key, now: Plan(again_at=now))
+        loop = Looking(lambda key, now: ReconcileResult(requeue_at=now))
         on.run(loop, None)
         await on.clock.advance(1.0)
         assert 2 < len(loop.seen) < 200
@@ -177,7 +177,7 @@ async def test_conflict_means_look_again():
         await on.put("a")
         obj = {"metadata": {"name": "a"}}
         on.client.fails["update"] = errors.conflict("", "configmaps", "a", errors.MODIFIED)
-        loop = Looking(lambda key, now: Plan((Update(MAPS, "d", obj), Emit({}, "Normal", "Done", "", "x"))))
+        loop = Looking(lambda key, now: ReconcileResult((Update(MAPS, "d", obj), Emit({}, "Normal", "Done", "", "x"))))
         on.run(loop, 1.0)
         await on.clock.settle()
         assert on.client.calls == [("update", "d", "a", "")]
@@ -195,7 +195,7 @@ async def test_an_exception_is_logged_with_the_key_and_the_others_go_on(caplog):
         def answer(key, now):
             if key == "d/a":
                 raise RuntimeError("broken")
-            return Plan()
+            return ReconcileResult()
 
         loop = Looking(answer)
         on.run(loop, 1.0)
@@ -213,8 +213,8 @@ async def test_a_store_that_is_away_is_told_of_by_the_store_and_not_once_for_eac
 
         def answer(key, now):
             if away:
-                raise Unavailable("etcd is away")
-            return Plan()
+                raise StoreUnavailableError("etcd is away")
+            return ReconcileResult()
 
         loop = Looking(answer)
         on.run(loop, 1.0)
@@ -234,7 +234,7 @@ async def test_a_key_that_fails_is_retried_ever_more_seldom_and_success_forgets_
         def answer(key, now):
             if failing:
                 raise errors.bad_request("no")
-            return Plan()
+            return ReconcileResult()
 
         loop = Looking(answer)
         on.run(loop, None)
@@ -291,7 +291,7 @@ async def test_a_broken_sweep_is_logged_and_due_keys_still_run(caplog):
             raise RuntimeError("swept away")
 
     async with stage() as on:
-        loop = Broken(lambda key, now: Plan(again_at=EPOCH + 3))
+        loop = Broken(lambda key, now: ReconcileResult(requeue_at=EPOCH + 3))
         on.run(loop, 1.0)
         await on.clock.advance(3.0)
         assert [when for when, _ in loop.seen] == [0.0, 3.0]
@@ -307,7 +307,7 @@ async def test_long_passes_let_others_run():
         async def other():
             for _ in range(8):
                 seen.append(len(loop.seen))
-                await turn()
+                await yield_to_loop()
 
         on.run(loop, 1.0)
         on.clock.spawn(other(), "other")
@@ -333,7 +333,7 @@ async def test_a_clock_that_is_set_back_does_not_stop_the_passes():
 @pytest.mark.parametrize(("due", "looked_at"), [(100.0, {"d/a", "d/b"}), (None, {"d/b"})])
 async def test_what_is_due_or_has_changed_when_the_clock_is_set_back_is_looked_at_soon(due, looked_at, interval):
     async with stage() as on:
-        loop = Looking(lambda key, now: Plan((), due and now + due))
+        loop = Looking(lambda key, now: ReconcileResult((), due and now + due))
         on.run(loop, interval)
         await on.clock.advance(1000.0)
         await on.put("a")
@@ -346,7 +346,7 @@ async def test_what_is_due_or_has_changed_when_the_clock_is_set_back_is_looked_a
 
 
 def test_agenda_keeps_one_time_a_key_and_stays_small():
-    agenda = Agenda()
+    agenda = DelayingQueue()
     for when in range(10_000):
         agenda.set("a", float(when))
     agenda.set("b", 5.0)
@@ -428,7 +428,7 @@ async def test_a_key_that_fails_is_looked_at_by_the_time_its_loop_asked_for():
         await on.put("a")
         on.client.fails["create"] = errors.bad_request("no")
         create = Create(PODS, "d", {"metadata": {"name": "p"}})
-        loop = Looking(lambda key, now: Plan((create,), EPOCH + 500 if now < EPOCH + 500 else None))
+        loop = Looking(lambda key, now: ReconcileResult((create,), EPOCH + 500 if now < EPOCH + 500 else None))
         on.run(loop, None)
         await on.clock.advance(600.0)
         assert 500.0 in [when for when, _ in loop.seen]
@@ -458,7 +458,7 @@ async def test_refusals_are_warnings_conflicts_are_not(caplog):
     async with stage() as on:
         await on.put("a")
         on.client.fails["update"] = errors.conflict("", "configmaps", "a", errors.MODIFIED)
-        on.run(Looking(lambda key, now: Plan((Update(MAPS, "d", {"metadata": {"name": "a"}}),))), 1.0)
+        on.run(Looking(lambda key, now: ReconcileResult((Update(MAPS, "d", {"metadata": {"name": "a"}}),))), 1.0)
         await on.clock.settle()
         assert [r.levelname for r in caplog.records if "looking" in r.message] == ["DEBUG"]
         on.client.fails["update"] = errors.bad_request("never")

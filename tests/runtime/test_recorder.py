@@ -8,10 +8,10 @@ from kube32_sim.api import errors
 from kube32_sim.client import EVENTS
 from kube32_sim.clock import EPOCH, VirtualClock
 from kube32_sim.runtime import recorder as recording
-from kube32_sim.runtime.actions import Delete, Emit, Plan
+from kube32_sim.runtime.actions import Delete, Emit, ReconcileResult
 from kube32_sim.runtime.event_ttl import EventExpiry, last_told
 from kube32_sim.runtime.recorder import Recorder
-from kube32_sim.storage.interface import Unavailable
+from kube32_sim.storage.interface import StoreUnavailableError
 
 POD = {"kind": "Pod", "apiVersion": "v1", "namespace": "d", "name": "p", "uid": "u", "resourceVersion": "7"}
 
@@ -178,7 +178,7 @@ async def test_a_refused_event_is_dropped_and_the_next_written(refusal, logged, 
 
 async def test_events_of_an_outage_are_counted_once_it_is_over(caplog):
     async with recorder() as (record, client, clock):
-        client.refuses = Unavailable("etcd is away")
+        client.refuses = StoreUnavailableError("etcd is away")
         for message in "abc":
             record.record(emit(message))
         await clock.settle()
@@ -249,11 +249,11 @@ def test_the_latest_time_counts():
 def test_events_go_an_hour_after_they_were_last_told():
     view = One(event(lastTimestamp="2026-01-01T00:00:05Z"))
     loop = EventExpiry()
-    assert loop.plan("d/e", view, EPOCH + 3604) == Plan(again_at=EPOCH + 3605)
-    assert loop.plan("d/e", view, EPOCH + 3605) == Plan((Delete(EVENTS, "d", "e", "u"),))
-    assert loop.plan("d/e", One(None), EPOCH) == Plan()
+    assert loop.reconcile("d/e", view, EPOCH + 3604) == ReconcileResult(requeue_at=EPOCH + 3605)
+    assert loop.reconcile("d/e", view, EPOCH + 3605) == ReconcileResult((Delete(EVENTS, "d", "e", "u"),))
+    assert loop.reconcile("d/e", One(None), EPOCH) == ReconcileResult()
 
 
 def test_an_event_from_the_future_is_kept_an_hour_from_now():
     view = One(event(lastTimestamp="2036-01-01T00:00:00Z"))
-    assert EventExpiry().plan("d/e", view, EPOCH) == Plan(again_at=EPOCH + 3600)
+    assert EventExpiry().reconcile("d/e", view, EPOCH) == ReconcileResult(requeue_at=EPOCH + 3600)

@@ -7,7 +7,7 @@ from multidict import CIMultiDict, CIMultiDictProxy
 
 from kube32_sim.api.authorization import ALWAYS_ALLOW, Attributes
 from kube32_sim.api.errors import ApiError
-from kube32_sim.api.rbac.policy import Policy
+from kube32_sim.api.rbac.policy import RbacAuthorizer
 from kube32_sim.api.users import ADMIN, User
 from kube32_sim.server.impersonation import NODE_NAME, impersonated
 from tests.support.rbac import binding, rule
@@ -17,7 +17,7 @@ LIST = Attributes("list", "", "v1", "pods")
 
 
 def acting_as(name: str, agent: User = AGENT, asked: Attributes = LIST) -> User:
-    policy = Policy()
+    policy = RbacAuthorizer()
     rules = [
         rule("impersonate:associated-node", "nodes", "authentication.k8s.io", names="*"),
         rule("impersonate-on:associated-node:list", "pods"),

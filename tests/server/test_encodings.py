@@ -162,9 +162,9 @@ async def test_bookmarks_have_the_form_of_their_watch(bare: Cluster, media: str)
 
 
 def test_the_object_of_a_bookmark_is_an_empty_one_as_go_writes_it(bare: Cluster) -> None:
-    from kube32_sim.server.forms import JsonForm, Shapes
+    from kube32_sim.server.forms import JsonFormat, Shapes
 
-    form, table = JsonForm(Shapes(bare.registry.table)), bare.registry.table
+    form, table = JsonFormat(Shapes(bare.registry.table)), bare.registry.table
     template = {"metadata": {}, "spec": {"containers": None}}
     for path, parts in {
         ("", "v1", "pods"): {"spec": {"containers": None}, "status": {}},
@@ -184,9 +184,9 @@ def test_the_object_of_a_bookmark_is_an_empty_one_as_go_writes_it(bare: Cluster)
 
 
 async def test_every_table_can_show_a_bookmark(bare: Cluster) -> None:
-    from kube32_sim.server.forms import Shapes, TableForm
+    from kube32_sim.server.forms import Shapes, TableFormat
 
-    form = TableForm(Shapes(bare.registry.table), bare.clock, "Object", "v1")
+    form = TableFormat(Shapes(bare.registry.table), bare.clock, "Object", "v1")
     for row in bare.registry.table:
         if row.columns is not None:
             assert b'"kind":"Table"' in form.bookmark(row, {"resourceVersion": "1"}), row.kind

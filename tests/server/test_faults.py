@@ -15,7 +15,7 @@ from kube32_sim.client import PODS
 from kube32_sim.cluster import Cluster
 from kube32_sim.http_client import HttpClient
 from kube32_sim.ids import Ids
-from kube32_sim.kubelet.agent import Board, Pace
+from kube32_sim.kubelet.agent import HeartbeatConfig, Kubelet
 from kube32_sim.kubelet.boards import profiles
 from kube32_sim.options import OptionError
 from tests.support.faults import SCENARIO, SCENARIOS, rule, scenario
@@ -353,7 +353,9 @@ async def test_a_board_over_http_meets_them_and_lives_on() -> None:
             )
         )
         async with HttpClient(cluster.access, program="kubelet") as client:
-            board = Board(client, cluster.clock, Ids(1), "esp32-0", profiles()["esp32-s3"], Pace(report=0.5))
+            board = Kubelet(
+                client, cluster.clock, Ids(1), "esp32-0", profiles()["esp32-s3"], HeartbeatConfig(report=0.5)
+            )
             board.start()
             pod = {"metadata": {"name": "p"}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
             await cluster.client.create(PODS, "default", pod)

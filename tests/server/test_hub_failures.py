@@ -9,7 +9,7 @@ import pytest
 from kube32_sim.api.builtin import builtin_table
 from kube32_sim.clock import VirtualClock
 from kube32_sim.storage.memory import MemoryStore
-from kube32_sim.storage.watching import Hub, Selection
+from kube32_sim.storage.watching import Selection, WatchBroadcaster
 
 MAPS = ("", "configmaps")
 
@@ -34,7 +34,7 @@ class Rig:
     def __init__(self) -> None:
         self.clock = VirtualClock()
         self.store = MemoryStore(builtin_table(), self.clock)
-        self.hub = Hub(self.store, self.clock.gauge)
+        self.hub = WatchBroadcaster(self.store, self.clock.gauge)
         self.cuts: list[str] = []
 
     def watch(self, encoder: Encoder, deliver: Any, who: str, limit: int = 100, live: bool = True) -> None:

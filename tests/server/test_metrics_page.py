@@ -16,7 +16,7 @@ from kube32_sim.metrics.meters import Histogram
 from kube32_sim.metrics.page import build_histograms
 from kube32_sim.metrics.traffic import Traffic
 from kube32_sim.registry import binding
-from kube32_sim.registry.asked import Asked
+from kube32_sim.registry.asked import WriteRequest
 from tests.support.objects import pod, pod_spec
 from tests.support.servers import CLONE
 from tests.support.waiting import eventually
@@ -147,7 +147,7 @@ async def test_scheduling_is_counted_in_the_create_request_and_in_the_loop(virtu
 async def test_a_node_that_was_found_and_refused_is_no_success(
     virtual_cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def refuse(asked: Asked, pod: dict[str, object]) -> None:
+    def refuse(asked: WriteRequest, pod: dict[str, object]) -> None:
         raise errors.conflict("", "pods/binding", asked.name, "somebody else was quicker")
 
     async with connected(virtual_cluster.port) as wire:

@@ -47,7 +47,7 @@ async def slow(tmp_path: Path) -> AsyncIterator[tuple[Cluster, SqliteStore, Disk
     async with Cluster(port=0, nodes=0, controllers="none", store=f"sqlite:{tmp_path / 'store'}") as cluster:
         store = cluster.store
         assert isinstance(store, SqliteStore)
-        await store.kept(store.revision)
+        await store.wait_until_durable(store.revision)
         disk = Disk(store)
         await store.create(MAPS, "default/a", {"metadata": {"name": "a", "namespace": "default", "uid": "u"}})
         assert store.revision > store.durable

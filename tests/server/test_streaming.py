@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.client import NAMESPACES, PODS, Resource
-from kube32_sim.clock import turn
+from kube32_sim.clock import yield_to_loop
 from kube32_sim.cluster import Cluster
 from kube32_sim.limits import Limits
 from kube32_sim.server import app, streaming
@@ -59,7 +59,7 @@ async def take(events: Events, count: int) -> list[Event]:
 async def iterate(count: int) -> None:
     """Let the event loop run `count` iterations."""
     for _ in range(count):
-        await turn()
+        await yield_to_loop()
 
 
 async def everything(events: Events) -> list[Event]:

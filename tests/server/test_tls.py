@@ -23,7 +23,7 @@ import yaml
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 
-from kube32_sim.client import NODES, Unreachable
+from kube32_sim.client import NODES, UnreachableError
 from kube32_sim.cluster import Cluster
 from kube32_sim.http_client import HttpClient
 from kube32_sim.kubeconfig import Access, read_access
@@ -78,7 +78,7 @@ async def test_another_authority_is_not_trusted(tmp_path: Path) -> None:
         for authority in (other, None):
             access = Access(cluster.url, cluster.access.token, authority)
             async with HttpClient(access) as client:
-                with pytest.raises(Unreachable, match="certificate verify failed"):
+                with pytest.raises(UnreachableError, match="certificate verify failed"):
                     await client.list(NODES)
         async with HttpClient(cluster.access) as client:
             assert (await client.list(NODES)).items == []

@@ -6,7 +6,7 @@ import asyncio
 from contextlib import AsyncExitStack
 
 from kube32_sim.cluster import Cluster
-from kube32_sim.server.turns import Turns
+from kube32_sim.server.turns import WriteThrottle
 from tests.support.objects import config_map
 from tests.support.waiting import eventually
 from tests.support.wire import connected
@@ -16,7 +16,7 @@ CROWD = 150
 
 
 async def test_some_begin_in_each_turn_in_the_order_in_which_they_came() -> None:
-    turns, begun = Turns(3), []
+    turns, begun = WriteThrottle(3), []
 
     async def write(number: int) -> None:
         await turns.take()

@@ -19,7 +19,7 @@ from kube32_sim.cluster import Cluster
 from kube32_sim.http_client import HttpClient
 from kube32_sim.options import ServeOptions
 from kube32_sim.registry.waiting import ATTEMPTS
-from kube32_sim.webhooks.connecting import Resolver, Unreachable
+from kube32_sim.webhooks.connecting import Resolver, WebhookUnreachableError
 from tests.support.loop_time import pace_event_loop
 from tests.support.objects import MAPS, config_map
 from tests.support.ports import reserve_port
@@ -376,8 +376,8 @@ async def test_services_whose_endpoints_somebody_has_written() -> None:
 
     [found] = await Resolver(Cluster()).resolve("hook.default.svc", 443)
     assert (found["hostname"], found["host"], found["port"]) == ("hook.default.svc", "127.0.0.3", 8)
-    with pytest.raises(Unreachable, match='no service port 8443 found for service "hook"'):
+    with pytest.raises(WebhookUnreachableError, match='no service port 8443 found for service "hook"'):
         await Resolver(Cluster()).resolve("hook.default.svc", 8443)
     stored["endpoints"] = {}
-    with pytest.raises(Unreachable, match='no endpoints available for service "hook"'):
+    with pytest.raises(WebhookUnreachableError, match='no endpoints available for service "hook"'):
         await Resolver(Cluster()).resolve("hook.default.svc", 443)

@@ -12,7 +12,7 @@ from kube32_sim import Cluster
 from kube32_sim.http_client import HttpClient
 from kube32_sim.snapshot.loading import Loaded, Options, load
 from kube32_sim.snapshot.reading import Objects, Source, read
-from kube32_sim.snapshot.saving import Saving, save
+from kube32_sim.snapshot.saving import SnapshotSaver, save
 
 JsonObject = dict[str, Any]
 
@@ -42,7 +42,7 @@ async def save_all(cluster: Cluster) -> list[JsonObject]:
     """The header, and all objects."""
     found: list[JsonObject] = []
     async with HttpClient(cluster.access) as client:
-        await save(Saving(client), found.append, lambda types, done: None)
+        await save(SnapshotSaver(client), found.append, lambda types, done: None)
     return found
 
 

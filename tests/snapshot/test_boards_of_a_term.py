@@ -10,7 +10,7 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.api.steering import RUNS_AS
 from kube32_sim.client import NODES
-from kube32_sim.leading import LocalBoards
+from kube32_sim.leading import LocalKubelets
 from kube32_sim.storage.fencing import LEADING, leading
 from kube32_sim.storage.interface import JsonObject, Storage
 from kube32_sim.storage.memory import MemoryStore
@@ -20,8 +20,8 @@ LEASES = ("coordination.k8s.io", "leases")
 LOADED: JsonObject = {"metadata": {"name": "loaded", "annotations": {RUNS_AS: "esp32-s3"}}}
 
 
-def boards_of(cluster: Cluster) -> LocalBoards:
-    return LocalBoards(cluster.options, cluster.store, cluster.client, cluster.clock, cluster.ids)
+def boards_of(cluster: Cluster) -> LocalKubelets:
+    return LocalKubelets(cluster.options, cluster.store, cluster.client, cluster.clock, cluster.ids)
 
 
 def living() -> list[str]:
@@ -65,6 +65,6 @@ async def test_none_outlives_it(turns: int) -> None:
 
 async def _stopped_boards(cluster: Cluster) -> None:
     """The cluster's own are not to run the node."""
-    for part in [part for part in cluster._stack if isinstance(part, LocalBoards)]:
+    for part in [part for part in cluster._stack if isinstance(part, LocalKubelets)]:
         cluster._stack.remove(part)
         await part.stop()

@@ -11,7 +11,7 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.api.builtin import builtin_table
 from kube32_sim.api.meta import field_reader
-from kube32_sim.importing.storing import Storing
+from kube32_sim.importing.storing import ImportTransaction
 from kube32_sim.storage.objects import Decoded, StoredObject
 from tests.snapshot.loads import config_map, load_objects, owner_reference
 
@@ -32,13 +32,13 @@ async def cluster() -> AsyncIterator[Cluster]:
 def prepared(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """Keys of the objects that were decoded to be stored."""
     keys = list[str]()
-    before = Storing._prepared
+    before = ImportTransaction._prepared
 
-    def noted(self: Storing, judged: Any) -> JsonObject:
+    def noted(self: ImportTransaction, judged: Any) -> JsonObject:
         keys.append(judged.key)
         return before(self, judged)
 
-    monkeypatch.setattr(Storing, "_prepared", noted)
+    monkeypatch.setattr(ImportTransaction, "_prepared", noted)
     return keys
 
 

@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 from kube32_sim.api.builtin import builtin_table
-from kube32_sim.importing.judging import Judged
+from kube32_sim.importing.judging import ValidatedObject
 from kube32_sim.importing.ordering import waves
 
 TABLE = builtin_table()
 MAPS, PODS, NODES, NAMESPACES = ("", "configmaps"), ("", "pods"), ("", "nodes"), ("", "namespaces")
 
 
-def judged(name: str, *owners: str, storage: tuple[str, str] = MAPS, uid: str | None = None) -> Judged:
-    return Judged(TABLE.by_storage(storage), name, name if uid is None else uid, b"{}", 0, owners)
+def judged(name: str, *owners: str, storage: tuple[str, str] = MAPS, uid: str | None = None) -> ValidatedObject:
+    return ValidatedObject(TABLE.by_storage(storage), name, name if uid is None else uid, b"{}", 0, owners)
 
 
-def names(*objects: Judged) -> list[list[str]]:
+def names(*objects: ValidatedObject) -> list[list[str]]:
     return [[one.key for one in wave] for wave in waves(objects)]
 
 

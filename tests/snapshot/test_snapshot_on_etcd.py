@@ -13,7 +13,7 @@ from kube32_sim.api.errors import ApiError
 from kube32_sim.client import PODS
 from kube32_sim.importing.storing import AT_A_TIME
 from kube32_sim.storage.etcd.store import EtcdStore
-from kube32_sim.storage.interface import Unavailable
+from kube32_sim.storage.interface import StoreUnavailableError
 from tests.snapshot.loads import KIND, JsonObject, config_map, load_files, load_objects, save_all
 from tests.support.etcd import Etcd, fresh_prefix
 from tests.support.waiting import eventually
@@ -125,7 +125,7 @@ async def test_a_load_whose_lease_is_lost_says_how_it_is_completed(etcd: Etcd, m
             await eventually(lambda: cluster.store.count(MAPS) > before + AT_A_TIME, "some of it is counted")
             task.cancel()
             await asyncio.wait([task])
-            raise Unavailable("the lease was lost")
+            raise StoreUnavailableError("the lease was lost")
 
         with monkeypatch.context() as patched:
             patched.setattr(cluster.candidate, "alone", lost)

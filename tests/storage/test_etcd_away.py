@@ -14,7 +14,7 @@ from kube32_sim.api.builtin import builtin_table
 from kube32_sim.clock import RealClock
 from kube32_sim.storage.etcd import following, requests
 from kube32_sim.storage.etcd.store import EtcdStore
-from kube32_sim.storage.interface import Compacted, StoreError, Unavailable
+from kube32_sim.storage.interface import CompactedError, StoreError, StoreUnavailableError
 from tests.storage.test_etcd_store import config_map, counted
 from tests.storage.test_store_model import MAPS
 from tests.support.etcd import Etcd, Stores, running_etcd, stores_on
@@ -45,10 +45,10 @@ async def test_while_etcd_is_away_writes_say_so_and_reads_go_on_and_then_all_is_
     await eventually(lambda: one.trouble and other.trouble, "both notice")
     where = f"etcd at 127.0.0.1:{own_etcd.port} cannot be reached: "
     await eventually(lambda: one.trouble == f"{where}connection refused", "why, without what is gRPC's own")
-    with pytest.raises(Unavailable, match=where) as refused:
+    with pytest.raises(StoreUnavailableError, match=where) as refused:
         await one.create(MAPS, "a/y", config_map("y"))
     assert "may or may not" not in refused.value.message
-    with pytest.raises(Unavailable, match=where):
+    with pytest.raises(StoreUnavailableError, match=where):
         await one.update(MAPS, "a/x", lambda current: None)
     assert one.get(MAPS, "a/x") is not None
     assert one.events_since(MAPS, last - 1)[-1].stored.key == "a/x"
@@ -80,7 +80,7 @@ async def test_what_is_known_not_to_answer_is_sent_nothing_that_it_would_store_l
     own_etcd.pause()
     try:
         await eventually(lambda: store.trouble, "that it hangs is noticed")
-        with pytest.raises(Unavailable, match=r"; nothing was written$"):
+        with pytest.raises(StoreUnavailableError, match=r"; nothing was written$"):
             await store.create(MAPS, "a/refused", config_map("refused"))
         monkeypatch.setattr("kube32_sim.storage.etcd.store.RETURN", PATIENCE)
         waits = asyncio.create_task(store.create(MAPS, "a/waited", config_map("waited")))
@@ -99,9 +99,11 @@ async def test_of_a_write_without_an_answer_it_is_said_that_it_may_have_been_sto
     store._etcd.patience = 0.3
     own_etcd.pause()
     try:
-        with pytest.raises(Unavailable, match=r"no answer within 0\.3 s; what was to be written may or may not have"):
+        with pytest.raises(
+            StoreUnavailableError, match=r"no answer within 0\.3 s; what was to be written may or may not have"
+        ):
             await store.create(MAPS, "a/x", config_map("x"))
-        with pytest.raises(Unavailable, match=r"no answer within 0\.3 s$"):
+        with pytest.raises(StoreUnavailableError, match=r"no answer within 0\.3 s$"):
             await store.keep("key", bytes)
     finally:
         own_etcd.go_on()
@@ -169,7 +171,7 @@ async def test_missed_history_that_etcd_has_forgotten_becomes_the_differences(st
     revisions = [revision for _, _, revision in heard]
     assert revisions == sorted(set(revisions))
     assert revisions[0] > since
-    with pytest.raises(Compacted):
+    with pytest.raises(CompactedError):
         one.events_since(MAPS, since)
     await eventually(lambda: not one.trouble, "it follows again")
     assert (await one.update(MAPS, "a/new", counted)).changed
@@ -184,7 +186,7 @@ async def test_history_is_compacted_from_time_to_time(stores: Stores) -> None:
     async def forgotten() -> bool:
         try:
             await store._etcd.range(requests.page(store.keys.root, store.keys.end, first, 1))
-        except Unavailable as error:
+        except StoreUnavailableError as error:
             return "compacted" in error.message
         return False
 
@@ -235,7 +237,7 @@ async def test_what_has_lost_its_data_is_not_written_to(stores: Stores, own_etcd
     own_etcd.start()
 
     async def refused() -> str:
-        with pytest.raises(Unavailable) as caught:
+        with pytest.raises(StoreUnavailableError) as caught:
             await store.create(MAPS, "a/new", config_map("new"))
         return caught.value.message
 

@@ -10,8 +10,13 @@ import pytest_asyncio
 
 from kube32_sim.storage.etcd.requests import Transaction
 from kube32_sim.storage.etcd.store import EtcdStore
-from kube32_sim.storage.fencing import Deposed, leading, taking
-from kube32_sim.storage.interface import KeyExists, KeyMissing, Outrun, Unavailable
+from kube32_sim.storage.fencing import LeadershipLostError, leading, taking
+from kube32_sim.storage.interface import (
+    KeyExistsError,
+    KeyNotFoundError,
+    StoreUnavailableError,
+    TransactionConflictError,
+)
 from tests.storage.test_etcd_store import Deaf, answered_late, config_map, counted
 from tests.storage.test_store_model import MAPS
 from tests.support.etcd import Etcd, Stores, running_etcd, stores_on
@@ -97,7 +102,7 @@ async def test_a_decision_made_before_it_is_asked_for_is_heeded(
     await decide("first")
     before_it_asks(other, monkeypatch, lambda: decide("second"))
     async with other.deciding("seats"):
-        with pytest.raises(Outrun):
+        with pytest.raises(TransactionConflictError):
             await answered_late(deaf, other.create(MAPS, "a/x", config_map("x")))
         assert [stored.name for stored in other.list(MAPS)] == ["first", "second"]
         await other.create(MAPS, "a/x", config_map("x"))
@@ -116,7 +121,7 @@ async def test_who_is_deposed_before_he_asks_is_told_so(stores: Stores, monkeypa
             await one.update(MAPS, "a/lease", counted)
 
     before_it_asks(other, monkeypatch, lead)
-    with leading("other-1"), pytest.raises(Deposed, match="nothing was written"):
+    with leading("other-1"), pytest.raises(LeadershipLostError, match="nothing was written"):
         await other.create(MAPS, "a/x", config_map("x"))
 
 
@@ -144,7 +149,9 @@ async def test_of_what_was_refused_it_is_never_said_that_it_may_have_been_stored
                 with monkeypatch.context() as patched:
                     before_it_asks(other, patched, hang)
                     try:
-                        with pytest.raises(Unavailable, match=r"no answer within 0\.2 s; nothing was written$"):
+                        with pytest.raises(
+                            StoreUnavailableError, match=r"no answer within 0\.2 s; nothing was written$"
+                        ):
                             await work()
                     finally:
                         own_etcd.go_on()
@@ -166,7 +173,7 @@ async def test_who_was_refused_by_an_etcd_with_another_history_is_told(
     for asked_late in (False, True):
         if asked_late:
             before_it_asks(store, monkeypatch, gone)
-        with pytest.raises(Unavailable, match=r"has lost data .*; restart kube32-sim; nothing was written$"):
+        with pytest.raises(StoreUnavailableError, match=r"has lost data .*; restart kube32-sim; nothing was written$"):
             await store.create(MAPS, "a/x", config_map("x"))
     assert not store.count(MAPS)
 
@@ -175,9 +182,9 @@ async def test_what_was_there_and_is_heard_of_is_in_the_way(stores: Stores) -> N
     one, other = await stores.open(), await stores.open()
     deaf = Deaf(other)
     await one.create(MAPS, "a/x", config_map("x"))
-    with pytest.raises(KeyExists):
+    with pytest.raises(KeyExistsError):
         await answered_late(deaf, other.create(MAPS, "a/x", config_map("x")))
     deaf = Deaf(other)
     await one.delete(MAPS, "a/x", lambda current: None)
-    with pytest.raises(KeyMissing):
+    with pytest.raises(KeyNotFoundError):
         await answered_late(deaf, other.update(MAPS, "a/x", counted))

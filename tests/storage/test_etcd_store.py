@@ -13,8 +13,16 @@ from aetcd import rpc
 
 from kube32_sim.api.errors import ApiError
 from kube32_sim.storage.etcd.requests import Transaction
-from kube32_sim.storage.fencing import Deposed, leading, taking
-from kube32_sim.storage.interface import Compacted, KeyExists, KeyMissing, Outrun, Remove, StoreError, Unavailable
+from kube32_sim.storage.fencing import LeadershipLostError, leading, taking
+from kube32_sim.storage.interface import (
+    CompactedError,
+    KeyExistsError,
+    KeyNotFoundError,
+    Remove,
+    StoreError,
+    StoreUnavailableError,
+    TransactionConflictError,
+)
 from tests.storage.test_store_model import MAPS, PODS, Model, step
 from tests.support.etcd import Etcd, Stores, stores_on
 from tests.support.seeds import seeds
@@ -102,7 +110,7 @@ async def test_of_several_who_create_the_same_one_wins(stores: Stores) -> None:
         outcomes = await asyncio.gather(*made, return_exceptions=True)
         winners = [place for place, outcome in enumerate(outcomes) if not isinstance(outcome, BaseException)]
         assert len(winners) == 1
-        assert all(isinstance(o, KeyExists) for place, o in enumerate(outcomes) if place != winners[0])
+        assert all(isinstance(o, KeyExistsError) for place, o in enumerate(outcomes) if place != winners[0])
         await stores.agree()
         for store in everywhere:
             assert store.get(MAPS, f"a/{number}").object()["data"] == {"by": str(winners[0])}
@@ -165,7 +173,7 @@ async def test_what_has_gone_is_not_in_the_way_because_that_has_not_been_heard(s
     await stores.agree()
     deaf = Deaf(other)
     await one.update(MAPS, "a/x", lambda current: Remove())
-    with pytest.raises(KeyMissing):
+    with pytest.raises(KeyNotFoundError):
         await answered_late(deaf, other.delete(MAPS, "a/x", lambda current: None))
 
 
@@ -177,7 +185,7 @@ async def test_a_decision_that_another_has_outrun_is_made_anew(stores: Stores) -
     async with one.deciding("seats"):
         await one.create(MAPS, "a/y", config_map("y"))
     async with other.deciding("seats"):
-        with pytest.raises(Outrun):
+        with pytest.raises(TransactionConflictError):
             await answered_late(deaf, other.create(MAPS, "a/z", config_map("z")))
         assert other.get(MAPS, "a/y") is not None, "who decides anew knows what outran him"
         await other.create(MAPS, "a/z", config_map("z"))
@@ -226,7 +234,7 @@ class Seats:
                 try:
                     await self.store.create(MAPS, f"a/{name}", config_map(name))
                     return True
-                except Outrun:
+                except TransactionConflictError:
                     continue
 
 
@@ -275,7 +283,7 @@ async def test_a_watch_of_the_past_is_the_same_everywhere_though_many_write(stor
             key = f"a/{number % 4}-{place % 2}"
             try:
                 await store.create(MAPS, key, config_map(key[2:], by=str(place)))
-            except KeyExists:
+            except KeyExistsError:
                 with_more = store.update(MAPS, key, counted) if number % 3 else store.delete(MAPS, key, lambda _: None)
                 await asyncio.gather(with_more, return_exceptions=True)
 
@@ -306,7 +314,7 @@ async def test_a_revision_that_another_has_told_of_is_waited_for(stores: Stores)
 
 async def test_who_is_no_longer_the_leader_writes_nothing(stores: Stores) -> None:
     one, other = await stores.open(), await stores.open()
-    with leading("one-1"), pytest.raises(Deposed):
+    with leading("one-1"), pytest.raises(LeadershipLostError):
         await one.create(MAPS, "a/early", config_map("early"))
     with taking("one-1"):
         await one.create(MAPS, "a/lease", config_map("lease"))
@@ -317,11 +325,11 @@ async def test_who_is_no_longer_the_leader_writes_nothing(stores: Stores) -> Non
     with taking("other-2"):
         await other.update(MAPS, "a/lease", counted)
     with leading("one-1"):
-        with pytest.raises(Deposed, match="no longer the leader"):
+        with pytest.raises(LeadershipLostError, match="no longer the leader"):
             await one.update(MAPS, "a/x", counted)
-        with pytest.raises(Deposed):
+        with pytest.raises(LeadershipLostError):
             await one.delete(MAPS, "a/x", lambda current: None)
-        with pytest.raises(Deposed):
+        with pytest.raises(LeadershipLostError):
             await one.create(MAPS, "a/y", config_map("y"))
     await one.create(MAPS, "a/z", config_map("z"))  # as anybody may
     with leading("other-2"):
@@ -333,7 +341,7 @@ async def test_who_fails_to_write_the_lease_does_not_take_the_lead(stores: Store
     store = await stores.open()
     with taking("one"):
         await store.create(MAPS, "a/lease", config_map("lease"))
-    with taking("two"), pytest.raises(KeyExists):
+    with taking("two"), pytest.raises(KeyExistsError):
         await store.create(MAPS, "a/lease", config_map("lease"))
     with leading("one"):
         await store.create(MAPS, "a/x", config_map("x"))
@@ -362,7 +370,7 @@ async def test_forgotten_history_is_said_to_be(stores: Stores) -> None:
     store = await stores.open()
     begin = store.revision
     await store.create(MAPS, "a/x", config_map("x"))
-    with pytest.raises(Compacted):
+    with pytest.raises(CompactedError):
         store.events_since(MAPS, begin - 1)
     assert len(store.events_since(MAPS, begin)) == 1
 
@@ -461,7 +469,7 @@ async def test_who_is_served_from_what_has_been_deleted_is_told(stores: Stores, 
     await store._etcd.txn(rpc.TxnRequest(success=[everything]))
     await eventually(lambda: store.trouble.endswith("restart kube32-sim"), "that is noticed")
     assert f"somebody has deleted what etcd held under {stores.prefix}/; restart kube32-sim" in caplog.text
-    with pytest.raises(Unavailable, match="restart kube32-sim; nothing was written"):
+    with pytest.raises(StoreUnavailableError, match="restart kube32-sim; nothing was written"):
         await store.create(MAPS, "a/y", config_map("y"))
 
 
@@ -477,7 +485,7 @@ async def test_nobody_waits_for_long_behind_those_whom_etcd_does_not_answer(stor
     monkeypatch.setattr("kube32_sim.storage.etcd.guards.PATIENCE", 0.05)
     store = await stores.open()
     async with store.deciding("seats"):
-        with pytest.raises(Unavailable, match="too many decide on seats at once"):
+        with pytest.raises(StoreUnavailableError, match="too many decide on seats at once"):
             async with store.deciding("rows", "seats"):
                 pytest.fail("another decides")
         async with store.deciding("rows"):

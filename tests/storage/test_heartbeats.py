@@ -9,9 +9,9 @@ import pytest
 
 from kube32_sim.api.builtin import builtin_table
 from kube32_sim.clock import VirtualClock
-from kube32_sim.storage.memory import MemoryPulse, MemoryStore
+from kube32_sim.storage.memory import MemoryHeartbeatWriter, MemoryStore
 from kube32_sim.storage.objects import Heartbeat
-from kube32_sim.storage.watching import Hub, Objects, Selection
+from kube32_sim.storage.watching import Objects, Selection, WatchBroadcaster
 from tests.storage.conftest import MakeStore
 
 LEASES = ("coordination.k8s.io", "leases")
@@ -37,7 +37,7 @@ async def store(make_store: MakeStore) -> MemoryStore:
     return made
 
 
-def pulse_of(store: MemoryStore, text: str = FIRST, times: int = 1) -> MemoryPulse | None:
+def pulse_of(store: MemoryStore, text: str = FIRST, times: int = 1) -> MemoryHeartbeatWriter | None:
     current = store.get(LEASES, KEY)
     assert current is not None
     return store.pulse(LEASES, KEY, current.revision, Heartbeat("renewTime", text, times))
@@ -158,7 +158,7 @@ async def test_only_who_asks_is_told(store: MemoryStore) -> None:
 
 
 async def test_watchers_are_told_but_for_those_who_beat(store: MemoryStore) -> None:
-    hub = Hub(store, VirtualClock().gauge)
+    hub = WatchBroadcaster(store, VirtualClock().gauge)
     told: dict[bool, list[Any]] = {True: [], False: []}
     members = [
         hub.join(LEASES, Selection(name="esp32-0"), Objects(), told[wants].extend, lambda: None, heartbeats=wants)

@@ -11,7 +11,7 @@ import pytest
 
 from kube32_sim.api.builtin import builtin_table
 from kube32_sim.clock import VirtualClock
-from kube32_sim.storage.interface import Compacted, KeyMissing, Unavailable
+from kube32_sim.storage.interface import CompactedError, KeyNotFoundError, StoreUnavailableError
 from kube32_sim.storage.objects import Event, Heartbeat
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
@@ -76,7 +76,7 @@ def rig(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Rig:
 async def test_what_cannot_be_kept_is_undone_and_said(rig: Rig) -> None:
     for name in ("stays", "changes", "goes"):
         await rig.create(name)
-    await rig.store.kept(rig.store.revision)
+    await rig.store.wait_until_durable(rig.store.revision)
     before = picture(rig.store)
     rig.fill()
     rig.heard.clear()
@@ -84,10 +84,10 @@ async def test_what_cannot_be_kept_is_undone_and_said(rig: Rig) -> None:
     revisions = [await rig.create("new", 1 << 20), await rig.change("changes", more="data"), await rig.change("new")]
     await rig.store.delete(MAPS, "a/goes", lambda stored: None)
     revisions.append(rig.store.revision)
-    waiting = [asyncio.ensure_future(rig.store.kept(revision)) for revision in (*revisions, last)]
+    waiting = [asyncio.ensure_future(rig.store.wait_until_durable(revision)) for revision in (*revisions, last)]
     answers = await asyncio.gather(*waiting, return_exceptions=True)
     for answer in answers[:-1]:
-        assert isinstance(answer, Unavailable)
+        assert isinstance(answer, StoreUnavailableError)
         assert "database or disk is full" in answer.message
         assert str(rig.path) in answer.message
     assert answers[-1] is None
@@ -101,7 +101,7 @@ async def test_what_cannot_be_kept_is_undone_and_said(rig: Rig) -> None:
     assert told(rig.heard_kept) == [
         ("ADDED", name, last - 2 + i) for i, name in enumerate(("stays", "changes", "goes"))
     ]
-    with pytest.raises(Compacted):  # nobody goes on from what never was
+    with pytest.raises(CompactedError):  # nobody goes on from what never was
         rig.store.events_since(MAPS, last + 2)
     again = await rig.reopened()
     assert picture(again) == before
@@ -110,30 +110,30 @@ async def test_what_cannot_be_kept_is_undone_and_said(rig: Rig) -> None:
 
 async def test_while_it_cannot_be_written_reads_go_on_and_writes_are_refused_at_once(rig: Rig) -> None:
     await rig.create("there")
-    await rig.store.kept(rig.store.revision)
+    await rig.store.wait_until_durable(rig.store.revision)
     rig.fill()
     undone = await rig.create("large", 1 << 20)
-    with pytest.raises(Unavailable):
-        await rig.store.kept(undone)
+    with pytest.raises(StoreUnavailableError):
+        await rig.store.wait_until_durable(undone)
     heard = len(rig.heard)
     for refused in (rig.create("small"), rig.change("there", a="b"), rig.store.delete(MAPS, "a/there", lambda _: None)):
-        with pytest.raises(Unavailable, match="database or disk is full"):
+        with pytest.raises(StoreUnavailableError, match="database or disk is full"):
             await refused
-    with pytest.raises(Unavailable):
+    with pytest.raises(StoreUnavailableError):
         await rig.store.keep("key", lambda: b"secret")
-    with pytest.raises(Unavailable):
+    with pytest.raises(StoreUnavailableError):
         await rig.store.keep_time(0)
     assert len(rig.heard) == heard
-    await rig.store.kept(rig.store.revision)
+    await rig.store.wait_until_durable(rig.store.revision)
     assert [stored.name for stored in rig.store.list(MAPS)] == ["there"]
     rig.make_room()
     await rig.recovered()
     later = await rig.create("small")
     assert later > undone  # which is not given out again
-    await rig.store.kept(later)
+    await rig.store.wait_until_durable(later)
     assert rig.store.durable == later
-    with pytest.raises(Unavailable):  # though the store has gone on, that write is not in it
-        await rig.store.kept(undone)
+    with pytest.raises(StoreUnavailableError):  # though the store has gone on, that write is not in it
+        await rig.store.wait_until_durable(undone)
     assert await rig.store.keep("key", lambda: b"secret") == b"secret"
     before = picture(rig.store)
     again = await rig.reopened()
@@ -151,13 +151,13 @@ async def test_heartbeats_that_cannot_be_kept_are_undone_and_pulses_end(rig: Rig
     pulse = rig.store.pulse(LEASES, "x/n", created.revision, Heartbeat("renewTime", FIRST))
     assert pulse is not None
     assert pulse.beat(SECOND)
-    await rig.store.kept(pulse.revision)
+    await rig.store.wait_until_durable(pulse.revision)
     before, kept = picture(rig.store), pulse.revision
     rig.fill()
     await rig.create("large", 1 << 20)
     assert pulse.beat(THIRD)
-    with pytest.raises(Unavailable):
-        await rig.store.kept(pulse.revision)
+    with pytest.raises(StoreUnavailableError):
+        await rig.store.wait_until_durable(pulse.revision)
     assert picture(rig.store) == before
     assert [event.heartbeat for event in rig.heard if event.heartbeat] == [SECOND, THIRD, SECOND]
     assert not pulse.beat(THIRD)
@@ -168,7 +168,7 @@ async def test_heartbeats_that_cannot_be_kept_are_undone_and_pulses_end(rig: Rig
     rig.make_room()
     await rig.recovered()
     assert again.beat(THIRD)
-    await rig.store.kept(again.revision)
+    await rig.store.wait_until_durable(again.revision)
     rig.store.check()
     before = picture(rig.store)
     reopened = await rig.reopened()
@@ -181,12 +181,12 @@ async def test_history_that_was_forgotten_for_writes_that_were_undone(tmp_path: 
     monkeypatch.setattr(journal, "RETRY", 0.05)
     rig = Rig(tmp_path / "store", history_events=2)
     await rig.create("a")
-    await rig.store.kept(rig.store.revision)
+    await rig.store.wait_until_durable(rig.store.revision)
     rig.fill()
     for number in range(6):
         await rig.change("a", 1 << 18, number=str(number))
-    with pytest.raises(Unavailable):
-        await rig.store.kept(rig.store.revision)
+    with pytest.raises(StoreUnavailableError):
+        await rig.store.wait_until_durable(rig.store.revision)
     rig.store.check()
     assert rig.store.list(MAPS)[0].object()["data"] == {"room": ""}
     assert rig.store.events_since(MAPS, rig.store.revision) == []
@@ -194,7 +194,7 @@ async def test_history_that_was_forgotten_for_writes_that_were_undone(tmp_path: 
     await rig.recovered()
     for number in range(6):
         await rig.change("a", number=str(number))
-    await rig.store.kept(rig.store.revision)
+    await rig.store.wait_until_durable(rig.store.revision)
     before = picture(rig.store)
     again = await rig.reopened()
     assert picture(again) == before
@@ -216,14 +216,14 @@ async def test_a_disk_that_fills_up_while_writers_are_held_up(tmp_path: Path, mo
     monkeypatch.setattr(journal, "MOST_WRITES", 10)
     rig = Rig(tmp_path / "store")
     await rig.create("first")
-    await rig.store.kept(rig.store.revision)
+    await rig.store.wait_until_durable(rig.store.revision)
     rig.fill()
 
     async def much() -> None:
         for number in range(100):
             await rig.create(f"m{number}", 1 << 16)
 
-    with pytest.raises(Unavailable):
+    with pytest.raises(StoreUnavailableError):
         await much()
     rig.store.check()
     assert [stored.name for stored in rig.store.list(MAPS)] == ["first"]
@@ -233,21 +233,21 @@ async def test_a_disk_that_fills_up_while_writers_are_held_up(tmp_path: Path, mo
 async def test_a_store_that_is_closed_says_so(rig: Rig) -> None:
     await rig.create("a")
     await rig.store.close()
-    with pytest.raises(Unavailable, match="closed"):
+    with pytest.raises(StoreUnavailableError, match="closed"):
         await rig.create("b")
-    with pytest.raises(Unavailable, match="closed"):
+    with pytest.raises(StoreUnavailableError, match="closed"):
         await rig.store.update(MAPS, "a/none", lambda stored: None)
     await rig.store.close()
 
 
 async def test_whoever_gives_up_waiting_disturbs_nobody(rig: Rig) -> None:
     revision = await rig.create("a")
-    impatient = asyncio.ensure_future(rig.store.kept(revision))
-    patient = asyncio.ensure_future(rig.store.kept(revision))
+    impatient = asyncio.ensure_future(rig.store.wait_until_durable(revision))
+    patient = asyncio.ensure_future(rig.store.wait_until_durable(revision))
     await asyncio.sleep(0)
     impatient.cancel()
     await patient
-    with pytest.raises(KeyMissing):
+    with pytest.raises(KeyNotFoundError):
         await rig.store.update(MAPS, "a/none", lambda stored: None)
     await rig.store.close()
 
@@ -257,23 +257,23 @@ async def test_what_is_written_together_is_kept_as_a_whole_or_not_at_all(tmp_pat
     monkeypatch.setattr(journal, "RETRY", 0.05)
     rig = Rig(tmp_path / "store", history_events=20)
     await rig.create("first")
-    await rig.store.kept(rig.store.revision)
+    await rig.store.wait_until_durable(rig.store.revision)
     before = picture(rig.store)
     rig.fill()
-    with rig.store.together():
+    with rig.store.atomic():
         for number in range(100):
             await rig.create(f"m{number}", 1 << 16)
     last = rig.store.revision
-    with pytest.raises(Unavailable):
-        await rig.store.kept(last)
+    with pytest.raises(StoreUnavailableError):
+        await rig.store.wait_until_durable(last)
     assert picture(rig.store)["objects"] == before["objects"]
     rig.make_room()
     await rig.recovered()
-    with rig.store.together():
+    with rig.store.atomic():
         for number in range(100):
             await rig.create(f"m{number}", 1 << 16)
         assert not rig.heard_kept[1:]
-    await rig.store.kept(rig.store.revision)
+    await rig.store.wait_until_durable(rig.store.revision)
     before = picture(rig.store)
     again = await rig.reopened()
     assert picture(again) == before
@@ -285,17 +285,17 @@ async def test_a_commit_that_fails_meanwhile_ends_what_is_written_together(rig: 
         raise sqlite3.OperationalError("full")
 
     await rig.create("first")
-    await rig.store.kept(rig.store.revision)
+    await rig.store.wait_until_durable(rig.store.revision)
     with monkeypatch.context() as broken:
         broken.setattr(rig.store.journal._file, "commit", full)
         revision = await rig.create("lost")
         await asyncio.sleep(0)
     assert rig.store.journal._under_way is not None
-    with rig.store.together():
-        with pytest.raises(Unavailable):
-            await rig.store.kept(revision)
+    with rig.store.atomic():
+        with pytest.raises(StoreUnavailableError):
+            await rig.store.wait_until_durable(revision)
         await rig.recovered()
-        with pytest.raises(Unavailable):
+        with pytest.raises(StoreUnavailableError):
             await rig.create("part")
     await rig.create("later")
     assert [stored.name for stored in rig.store.list(MAPS)] == ["first", "later"]
@@ -304,12 +304,12 @@ async def test_a_commit_that_fails_meanwhile_ends_what_is_written_together(rig: 
 
 async def test_who_asks_for_a_key_that_is_being_kept_waits_as_well(rig: Rig) -> None:
     """And nobody is given one that the file does not have."""
-    await rig.store.kept(rig.store.revision)
+    await rig.store.wait_until_durable(rig.store.revision)
     rig.fill()
     await rig.create("large", 1 << 20)
     asked = [asyncio.ensure_future(rig.store.keep("key", lambda: b"lost")) for _ in range(2)]
     answers = await asyncio.gather(*asked, return_exceptions=True)
-    assert [type(answer) for answer in answers] == [Unavailable, Unavailable]
+    assert [type(answer) for answer in answers] == [StoreUnavailableError, StoreUnavailableError]
     rig.make_room()
     await rig.recovered()
     first, second = (asyncio.ensure_future(rig.store.keep("key", lambda: b"secret")) for _ in range(2))
@@ -321,11 +321,11 @@ async def test_who_asks_for_a_key_that_is_being_kept_waits_as_well(rig: Rig) -> 
 
 async def test_what_is_forgotten_up_to_an_undone_revision_can_be_watched_from_there(rig: Rig) -> None:
     await rig.create("a")
-    await rig.store.kept(rig.store.revision)
+    await rig.store.wait_until_durable(rig.store.revision)
     rig.fill()
     undone = await rig.create("large", 1 << 20)
-    with pytest.raises(Unavailable):
-        await rig.store.kept(undone)
+    with pytest.raises(StoreUnavailableError):
+        await rig.store.wait_until_durable(undone)
     rig.make_room()
     await rig.recovered()
     await rig.create("b")

@@ -11,7 +11,7 @@ import pytest
 
 from kube32_sim.api.builtin import builtin_table
 from kube32_sim.clock import VirtualClock
-from kube32_sim.storage.interface import StoreError, Unavailable
+from kube32_sim.storage.interface import StoreError, StoreUnavailableError
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.stores import picture
@@ -32,7 +32,7 @@ async def write(store: SqliteStore, name: str, size: int = 0) -> None:
     """And wait until it is kept."""
     metadata = {"name": name, "namespace": "a", "uid": f"uid-{name}"}
     await store.create(MAPS, f"a/{name}", {"metadata": metadata, "data": {"room": "x" * size}})
-    await store.kept(store.revision)
+    await store.wait_until_durable(store.revision)
 
 
 def remove_both(path: Path) -> None:
@@ -87,12 +87,12 @@ async def test_nothing_is_acknowledged_that_no_start_would_find(
     await write(store, "before")
     told = picture(store)
     harm(path)
-    with pytest.raises(Unavailable, match=why):
+    with pytest.raises(StoreUnavailableError, match=why):
         await write(store, "after")
     assert why in store.trouble
     cancel = store.journal._cancel_retry
     await eventually(lambda: store.journal._cancel_retry not in (None, cancel), "it was tried again")
-    with pytest.raises(Unavailable, match=why):
+    with pytest.raises(StoreUnavailableError, match=why):
         await write(store, "after")
     assert picture(store) == told
     await store.close()
@@ -103,7 +103,7 @@ async def test_a_file_that_is_put_back_is_written_again(tmp_path: Path, monkeypa
     path = tmp_path / "store"
     store = opened(path)
     path.rename(tmp_path / "elsewhere")
-    with pytest.raises(Unavailable):
+    with pytest.raises(StoreUnavailableError):
         await write(store, "first")
     (tmp_path / "elsewhere").rename(path)
     await eventually(lambda: not store.trouble, "it can be written again")
@@ -134,7 +134,7 @@ async def test_files_that_grow_and_begin_anew_are_no_others(tmp_path: Path) -> N
         await write(store, f"map-{number}", 20_000)
     for number in range(60):
         await store.delete(MAPS, f"a/map-{number}", lambda _: None)
-        await store.kept(store.revision)
+        await store.wait_until_durable(store.revision)
     await store.close()
 
 

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from kube32_sim.api.builtin import builtin_table
 from kube32_sim.clock import VirtualClock
-from kube32_sim.storage.interface import Unavailable
+from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.storage.test_store_model import MAPS, PODS, Model, step
 from tests.support.stores import picture
@@ -43,7 +43,7 @@ class Life:
             await step(self.rng, self.store, self.model)
 
     async def keep(self) -> None:
-        await self.store.kept(self.store.revision)
+        await self.store.wait_until_durable(self.store.revision)
         self.remember()
 
     def remember(self) -> None:
@@ -55,7 +55,7 @@ class Life:
         file = self.store.journal._file
         real, file.commit = file.commit, _broken  # type: ignore[method-assign]
         await self.write()
-        with pytest.raises(Unavailable):
+        with pytest.raises(StoreUnavailableError):
             await self.store.journal.flushed()
         file.commit = real  # type: ignore[method-assign]
         self.model.now = dict(self.wanted)

@@ -9,7 +9,14 @@ import pytest
 from kube32_sim.api.builtin import builtin_table
 from kube32_sim.api.meta import field_reader
 from kube32_sim.clock import VirtualClock
-from kube32_sim.storage.interface import Change, Compacted, KeyExists, KeyMissing, Pulse, Remove
+from kube32_sim.storage.interface import (
+    Change,
+    CompactedError,
+    HeartbeatWriter,
+    KeyExistsError,
+    KeyNotFoundError,
+    Remove,
+)
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.objects import Heartbeat, ready
 from tests.support.seeds import seeds
@@ -38,7 +45,7 @@ class Model:
     def __init__(self) -> None:
         self.now: dict[tuple, dict] = {}
         self.past: dict[int, dict[tuple, dict]] = {}
-        self.pulses: dict[tuple, Pulse] = {}
+        self.pulses: dict[tuple, HeartbeatWriter] = {}
 
     def remember(self, revision: int) -> None:
         self.past[revision] = deepcopy(self.now)
@@ -73,15 +80,15 @@ async def step(rng: random.Random, store: MemoryStore, model: Model) -> None:
     if action < 0.45:
         obj = new_object(rng, storage, namespace, name)
         if there is not None:
-            with pytest.raises(KeyExists):
+            with pytest.raises(KeyExistsError):
                 await create(rng, store, storage, key, obj)
             return
         change = await create(rng, store, storage, key, obj)
         model.now[storage, key] = change.stored.copy()
     elif there is None:
-        with pytest.raises(KeyMissing):
+        with pytest.raises(KeyNotFoundError):
             await store.update(storage, key, lambda stored: None)
-        with pytest.raises(KeyMissing):
+        with pytest.raises(KeyNotFoundError):
             await store.delete(storage, key, lambda stored: None)
         return
     elif action < 0.6:
@@ -212,16 +219,16 @@ async def test_history_beyond_its_bounds_is_forgotten_and_said_to_be(make_store)
         )
     store.check()
     assert len(store.events_since(MAPS, store.revision - 5)) == 5
-    with pytest.raises(Compacted) as caught:
+    with pytest.raises(CompactedError) as caught:
         store.events_since(MAPS, store.revision - 6)
     assert caught.value.oldest == store.revision - 5
-    with pytest.raises(Compacted):
+    with pytest.raises(CompactedError):
         store.snapshot(MAPS, "", 2)
     assert store.events_since(PODS, 1) == []  # of another type nothing is missing
     await clock.advance(601)
     await store.create(MAPS, "a/late", {"metadata": {"name": "late", "namespace": "a", "uid": "late"}})
     assert [event.stored.name for event in store.events_since(MAPS, store.revision - 1)] == ["late"]
-    with pytest.raises(Compacted):
+    with pytest.raises(CompactedError):
         store.events_since(MAPS, store.revision - 2)
 
 
@@ -232,9 +239,9 @@ async def test_compacting_keeps_what_is_newer(make_store) -> None:
     store.compact(store.revision - 1)
     store.check()
     assert [event.stored.name for event in store.events_since(MAPS, store.revision - 1)] == ["c"]
-    with pytest.raises(Compacted):
+    with pytest.raises(CompactedError):
         store.events_since(MAPS, store.revision - 2)
-    with pytest.raises(Compacted):
+    with pytest.raises(CompactedError):
         store.events_since(PODS, 1)
 
 

@@ -9,7 +9,7 @@ from kube32_sim.api.builtin import builtin_table
 from kube32_sim.api.field_selectors import select_fields
 from kube32_sim.clock import VirtualClock
 from kube32_sim.registry.reading import select
-from kube32_sim.storage.watching import Hub, Selection
+from kube32_sim.storage.watching import Selection, WatchBroadcaster
 from tests.support.seeds import seeds
 
 PODS = ("", "pods")
@@ -32,7 +32,7 @@ class Rig:
         self.clock = VirtualClock()
         self.table = builtin_table()
         self.store = make_store(self.clock)
-        self.hub = Hub(self.store, self.clock.gauge)
+        self.hub = WatchBroadcaster(self.store, self.clock.gauge)
         self.row = self.table.by_path("", "v1", "pods")
 
     def selection(self, namespace="", labels="", fields="") -> Selection:

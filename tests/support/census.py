@@ -31,7 +31,7 @@ BOUNDED = re.compile(
     "|".join(
         re.escape(name)
         for name in (
-            "kube32_sim.timetable.Timetable._",  # what was cancelled, while it is the smaller part
+            "kube32_sim.timetable.TimerQueue._",  # what was cancelled, while it is the smaller part
             "kube32_sim.kestrel.nodes.NodeTable._journal",  # 1,024, and some for each node
             "kube32_sim.api.managed.shapes.Shape.elements",  # comparing.ELEMENTS
             "kube32_sim.api.resources.ResourceTable._gone",  # resources.MOST_GONE
@@ -43,7 +43,7 @@ BOUNDED = re.compile(
             "kube32_sim.api.resources.Subresource",
             "kube32_sim.api.strategies.base.Strategy",
             "kube32_sim.metrics.traffic.",  # for each verb, type, scope and code one
-            "kube32_sim.storage.watching.Hub.told",  # for each type one
+            "kube32_sim.storage.watching.WatchBroadcaster.told",  # for each type one
         )
     )
 )

@@ -38,7 +38,7 @@ class Outliving:
         """crash: as by kill -9, all that is left is what is in the files once everything so far is kept."""
         left, store = self.path, self.cluster.store
         if manner == "crash":
-            await store.kept(store.revision)
+            await store.wait_until_durable(store.revision)
             self._number += 1
             for file in (left, left.with_name(f"{left.name}-wal")):
                 if file.exists():

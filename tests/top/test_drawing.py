@@ -10,7 +10,7 @@ from rich.console import Console
 
 from kube32_sim.client import WatchEvent
 from kube32_sim.top.drawing import View, amount, plain, room, screen
-from kube32_sim.top.picture import PINS, Picture
+from kube32_sim.top.picture import PINS, ClusterCache
 
 JsonObject = dict[str, Any]
 
@@ -36,14 +36,14 @@ def pod(name: str, on: str = "", *, revision: int = 1, namespace: str = "default
     }
 
 
-def picture(nodes: list[JsonObject], pods: list[JsonObject] = [], namespace: str = "") -> Picture:  # noqa: B006
-    made = Picture(namespace)
+def picture(nodes: list[JsonObject], pods: list[JsonObject] = [], namespace: str = "") -> ClusterCache:  # noqa: B006
+    made = ClusterCache(namespace)
     made.list_nodes(nodes)
     made.list_pods(pods)
     return made
 
 
-def drawn(shown: Picture, view: View) -> list[str]:
+def drawn(shown: ClusterCache, view: View) -> list[str]:
     console = Console(file=io.StringIO(), width=view.width, height=view.height, color_system=None, markup=False)
     console.print(screen(shown, view))
     assert isinstance(console.file, io.StringIO)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from kube32_sim.limits import DEFAULTS
+from kube32_sim.limits import DEFAULT_LIMITS
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,4 +27,4 @@ class AdmissionConfig:
     steering_warnings: bool = False
     resource_quota: bool = True
     quota_by_status: bool = False
-    object_bytes: int = DEFAULTS.max_object_bytes
+    object_bytes: int = DEFAULT_LIMITS.max_object_bytes

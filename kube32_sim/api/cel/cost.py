@@ -10,7 +10,7 @@ from __future__ import annotations
 from functools import reduce
 
 from kube32_sim.api.cel.cost_calls import Operand, call_cost
-from kube32_sim.api.cel.cost_knowledge import Entries, Knowledge
+from kube32_sim.api.cel.cost_knowledge import CostContext, Entries
 from kube32_sim.api.cel.cost_range import NEVER, NOTHING, ONE, Range, fixed
 from kube32_sim.api.cel.cost_sizes import SizedType
 from kube32_sim.api.cel.tree import Call, Comprehension, Constant, Expr, Ident, ListExpr, Select, StructExpr, Tree
@@ -29,11 +29,11 @@ def estimate(tree: Tree, root: SizedType | None = None) -> Range:
     tree: of a checked expression; functions of one that is not checked count for nothing.
     root: what the variables `self` and `oldSelf` are; without it nothing bounds strings, lists and maps.
     """
-    return _Estimate(Knowledge(tree, root)).cost(tree.root)
+    return _Estimate(CostContext(tree, root)).cost(tree.root)
 
 
 class _Estimate:
-    def __init__(self, known: Knowledge) -> None:
+    def __init__(self, known: CostContext) -> None:
         self._known = known
         self._target_costs: list[Range] = []
 

@@ -44,7 +44,7 @@ class Variable(NamedTuple):
     entries: Entries | None = None
 
 
-class Knowledge:
+class CostContext:
     """Of one tree.  Parts are told apart by their ids."""
 
     def __init__(self, tree: Tree, root: SizedType | None) -> None:

@@ -53,7 +53,7 @@ class SchemaRules:
         new, before = _root_value(obj, typed), None if old is None else _root_value(old, typed)
         run = _Run()
         correlation = _Correlation(None if before is None else Pair(self._schema, new, before), None)
-        with suppress(_OutOfBudget):
+        with suppress(_CostBudgetExceededError):
             run.validate(self._root, "", new, before, correlation)
         return run.found
 
@@ -62,7 +62,7 @@ def validate_value(schema: JsonObject, value: Any, path: str) -> list[FieldError
     """The failures of a value that is in the schema itself, such as a default.  path: of the value."""
     place, run = place_of(schema, schema), _Run()
     if place is not None:
-        with suppress(_OutOfBudget):
+        with suppress(_CostBudgetExceededError):
             run.validate(place, path, value, None, _Correlation(None, None))
     return run.found
 
@@ -74,7 +74,7 @@ def _root_value(obj: JsonObject, typed: JsonObject) -> JsonObject:
     return {**obj, **typed, "metadata": named}
 
 
-class _OutOfBudget(Exception):
+class _CostBudgetExceededError(Exception):
     """No further rules are evaluated."""
 
 
@@ -156,7 +156,7 @@ class _Run:
         elif error == LIMIT_EXCEEDED:
             why = f"'{error}': no further validation rules will be run due to call cost exceeds limit"
             self.found.append(invalid_value(path, kind, f"{why} for rule: {rule.shown}"))
-            raise _OutOfBudget
+            raise _CostBudgetExceededError
         else:
             self.found.append(invalid_value(path, kind, f"{error} evaluating rule: {rule.shown}"))
 

@@ -15,7 +15,7 @@ from kube32_sim.api.errors import FieldError, invalid_value, too_large
 from kube32_sim.api.managed.shapes import Shape
 from kube32_sim.api.resources import version_rank
 from kube32_sim.api.structural import StructuralSchema
-from kube32_sim.api.structural.defaulting import TooMuch
+from kube32_sim.api.structural.defaulting import DefaultingLimitError
 
 if TYPE_CHECKING:
     from kube32_sim.api.cel.rules import SchemaRules
@@ -112,13 +112,13 @@ class CustomVersion:
         """Give an object its defaults, in place; raises ApiError 413 where there would be far too many."""
         try:
             self.schema.default(obj)
-        except TooMuch:
+        except DefaultingLimitError:
             raise too_large("the object would be too large with its defaults") from None
 
     def reformed(self, obj: JsonObject) -> JsonObject:
         """An object stored under an earlier schema as this one shows it."""
         made = self._fitted(obj)
-        with suppress(TooMuch):  # then it lacks some of those that came with the new schema
+        with suppress(DefaultingLimitError):  # then it lacks some of those that came with the new schema
             self.schema.default(made)
         return made
 

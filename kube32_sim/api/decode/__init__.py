@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import Any
 
 from kube32_sim.api.decode import fast
-from kube32_sim.api.decode.diagnose import Diagnosis, Stopped
+from kube32_sim.api.decode.diagnose import DecodeAbortedError, Diagnosis
 from kube32_sim.api.decode.types import Type
 from kube32_sim.api.errors import ApiError, bad_request
 from kube32_sim.api.schema import short_name
@@ -26,7 +26,7 @@ class DecodeError(ValueError):
     """A value that does not fit the schema.  The message is Go's, such as `json: cannot unmarshal …`."""
 
 
-class Unexact(Exception):
+class InexactNumberError(Exception):
     """Asked for by `exact`: a number's own text is needed; decode again with `leaves.ExactNumber`s."""
 
 
@@ -41,7 +41,7 @@ def decode_value(
     """
     try:
         made: JsonObject = fast.struct_decoder(schema_key)(value)
-    except fast.Unusual:
+    except fast.SlowPathRequiredError:
         return _diagnosed(value, schema_key, exact, Diagnosis(converting))
     except RecursionError:
         raise DecodeError(TOO_DEEP) from None
@@ -53,12 +53,12 @@ def _diagnosed(value: Any, schema_key: str, exact: bool, diagnosis: Diagnosis) -
     made: Any = {}
     try:
         made = diagnosis.decode(Type("struct", short_name(schema_key), schema_key), value)
-    except Stopped as stopped:
+    except DecodeAbortedError as stopped:
         error = str(stopped)
     except RecursionError:
         raise DecodeError(TOO_DEEP) from None
     if exact and diagnosis.inexact:
-        raise Unexact
+        raise InexactNumberError
     error = error or diagnosis.error
     if error is not None:
         raise DecodeError(error)

@@ -23,7 +23,7 @@ _GO_KINDS = {"bool": "bool", "number": "int64", "string": "string", "array": "sl
 _CONVERTIBLE = (("string", "int", "float"), ("int", "float"))
 
 
-class Stopped(Exception):
+class DecodeAbortedError(Exception):
     """Decoding ended at once; the message is Go's."""
 
 
@@ -60,8 +60,8 @@ class Diagnosis:
             return self._zero(of)
         try:
             return _DECODERS[of.kind](self, of, value)
-        except leaves.Refused as error:
-            raise Stopped(str(error)) from None
+        except leaves.InvalidScalarError as error:
+            raise DecodeAbortedError(str(error)) from None
 
     def _zero(self, of: Type) -> Any:
         return self._object(struct(of.key), {}) if of.kind == "struct" else of.zero
@@ -165,7 +165,7 @@ class Diagnosis:
         if isinstance(value, str):
             try:
                 return leaves.base64_text(value)
-            except leaves.Refused as error:
+            except leaves.InvalidScalarError as error:
                 self.error = self.error or str(error)
                 return None
         if isinstance(value, list) and all(type(item) is int and 0 <= item < 256 for item in value):
@@ -188,9 +188,9 @@ class Diagnosis:
             return value
         raise self._stop("string", value)
 
-    def _stop(self, of: str, value: Any, exactly: bool = False) -> Stopped:
+    def _stop(self, of: str, value: Any, exactly: bool = False) -> DecodeAbortedError:
         """A type error in a type with a parser of its own: nothing comes after it."""
-        return Stopped(self._unmarshalling(Type("", of), value, exactly))
+        return DecodeAbortedError(self._unmarshalling(Type("", of), value, exactly))
 
     def decode_int_or_string(self, of: Type, value: Any) -> Any:
         if isinstance(value, str):
@@ -206,7 +206,7 @@ class Diagnosis:
         if isinstance(value, bool):
             return value
         if not isinstance(value, dict):
-            raise Stopped("boolean or JSON schema expected")
+            raise DecodeAbortedError("boolean or JSON schema expected")
         return self._schema(of, value)
 
     def decode_schema_or_array(self, of: Type, value: Any) -> Any:

@@ -1,7 +1,7 @@
 """The quick decoder: one closure a struct, for values in which nothing is wrong.
 
 It makes a new object with Go's omissions and canonical texts.  Whatever is unusual (an unknown field, a wrong type, a
-null in a list) raises `Unusual`, and `diagnose` then does the same work slowly, with paths and messages.
+null in a list) raises `SlowPathRequiredError`, and `diagnose` then does the same work slowly, with paths and messages.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from kube32_sim.api.decode.types import Field, Struct, Type, struct
 Decoder = Callable[[Any], Any]
 
 
-class Unusual(Exception):
+class SlowPathRequiredError(Exception):
     """Not a value the quick decoder takes; says nothing about whether it is right."""
 
 
@@ -45,7 +45,7 @@ def _make_struct(of: Struct) -> Decoder:
     def decode(value: Any) -> Any:
         nonlocal always
         if value.__class__ is not dict:
-            raise Unusual
+            raise SlowPathRequiredError
         made: dict[str, Any] = {}
         for name, item in value.items():
             exact, keep, inner = entries[name]
@@ -76,7 +76,7 @@ class _Entries(dict[str, _Entry]):
     def __missing__(self, name: str) -> _Entry:
         found = self._of.field(name)
         if found is None:
-            raise Unusual
+            raise SlowPathRequiredError
         entry = self[name] = _entry(found)
         return entry
 
@@ -104,7 +104,7 @@ def decoder(of: Type) -> Decoder:
 
 
 def _unusual(value: Any) -> Any:
-    raise Unusual
+    raise SlowPathRequiredError
 
 
 def _list_of(elem: Type) -> Decoder:
@@ -113,15 +113,15 @@ def _list_of(elem: Type) -> Decoder:
 
     def same(value: Any) -> Any:
         if value.__class__ is not list:
-            raise Unusual
+            raise SlowPathRequiredError
         for item in value:
             if item.__class__ is not exact:
-                raise Unusual
+                raise SlowPathRequiredError
         return value[:]
 
     def each(value: Any) -> Any:
         if value.__class__ is not list:
-            raise Unusual
+            raise SlowPathRequiredError
         return [inner(item) for item in value]
 
     return same if exact is not None else each
@@ -133,15 +133,15 @@ def _map_of(elem: Type) -> Decoder:
 
     def same(value: Any) -> Any:
         if value.__class__ is not dict:
-            raise Unusual
+            raise SlowPathRequiredError
         for item in value.values():
             if item.__class__ is not exact:
-                raise Unusual
+                raise SlowPathRequiredError
         return value.copy()
 
     def each(value: Any) -> Any:
         if value.__class__ is not dict:
-            raise Unusual
+            raise SlowPathRequiredError
         return {name: inner(item) for name, item in value.items()}
 
     return same if exact is not None else each
@@ -150,13 +150,13 @@ def _map_of(elem: Type) -> Decoder:
 def _int32(value: Any) -> Any:
     if value.__class__ is int and -(2**31) <= value < 2**31:
         return value
-    raise Unusual
+    raise SlowPathRequiredError
 
 
 def _int64(value: Any) -> Any:
     if value.__class__ is int and -(2**63) <= value < 2**63:
         return value
-    raise Unusual
+    raise SlowPathRequiredError
 
 
 def _text_leaf(parse: Callable[[str], Any], cached: int = 0) -> Decoder:
@@ -165,11 +165,11 @@ def _text_leaf(parse: Callable[[str], Any], cached: int = 0) -> Decoder:
 
     def leaf(value: Any) -> Any:
         if value.__class__ is not str:
-            raise Unusual
+            raise SlowPathRequiredError
         try:
             return short(value) if len(value) < _SHORT else parse(value)
-        except leaves.Refused:
-            raise Unusual from None
+        except leaves.InvalidScalarError:
+            raise SlowPathRequiredError from None
 
     return leaf
 
@@ -181,12 +181,12 @@ def _int_or_string(value: Any) -> Any:
 def _float(value: Any) -> Any:
     if value.__class__ is int or value.__class__ is float:
         return value
-    raise Unusual
+    raise SlowPathRequiredError
 
 
 def _raw(value: Any) -> Any:
     if value is None:
-        raise Unusual
+        raise SlowPathRequiredError
     return value
 
 

@@ -13,7 +13,7 @@ from kube32_sim.api import gotime, quantity
 _ALPHABET = frozenset("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/")
 
 
-class Refused(ValueError):
+class InvalidScalarError(ValueError):
     """A value that the type's own parser does not take; the message is Go's."""
 
 
@@ -49,25 +49,25 @@ def quantity_text(value: Any) -> str:
     elif isinstance(value, int | float) and not isinstance(value, bool):
         text = number_text(value)
     else:
-        raise Refused(quantity.FORMAT_WRONG)
+        raise InvalidScalarError(quantity.FORMAT_WRONG)
     try:
         return quantity.canonical(text)
     except quantity.QuantityError as error:
-        raise Refused(str(error)) from None
+        raise InvalidScalarError(str(error)) from None
 
 
 def time_text(value: str) -> str | None:
     try:
         return gotime.canonical(value)
     except gotime.TimeError as error:
-        raise Refused(str(error)) from None
+        raise InvalidScalarError(str(error)) from None
 
 
 def microtime_text(value: str) -> str | None:
     try:
         return gotime.canonical_micro(value)
     except gotime.TimeError as error:
-        raise Refused(str(error)) from None
+        raise InvalidScalarError(str(error)) from None
 
 
 def base64_text(value: str) -> str:
@@ -100,7 +100,7 @@ def _base64_slow(value: str) -> str:
     ]
     at = _first_illegal(kept)
     if at is not None:
-        raise Refused(f"illegal base64 data at input byte {at}")
+        raise InvalidScalarError(f"illegal base64 data at input byte {at}")
     return _base64_again("".join(char for _, char in kept))
 
 

@@ -134,7 +134,7 @@ def _named(wanted: frozenset[str], one: str) -> bool:
     return one in wanted or "*" in wanted
 
 
-class Matching(NamedTuple):
+class RequestMatcher(NamedTuple):
     """What a webhook, a policy or a binding is for.  rules: None for everything that is not excluded."""
 
     rules: tuple[Rule, ...] | None
@@ -204,18 +204,18 @@ def _selects(selector: LabelSelector, obj: JsonObject | None) -> bool:
     return selector.matches((obj["metadata"] or {}).get("labels") or {})
 
 
-def of_webhook(webhook: JsonObject) -> Matching:
+def of_webhook(webhook: JsonObject) -> RequestMatcher:
     """One of the `webhooks` of a configuration, with its defaults; without rules it is for nothing."""
     return _matching(webhook, tuple(map(Rule.of, webhook.get("rules") or ())))
 
 
-def of_policy(match: JsonObject) -> Matching:
+def of_policy(match: JsonObject) -> RequestMatcher:
     """MatchResources of a policy or binding, with its defaults; without resourceRules it is for everything."""
     return _matching(match, tuple(map(Rule.of, match.get("resourceRules") or ())) or None)
 
 
-def _matching(match: JsonObject, rules: tuple[Rule, ...] | None) -> Matching:
-    return Matching(
+def _matching(match: JsonObject, rules: tuple[Rule, ...] | None) -> RequestMatcher:
+    return RequestMatcher(
         rules,
         tuple(map(Rule.of, match.get("excludeResourceRules") or ())),
         match.get("matchPolicy") == "Equivalent",

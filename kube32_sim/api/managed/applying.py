@@ -33,7 +33,7 @@ _NAME = single((field("metadata"), field("name")))
 """Every configuration says it, and nobody owns it: what it is in is not given up with the last thing else in it."""
 
 
-class Conflict(Exception):
+class ApplyConflictError(Exception):
     """Others own fields that are applied with other values."""
 
     def __init__(self, conflicts: Conflicts) -> None:
@@ -44,7 +44,7 @@ class Conflict(Exception):
 def applied(
     write: Write, owners: Owners, live: JsonObject, config: JsonObject, *, force: bool
 ) -> tuple[JsonObject | None, Owners]:
-    """(the object wanted, None where it is the live one; its owners).  Raises Conflict.
+    """(the object wanted, None where it is the live one; its owners).  Raises ApplyConflictError.
 
     All objects are without managedFields and in the version of the request; config has been checked (see `checking`).
     """
@@ -60,7 +60,7 @@ def applied(
     found = differences(write, wanted, live, made)
     left, conflicts = dispossessed(wanted, found, manager)
     if conflicts and not force:
-        raise Conflict(conflicts)
+        raise ApplyConflictError(conflicts)
     if made == live:
         return None, left
     if manager in left:

@@ -16,7 +16,7 @@ from kube32_sim.api import conversion, errors, schema
 from kube32_sim.api.confidential import KINDS, without_values
 from kube32_sim.api.decode import decode_value
 from kube32_sim.api.managed import resets, scaled
-from kube32_sim.api.managed.applying import Conflict, applied, beyond, conflict_error
+from kube32_sim.api.managed.applying import ApplyConflictError, applied, beyond, conflict_error
 from kube32_sim.api.managed.checking import faults
 from kube32_sim.api.managed.comparing import child_of, compared, owned, present
 from kube32_sim.api.managed.entries import (
@@ -306,7 +306,7 @@ class FieldManager:
         """`applied`, with the answer that a conflict gets."""
         try:
             return self._applied(write, owners, live, config, force=force)
-        except Conflict as conflict:
+        except ApplyConflictError as conflict:
             raise conflict_error(conflict.conflicts) from None
 
     def _applied(
@@ -314,12 +314,12 @@ class FieldManager:
     ) -> tuple[JsonObject | None, Owners]:
         try:
             return applied(write, owners, live, config, force=force)
-        except Conflict as conflict:
+        except ApplyConflictError as conflict:
             if write.manager != KUBECTL:
                 raise
             left = beyond(conflict.conflicts, _last_applied_fields(write, live))
             if left:
-                raise Conflict(left) from None
+                raise ApplyConflictError(left) from None
         return applied(write, owners, live, config, force=True)
 
 

@@ -6,7 +6,7 @@ operations, parameters, wording: paths and their operations.  schemas, defaults,
 of either version.  custom: those of custom types.  protobuf: version 2 for clients that want it so.
 """
 
-from kube32_sim.api.openapi.answers import Answer, OpenAPI
+from kube32_sim.api.openapi.answers import OpenAPI, OpenAPIResponse
 from kube32_sim.api.openapi.documents import NoDefinitions, StoredDefinitions
 
-__all__ = ["Answer", "NoDefinitions", "OpenAPI", "StoredDefinitions"]
+__all__ = ["NoDefinitions", "OpenAPI", "OpenAPIResponse", "StoredDefinitions"]

@@ -21,7 +21,7 @@ _OLD_PROTOBUF = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
 _TEXT = "text/plain; charset=utf-8"
 
 
-class Answer(NamedTuple):
+class OpenAPIResponse(NamedTuple):
     """status 200, 301, 304, 404 or 406; headers besides the content type.  forever: it may be kept for good."""
 
     status: int
@@ -37,7 +37,7 @@ class OpenAPI:
     def __init__(self, table: ResourceTable, definitions: StoredDefinitions | None = None) -> None:
         self._documents = Documents(table, definitions or NoDefinitions())
 
-    def answer(self, info: RequestInfo, query: Query, accept: str = "", if_none_match: str = "") -> Answer:
+    def answer(self, info: RequestInfo, query: Query, accept: str = "", if_none_match: str = "") -> OpenAPIResponse:
         """Answer a request for /openapi/…; raises ApiError 405 for anything but GET."""
         if info.verb != "get":
             raise method_not_allowed()
@@ -48,12 +48,12 @@ class OpenAPI:
             return _cached(self._documents.index(), _TEXT, if_none_match)
         name = info.rest.removeprefix("v3/")
         if name == info.rest or name not in self._documents:
-            return Answer(404, b"404 page not found\n", _TEXT, {})
+            return OpenAPIResponse(404, b"404 page not found\n", _TEXT, {})
         if _chosen(accept, (JSON,)) is None:
             return _not_acceptable()
         return self._v3(name, query.get("hash", ("",))[0], if_none_match)
 
-    def _v2(self, accept: str, if_none_match: str) -> Answer:
+    def _v2(self, accept: str, if_none_match: str) -> OpenAPIResponse:
         form = _chosen(accept, (JSON, PROTOBUF, _OLD_PROTOBUF))
         if form is None:
             return _not_acceptable()
@@ -63,18 +63,18 @@ class OpenAPI:
             return _cached(self._documents.json("v2"), JSON, if_none_match, tag)
         return _cached(self._documents.protobuf(), PROTOBUF, if_none_match, tag)
 
-    def _v3(self, name: str, hashed: str, if_none_match: str) -> Answer:
+    def _v3(self, name: str, hashed: str, if_none_match: str) -> OpenAPIResponse:
         current = self._documents.hash(name)
         if hashed and hashed != current:
-            return Answer(301, b"", JSON, {"Location": f"/openapi/v3/{name}?hash={current}"})
+            return OpenAPIResponse(301, b"", JSON, {"Location": f"/openapi/v3/{name}?hash={current}"})
         answer = _cached(self._documents.json(name), JSON, if_none_match, current)
         if not hashed:
             return answer
         return answer._replace(headers={**answer.headers, "Cache-Control": "public, immutable"}, forever=True)
 
 
-def _not_acceptable() -> Answer:
-    return Answer(406, b"", _TEXT, {"Vary": "Accept"})
+def _not_acceptable() -> OpenAPIResponse:
+    return OpenAPIResponse(406, b"", _TEXT, {"Vary": "Accept"})
 
 
 def _chosen(accept: str, offered: tuple[str, ...]) -> str | None:
@@ -98,10 +98,10 @@ def _number(text: str) -> float:
         return 1.0
 
 
-def _cached(body: bytes, content_type: str, if_none_match: str, tag: str = "") -> Answer:
+def _cached(body: bytes, content_type: str, if_none_match: str, tag: str = "") -> OpenAPIResponse:
     """The document with its ETag, or 304 for a client that has it."""
     quoted = f'"{tag or hashlib.sha512(body).hexdigest().upper()}"'
     headers = {"ETag": quoted, "Vary": "Accept"}
     if quoted in if_none_match or if_none_match.strip() == "*":
-        return Answer(304, b"", content_type, headers)
-    return Answer(200, body, content_type, headers)
+        return OpenAPIResponse(304, b"", content_type, headers)
+    return OpenAPIResponse(200, body, content_type, headers)

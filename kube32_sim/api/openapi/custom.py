@@ -45,7 +45,7 @@ _DEEPEST = 100
 """What is nested deeper could not be written down any more; validation lets fields go as deep."""
 
 
-class _NotStructural(Exception):
+class _NotStructuralError(Exception):
     """The schema is none that upstream would publish: it has a list of schemas for items, or is too deep."""
 
 
@@ -128,7 +128,7 @@ def _object(each: Published, flavour: Flavour) -> JsonObject:
         return bare
     try:
         made = _structural(schema, 0)
-    except _NotStructural:
+    except _NotStructuralError:
         return bare
     if flavour == 2:
         made = _for_v2(made)
@@ -179,7 +179,7 @@ def _metadata(key: str, flavour: Flavour) -> JsonObject:
 def _structural(schema: Any, depth: int) -> JsonObject:
     """A copy of what a structural schema is made of; raises _NotStructural."""
     if not isinstance(schema, dict) or depth > _DEEPEST:
-        raise _NotStructural
+        raise _NotStructuralError
     made: JsonObject = {}
     for name, value in schema.items():
         if name == "properties":

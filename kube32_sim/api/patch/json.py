@@ -20,7 +20,7 @@ _MEMBERS = frozenset(("op", "path", "from", "value"))
 MOST_COPIED = 3 * 2**20
 
 
-class NotApplicable(ApiError):
+class PatchNotApplicableError(ApiError):
     """422 for a patch that cannot be applied.  why: the operation's fault, which upstream does not tell who patches."""
 
     def __init__(self, why: str = "") -> None:
@@ -28,15 +28,15 @@ class NotApplicable(ApiError):
         self.why = why
 
 
-class _CannotApply(Exception):
+class _OperationError(Exception):
     """An operation that does not apply.  The text: why."""
 
 
-class _LeadsNowhere(_CannotApply):
+class _PathNotFoundError(_OperationError):
     """The text: the path."""
 
 
-class _NoPath(_CannotApply):
+class _MissingPathError(_OperationError):
     """The text: the member that has none."""
 
 
@@ -59,23 +59,23 @@ class _Draft:
         """The container that a path's last segment is in, made our own where it is to be written to."""
         segments = path.split("/")
         if len(segments) < 2:
-            raise _LeadsNowhere(path)
+            raise _PathNotFoundError(path)
         if write:
             self.root = self.own(self.root)
         at = self.root
         try:
             for segment in segments[1:-1]:
                 at = self._step(at, _unescaped(segment), write)
-        except _CannotApply:
-            raise _LeadsNowhere(path) from None
+        except _OperationError:
+            raise _PathNotFoundError(path) from None
         if not isinstance(at, dict | list):
-            raise _LeadsNowhere(path)
+            raise _PathNotFoundError(path)
         return at, _unescaped(segments[-1])
 
     def _step(self, at: Any, name: str, write: bool) -> Any:
         inner = get(at, name)
         if not isinstance(inner, dict | list):
-            raise _CannotApply
+            raise _OperationError
         if write:
             inner = self.own(inner)
             at[name if isinstance(at, dict) else _index(name, len(at))] = inner
@@ -89,13 +89,13 @@ def _unescaped(segment: str) -> str:
 def _index(name: str, length: int) -> int:
     no_number = f"strconv.Atoi: parsing {orjson.dumps(name).decode()}: invalid syntax"
     if not name.lstrip("-+").isdecimal() or not name.isascii() or len(name) > 9:
-        raise _CannotApply(no_number)
+        raise _OperationError(no_number)
     try:
         index = int(name)
     except ValueError:
-        raise _CannotApply(no_number) from None
+        raise _OperationError(no_number) from None
     if not -length <= index < length:
-        raise _CannotApply(f"Unable to access invalid index: {index}: invalid index referenced")
+        raise _OperationError(f"Unable to access invalid index: {index}: invalid index referenced")
     return index
 
 
@@ -120,7 +120,7 @@ def _put(container: Any, name: str, value: Any) -> None:
 def _pointer(operation: Mapping[str, Any], name: str) -> str:
     path = operation.get(name)
     if not isinstance(path, str):
-        raise _NoPath(name)
+        raise _MissingPathError(name)
     return path
 
 
@@ -133,7 +133,7 @@ def _take(draft: _Draft, path: str) -> Any:
     container, name = draft.parent(path, write=True)
     if isinstance(container, dict):
         if name not in container:
-            raise _CannotApply(f"Unable to remove nonexistent key: {name}: missing value")
+            raise _OperationError(f"Unable to remove nonexistent key: {name}: missing value")
         return container.pop(name)
     return container.pop(_index(name, len(container)))
 
@@ -146,7 +146,7 @@ def _replace(draft: _Draft, operation: Mapping[str, Any]) -> None:
     path, value = _pointer(operation, "path"), operation.get("value")
     if path == "":
         if not isinstance(value, dict | list):
-            raise _CannotApply("replace operation hit doc which is no object")
+            raise _OperationError("replace operation hit doc which is no object")
         draft.root = value
         return
     container, name = draft.parent(path, write=True)
@@ -165,10 +165,10 @@ def _copy(draft: _Draft, operation: Mapping[str, Any]) -> None:
     try:
         encoded = orjson.dumps(get(source, key))
     except orjson.JSONEncodeError as error:
-        raise _CannotApply(str(error)) from None
+        raise _OperationError(str(error)) from None
     draft.copied += len(encoded)
     if draft.copied > MOST_COPIED:
-        raise _CannotApply(
+        raise _OperationError(
             "Unable to complete the copy, the accumulated size increase of copy is "
             f"{draft.copied}, exceeding the limit {MOST_COPIED}"
         )
@@ -185,7 +185,7 @@ def _test(draft: _Draft, operation: Mapping[str, Any]) -> None:
         container, name = draft.parent(path, write=False)
         found = get(container, name)
     if not _same(found, operation.get("value")):
-        raise _CannotApply("test failed")
+        raise _OperationError("test failed")
 
 
 def _same(left: Any, right: Any) -> bool:
@@ -210,27 +210,27 @@ _OPERATIONS: dict[str, Callable[[_Draft, Mapping[str, Any]], None]] = {
 
 
 def apply_json_patch(obj: dict[str, Any], operations: Any) -> Any:
-    """`obj` with the operations applied; neither is changed.  ApiError 400: no JSON Patch; NotApplicable."""
+    """`obj` with the operations applied; neither is changed.  ApiError 400: no JSON Patch; PatchNotApplicableError."""
     check_operations(operations)
     draft = _Draft(obj)
     for operation in operations or ():
         name = operation.get("op") if operation is not None else None
         apply = _OPERATIONS.get(name) if isinstance(name, str) else None
         if apply is None:
-            raise NotApplicable(f"Unexpected kind: {name if isinstance(name, str) else 'unknown'}")
+            raise PatchNotApplicableError(f"Unexpected kind: {name if isinstance(name, str) else 'unknown'}")
         try:
             apply(draft, operation)
-        except (_CannotApply, RecursionError) as fault:
-            raise NotApplicable(_why(operation, fault)) from None
+        except (_OperationError, RecursionError) as fault:
+            raise PatchNotApplicableError(_why(operation, fault)) from None
     return draft.root
 
 
 def _why(operation: Mapping[str, Any], fault: Exception) -> str:
     """In the words of the library that upstream uses."""
     name, path = operation["op"], operation.get("path")
-    if isinstance(fault, _NoPath):
+    if isinstance(fault, _MissingPathError):
         return f"{name} operation failed to decode {fault}: missing value"
-    if not isinstance(fault, _LeadsNowhere):
+    if not isinstance(fault, _PathNotFoundError):
         if name == "test":
             return f"testing path {path} failed: {fault}"
         return f"error in {name} for path: '{operation.get('from', path)}': {fault}"

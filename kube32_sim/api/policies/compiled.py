@@ -9,12 +9,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from kube32_sim.api.dynamic_admission.matching import Equivalents, Matching, namespace_name, of_policy
+from kube32_sim.api.dynamic_admission.matching import Equivalents, RequestMatcher, namespace_name, of_policy
 from kube32_sim.api.dynamic_admission.request import AdmissionRequest
 from kube32_sim.api.errors import ApiError, forbidden
 from kube32_sim.api.policies.conditions import Conditions
 from kube32_sim.api.policies.expressions import Expression, Scope
-from kube32_sim.api.policies.params import Misconfigured, find_params, params_row
+from kube32_sim.api.policies.params import PolicyConfigurationError, find_params, params_row
 from kube32_sim.api.resources import ResourceType
 
 JsonObject = dict[str, Any]
@@ -25,7 +25,7 @@ class Policy:
     """ignore: of its failurePolicy.  param_kind: None where it has no parameters."""
 
     name: str
-    matching: Matching
+    matching: RequestMatcher
     ignore: bool
     param_kind: JsonObject | None
     conditions: Conditions
@@ -37,7 +37,7 @@ class Binding(NamedTuple):
 
     name: str
     policy: str
-    matching: Matching | None
+    matching: RequestMatcher | None
     param_ref: JsonObject | None
     actions: tuple[str, ...]
 
@@ -113,7 +113,7 @@ def invocations(
             of_params = (
                 None if policy.param_kind is None or row is None else params_row(policy.param_kind, request.table)
             )
-        except (ApiError, Misconfigured) as error:
+        except (ApiError, PolicyConfigurationError) as error:
             yield Failure(policy, None, f"failed to configure policy: {_why(error)}")
             continue
         if row is None:
@@ -122,11 +122,11 @@ def invocations(
             try:
                 for params in _params(binding, of_params, request, equivalents):
                     yield Invocation(policy, binding, row, params)
-            except (ApiError, Misconfigured) as error:
+            except (ApiError, PolicyConfigurationError) as error:
                 yield Failure(policy, binding, f"failed to configure binding: {_why(error)}")
 
 
-def _why(error: ApiError | Misconfigured) -> str:
+def _why(error: ApiError | PolicyConfigurationError) -> str:
     return error.message if isinstance(error, ApiError) else str(error)
 
 

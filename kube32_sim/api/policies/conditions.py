@@ -11,7 +11,7 @@ from typing import Any
 from kube32_sim.api.cel.types import BOOL
 from kube32_sim.api.errors import aggregate
 from kube32_sim.api.policies.evaluation import Run
-from kube32_sim.api.policies.expressions import Expression, Fault, Scope
+from kube32_sim.api.policies.expressions import Expression, ExpressionError, Scope
 
 JsonObject = dict[str, Any]
 
@@ -36,8 +36,8 @@ class Conditions:
             try:
                 if run.value(expression) is False:
                     return False
-            except Fault as fault:
+            except ExpressionError as fault:
                 faults.append(str(fault))
         if faults and not self._ignore:
-            raise Fault(aggregate(faults))
+            raise ExpressionError(aggregate(faults))
         return not faults

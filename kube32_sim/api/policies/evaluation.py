@@ -14,7 +14,7 @@ from kube32_sim.api.authorization import Attributes, Authorizer
 from kube32_sim.api.cel.messages import LIMIT_EXCEEDED
 from kube32_sim.api.dynamic_admission.matching import namespace_name
 from kube32_sim.api.dynamic_admission.request import NAMESPACES, AdmissionRequest
-from kube32_sim.api.policies.expressions import VARIABLES, Expression, Fault, running, stands_alone
+from kube32_sim.api.policies.expressions import VARIABLES, Expression, ExpressionError, running, stands_alone
 from kube32_sim.api.resources import ResourceType
 
 if TYPE_CHECKING:
@@ -103,7 +103,7 @@ class Run:
         self._activation: Activation | None = None
 
     def value(self, expression: Expression) -> Any:
-        """Raises Fault."""
+        """Raises ExpressionError."""
         for name in expression.uses:
             self._ensure(name)
         if expression.asks and self._asking is None:
@@ -112,12 +112,12 @@ class Run:
             self._activation = running().activation({**self._values, **self._alone, VARIABLES: self._known})
         try:
             return expression.evaluate(self._activation)
-        except Fault as fault:
+        except ExpressionError as fault:
             missing = _missing(str(fault))
             why = self._failed.get(missing.group(1)) if missing and missing.group(1) in expression.uses else None
             if why is None:
                 raise
-            raise Fault(f"expression '{expression.source}' resulted in error: {why}") from None
+            raise ExpressionError(f"expression '{expression.source}' resulted in error: {why}") from None
 
     def _ensure(self, name: str) -> None:
         variable = self._variables.get(name)
@@ -129,7 +129,7 @@ class Run:
             return
         try:
             value = self.value(variable)
-        except Fault as fault:
+        except ExpressionError as fault:
             why = str(fault).partition(" resulted in error: ")[2]
             self._failed[name] = f'composited variable "{name}" fails to evaluate: {why}'
         else:

@@ -104,7 +104,7 @@ _KEPT = (BOOL, BYTES, DOUBLE, DURATION, INT, NULL, STRING, TIMESTAMP, UINT)
 _INSIDE = (BOOL, BYTES, DOUBLE, DYN, INT, NULL, STRING, UINT)
 
 
-class Fault(ValueError):
+class ExpressionError(ValueError):
     """Why an expression has no value, in upstream's words."""
 
 
@@ -125,13 +125,13 @@ class Expression(NamedTuple):
         return "authorizer" in self.source
 
     def evaluate(self, activation: Activation) -> Any:
-        """Raises Fault."""
+        """Raises ExpressionError."""
         if self.program is None:
-            raise Fault(f"compilation error: {self.fault}")
+            raise ExpressionError(f"compilation error: {self.fault}")
         try:
             return self.program.evaluate(activation)
         except (CompileError, EvaluationError) as error:
-            raise Fault(f"expression '{self.source}' resulted in error: {error}") from None
+            raise ExpressionError(f"expression '{self.source}' resulted in error: {error}") from None
 
 
 @cache

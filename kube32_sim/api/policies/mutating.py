@@ -15,7 +15,7 @@ from kube32_sim.api.dynamic_admission.request import AdmissionRequest
 from kube32_sim.api.errors import ApiError
 from kube32_sim.api.policies.compiled import Bound, Failure, Invocation, Policy, common_of, invocations, refusal
 from kube32_sim.api.policies.evaluation import Run
-from kube32_sim.api.policies.expressions import APPLY, FIELDS, RETURNS, Expression, Fault
+from kube32_sim.api.policies.expressions import APPLY, FIELDS, RETURNS, Expression, ExpressionError
 from kube32_sim.api.policies.patching import apply_configuration, apply_operations
 
 JsonObject = dict[str, Any]
@@ -76,7 +76,7 @@ def mutate(
             happened = _run(found, request, authorizer)
             if policy.again:
                 invoked.add(found.key)
-        except Fault as fault:
+        except ExpressionError as fault:
             happened = [str(fault)]
         if not policy.ignore:
             faults += [(_told(Failure(policy, found.binding, why)), "Invalid") for why in happened]
@@ -106,7 +106,7 @@ def _run(invocation: Invocation, request: AdmissionRequest, authorizer: Authoriz
     for mutation in policy.mutations:
         try:
             _apply(mutation, invocation, request, authorizer)
-        except Fault as fault:
+        except ExpressionError as fault:
             faults.append(str(fault))
         except ApiError as error:
             faults.append(error.message)
@@ -114,7 +114,7 @@ def _run(invocation: Invocation, request: AdmissionRequest, authorizer: Authoriz
 
 
 def _apply(mutation: Mutation, invocation: Invocation, request: AdmissionRequest, authorizer: Authorizer) -> None:
-    """Raises Fault, and ApiError where what comes out is no object of its kind."""
+    """Raises ExpressionError, and ApiError where what comes out is no object of its kind."""
     row, shown = request.kind_row(invocation.row), request.shown(invocation.row)
     if shown is None:
         return

@@ -17,7 +17,7 @@ from kube32_sim.api.strategies.base import Lookup
 JsonObject = dict[str, Any]
 
 
-class Misconfigured(ValueError):
+class PolicyConfigurationError(ValueError):
     """A policy or binding that cannot be used as it is, in upstream's words."""
 
 
@@ -27,7 +27,7 @@ def params_row(kind: JsonObject, table: ResourceTable) -> ResourceType:
     row = table.by_kind(group, version, kind["kind"])
     if row is None or not row.stored:
         named = f"{group}/{version}, Kind={kind['kind']}"
-        raise Misconfigured(f"failed to find resource referenced by paramKind: '{named}'")
+        raise PolicyConfigurationError(f"failed to find resource referenced by paramKind: '{named}'")
     return row
 
 
@@ -41,7 +41,7 @@ def find_params(
     where = _namespace(row, reference, namespace)
     found = _found(row, reference, where, cluster)
     if not found and reference.get("parameterNotFoundAction") == "Deny":
-        raise Misconfigured("no params found for policy binding with `Deny` parameterNotFoundAction")
+        raise PolicyConfigurationError("no params found for policy binding with `Deny` parameterNotFoundAction")
     return [{"apiVersion": row.api_version, "kind": row.kind, **conversion.to_view(row, obj)} for obj in found]
 
 
@@ -49,10 +49,12 @@ def _namespace(row: ResourceType, reference: JsonObject, namespace: str) -> str:
     given: str = reference.get("namespace") or ""
     if not row.namespaced:
         if given:
-            raise Misconfigured("paramRef.namespace must not be provided for a cluster-scoped `paramKind`")
+            raise PolicyConfigurationError("paramRef.namespace must not be provided for a cluster-scoped `paramKind`")
         return ""
     if not (given or namespace):
-        raise Misconfigured("cannot use namespaced paramRef in policy binding that matches cluster-scoped resources")
+        raise PolicyConfigurationError(
+            "cannot use namespaced paramRef in policy binding that matches cluster-scoped resources"
+        )
     return given or namespace
 
 

@@ -18,7 +18,7 @@ from kube32_sim.api.managed.manager import shape_of_row
 from kube32_sim.api.managed.merging import merged
 from kube32_sim.api.managed.shapes import FREE_SHAPE, LEAF, Shape
 from kube32_sim.api.patch import apply_json_patch
-from kube32_sim.api.policies.expressions import Fault
+from kube32_sim.api.policies.expressions import ExpressionError
 from kube32_sim.api.policies.literals import plain, type_faults
 from kube32_sim.api.resources import ResourceType
 
@@ -32,10 +32,10 @@ def apply_configuration(row: ResourceType, shown: JsonObject, value: Any) -> Jso
     shape = shape_of_row(row)
     if found := faults(shape, config):
         why = found[0] if len(found) == 1 else "\n".join(["errors:", *(f"  {fault}" for fault in found)])
-        raise Fault(f"error applying patch: failed to convert patch object to typed object: {why}")
+        raise ExpressionError(f"error applying patch: failed to convert patch object to typed object: {why}")
     if whole := _atomic(shape, config, ""):
         what = f"may not mutate atomic arrays, maps or structs: {', '.join(whole)}"
-        raise Fault(f"error applying patch: invalid ApplyConfiguration: {what}")
+        raise ExpressionError(f"error applying patch: invalid ApplyConfiguration: {what}")
     made: JsonObject = merged(shape, shown, config)
     return made
 
@@ -66,9 +66,9 @@ def apply_operations(row: ResourceType, shown: JsonObject, value: Any) -> JsonOb
         except ApiError:
             if operation.get("op") == "test":
                 return shown
-            raise Fault(_does_not_apply(operation)) from None
+            raise ExpressionError(_does_not_apply(operation)) from None
     if not isinstance(made, dict) or not made.get("kind"):
-        raise Fault(f"Object 'Kind' is missing in '{orjson.dumps(made).decode()}'")
+        raise ExpressionError(f"Object 'Kind' is missing in '{orjson.dumps(made).decode()}'")
     _check_known(row, made)
     return made
 
@@ -85,7 +85,7 @@ def _does_not_apply(operation: JsonObject) -> str:
 
 def _check_types(value: Any) -> None:
     if found := type_faults(value):
-        raise Fault(f"type mismatch: {chr(10).join(found)}")
+        raise ExpressionError(f"type mismatch: {chr(10).join(found)}")
 
 
 def _check_known(row: ResourceType, made: JsonObject) -> None:
@@ -94,9 +94,9 @@ def _check_known(row: ResourceType, made: JsonObject) -> None:
     try:
         unknown = decode_value(made, row.schema)[1]
     except DecodeError as error:
-        raise Fault(str(error)) from None
+        raise ExpressionError(str(error)) from None
     if unknown:
-        raise Fault("strict decoding error: " + ", ".join(f'unknown field "{path}"' for path in unknown))
+        raise ExpressionError("strict decoding error: " + ", ".join(f'unknown field "{path}"' for path in unknown))
 
 
 def _json(value: Any) -> JsonObject:
@@ -104,5 +104,5 @@ def _json(value: Any) -> JsonObject:
     try:
         made: JsonObject = orjson.loads(orjson.dumps(plain(value), option=orjson.OPT_UTC_Z))
     except orjson.JSONEncodeError as error:
-        raise Fault(f"a value of the patch could not be marshalled to JSON: {error}") from None
+        raise ExpressionError(f"a value of the patch could not be marshalled to JSON: {error}") from None
     return made

@@ -23,7 +23,7 @@ JsonObject = dict[str, Any]
 _EVERYTHING = Attributes("", "*", "*", "*")
 
 
-class Asking(Protocol):
+class AuthorizationContext(Protocol):
     """What of a write's circumstances is looked at."""
 
     @property
@@ -34,7 +34,7 @@ class Asking(Protocol):
     def cluster(self) -> Lookup: ...
 
 
-def policy_permission(obj: JsonObject, old: JsonObject | None, asking: Asking) -> list[FieldError]:
+def policy_permission(obj: JsonObject, old: JsonObject | None, asking: AuthorizationContext) -> list[FieldError]:
     """Of a policy of either kind.  old: None on create."""
     kind = obj["spec"].get("paramKind")
     if kind is None or (old is not None and old["spec"].get("paramKind") == kind) or _is_master(asking.user):
@@ -47,7 +47,7 @@ def policy_permission(obj: JsonObject, old: JsonObject | None, asking: Asking) -
     return [forbidden_field("spec.paramKind", why)]
 
 
-def binding_permission(obj: JsonObject, policies: tuple[str, str], asking: Asking) -> list[FieldError]:
+def binding_permission(obj: JsonObject, policies: tuple[str, str], asking: AuthorizationContext) -> list[FieldError]:
     """Of a binding.  policies: the type of what it binds."""
     reference = obj["spec"].get("paramRef")
     if reference is None or _is_master(asking.user):

@@ -17,7 +17,7 @@ from kube32_sim.api.dynamic_admission.request import AdmissionRequest
 from kube32_sim.api.errors import ApiError
 from kube32_sim.api.policies.compiled import Binding, Bound, Failure, Policy, common_of, invocations, refusal
 from kube32_sim.api.policies.evaluation import Run
-from kube32_sim.api.policies.expressions import Expression, Fault
+from kube32_sim.api.policies.expressions import Expression, ExpressionError
 
 JsonObject = dict[str, Any]
 
@@ -116,20 +116,20 @@ def _evaluate(policy: ValidatingPolicy, run: Run) -> tuple[list[Denial], list[De
     try:
         if not policy.conditions.match(run):
             return [], []
-    except Fault as fault:
+    except ExpressionError as fault:
         return [Denial(str(fault))], []
     denials: list[Denial] = []
     for validation in policy.validations:
         try:
             if run.value(validation.expression) is not True:
                 denials.append(Denial(_message(validation, run), validation.reason))
-        except Fault as fault:
+        except ExpressionError as fault:
             denials.append(Denial(str(fault)))
     unusable: list[Denial] = []
     for annotation in policy.annotations:
         try:
             run.value(annotation)
-        except Fault as fault:
+        except ExpressionError as fault:
             unusable.append(Denial(str(fault)))
     if policy.ignore:
         return [denial for denial in denials if denial.reason != _FAULT], []
@@ -142,7 +142,7 @@ def _message(validation: Validation, run: Run) -> str:
     if validation.message is not None:
         try:
             made = run.value(validation.message)
-        except Fault:
+        except ExpressionError:
             made = ""
     text = made.strip() if isinstance(made, str) else ""
     usable = text and "\n" not in text and len(text.encode()) <= LONGEST_MESSAGE

@@ -25,7 +25,7 @@ _COLLECTED = ("ownerReferences", "finalizers", "managedFields", "resourceVersion
 """Metadata by which objects are cleared away: who changes nothing else hands nothing out."""
 
 
-class Asking(Protocol):
+class AuthorizationContext(Protocol):
     """The circumstances of a write, as far as they matter here (see `strategies.base.Context`)."""
 
     @property
@@ -41,7 +41,7 @@ class Asking(Protocol):
     def authorizer(self) -> Authorizer: ...
 
 
-def check_role(obj: JsonObject, old: JsonObject | None, asking: Asking, plural: str) -> None:
+def check_role(obj: JsonObject, old: JsonObject | None, asking: AuthorizationContext, plural: str) -> None:
     """Of a Role or ClusterRole that is to be written; raises ApiError 403."""
     if MASTERS in asking.user.groups or _only_collected(obj, old):
         return
@@ -57,7 +57,7 @@ def check_role(obj: JsonObject, old: JsonObject | None, asking: Asking, plural: 
             raise errors.forbidden(GROUP, plural, _name(obj), why) from None
 
 
-def check_binding(obj: JsonObject, old: JsonObject | None, asking: Asking, plural: str) -> None:
+def check_binding(obj: JsonObject, old: JsonObject | None, asking: AuthorizationContext, plural: str) -> None:
     """Of a RoleBinding or ClusterRoleBinding that is to be written; raises ApiError 403, or 404 of its role."""
     if MASTERS in asking.user.groups or _only_collected(obj, old):
         return
@@ -90,12 +90,12 @@ def _shown(obj: JsonObject) -> JsonObject:
     return {**obj, "metadata": metadata}
 
 
-def _allowed(asking: Asking, verb: str, plural: str, name: str) -> bool:
+def _allowed(asking: AuthorizationContext, verb: str, plural: str, name: str) -> bool:
     attributes = Attributes(verb, GROUP, "*", plural, namespace=asking.namespace, name=name)
     return asking.authorizer.decide(asking.user, attributes).allowed
 
 
-def _confirm(rules: Sequence[JsonObject], asking: Asking, plural: str, obj: JsonObject) -> None:
+def _confirm(rules: Sequence[JsonObject], asking: AuthorizationContext, plural: str, obj: JsonObject) -> None:
     """Raises ApiError 403 where the user does not hold all of these."""
     user, held, failures = asking.user, list[JsonObject](), list[str]()
     for each in asking.authorizer.holdings.held(user, asking.namespace):

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
-from kube32_sim.api.authorization import NO_OPINION, Attributes, Decision, Held, Rules
+from kube32_sim.api.authorization import NO_OPINION, Attributes, Decision, ResolvedRules, Rules
 from kube32_sim.api.errors import aggregate, go_value
 from kube32_sim.api.rbac.grants import Grants
 from kube32_sim.api.users import ACCOUNT_PREFIX, User
@@ -30,8 +30,8 @@ class _Binding(NamedTuple):
     subjects: Sequence[tuple[str, str]]
 
 
-class Policy:
-    """An `Authorizer` and its `Holdings` (`api.authorization`).  Namespace "": ClusterRoles and ClusterRoleBindings."""
+class RbacAuthorizer:
+    """An `Authorizer` and its `RuleResolver` (`api.authorization`).  Namespace "": ClusterRoles and ClusterRoleBindings."""
 
     def __init__(self) -> None:
         self._roles: dict[tuple[str, str], Sequence[JsonObject]] = {}
@@ -104,7 +104,7 @@ class Policy:
                 grants.add(held.source, held.rules)
         return grants
 
-    def held(self, user: User, namespace: str) -> Iterator[Held]:
+    def held(self, user: User, namespace: str) -> Iterator[ResolvedRules]:
         keys = [f"User {user.name}", *(f"Group {group}" for group in user.groups)]
         for place in ("", namespace) if namespace else ("",):
             by_subject = self._by_subject.get(place, {})
@@ -115,7 +115,7 @@ class Policy:
                 kind, role = binding.role
                 rules, failure = self.role_rules(kind, place, role)
                 where = place if kind == "Role" else ""
-                yield Held(binding.title + subject, (kind, where, role), rules, failure)
+                yield ResolvedRules(binding.title + subject, (kind, where, role), rules, failure)
 
     def role_rules(self, kind: str, namespace: str, name: str) -> tuple[Sequence[JsonObject], str]:
         if kind not in _PLURALS:

@@ -27,7 +27,7 @@ class ConfigMap(Strategy):
         return data.validate_config_map(obj)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
-        return data.locked(obj, old, "data", "binaryData") + data.validate_config_map(obj)
+        return data.validate_immutable_fields(obj, old, "data", "binaryData") + data.validate_config_map(obj)
 
 
 class Secret(Strategy):
@@ -46,7 +46,7 @@ class Secret(Strategy):
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
         found = data.secret_type_fixed(obj, old)
-        return found + data.locked(obj, old, "data") + data.validate_secret(obj)
+        return found + data.validate_immutable_fields(obj, old, "data") + data.validate_secret(obj)
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
         return data.secret_warnings(obj)

@@ -64,14 +64,14 @@ class StructuralSchema:
     def default(self, obj: JsonObject) -> None:
         """Fills an object in, in place: nulls that may not be there go, defaults come.
 
-        obj: what `prune` made, or another that nobody else holds; its metadata is not changed.  Raises TooMuch where
+        obj: what `prune` made, or another that nobody else holds; its metadata is not changed.  Raises DefaultingLimitError where
         defaults would make more of it than a body may hold.
         """
         if self._defaulter is None:
             return
         if self._defaults_metadata and "metadata" in obj:
             obj["metadata"] = copied(obj["metadata"])
-        self._defaulter.fill(obj, defaulting.Room(MOST_PARTS))
+        self._defaulter.fill(obj, defaulting.DefaultingBudget(MOST_PARTS))
 
     def validate(self, obj: JsonObject, old: JsonObject | None = None) -> list[FieldError]:
         """All failures but those of CEL rules.

@@ -10,11 +10,11 @@ from kube32_sim.api.structural.values import additional, child_of, copied, items
 JsonObject = dict[str, Any]
 
 
-class TooMuch(Exception):
+class DefaultingLimitError(Exception):
     """An object that would be far too large with its defaults: each of many items gets many."""
 
 
-class Room:
+class DefaultingBudget:
     """How many values defaults may still add to an object."""
 
     __slots__ = ("_left",)
@@ -25,7 +25,7 @@ class Room:
     def take(self, values: int) -> None:
         self._left -= values
         if self._left < 0:
-            raise TooMuch
+            raise DefaultingLimitError
 
 
 def has_defaults(schema: JsonObject) -> bool:
@@ -56,13 +56,13 @@ class Defaulter:
     def idle(self) -> bool:
         return not (self._schema.get("properties") or additional(self._schema) is not None or self._items is not None)
 
-    def fill(self, value: Any, room: Room) -> None:
+    def fill(self, value: Any, room: DefaultingBudget) -> None:
         if type(value) is dict:
             self._fields(value, room)
         elif type(value) is list and self._items is not None:
             self._list(value, room)
 
-    def _fields(self, value: JsonObject, room: Room) -> None:
+    def _fields(self, value: JsonObject, room: DefaultingBudget) -> None:
         if None in value.values():
             self._nulls(value)
         before = len(value)
@@ -94,7 +94,7 @@ class Defaulter:
             elif child is not None and not child.get("nullable"):
                 value[name] = copied(child["default"])
 
-    def _list(self, value: list[Any], room: Room) -> None:
+    def _list(self, value: list[Any], room: DefaultingBudget) -> None:
         items = items_of(self._schema) or {}
         for at, item in enumerate(value):
             if item is None and _takes_null(items):

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from kube32_sim.api.errors import FieldError, aggregate, invalid_value
-from kube32_sim.api.structural.embedded import Malformed, coerce, embedded_faults, is_embedded
+from kube32_sim.api.structural.embedded import MalformedMetadataError, coerce, embedded_faults, is_embedded
 from kube32_sim.api.structural.explaining import explain
 from kube32_sim.api.structural.pruning import META_FIELDS, Pruner
 from kube32_sim.api.structural.values import copied, items_of, shown
@@ -57,7 +57,7 @@ def _value_faults(schema: JsonObject, default: Any, path: str) -> list[FieldErro
         found.append(invalid_value(path, shown(default), "must not have unknown fields"))
     try:
         wrong = _resource_faults(schema, copied(default), path)
-    except Malformed as error:
+    except MalformedMetadataError as error:
         return [*found, error.fault]
     return [*found, *(wrong or _invalid(schema, default, path))]
 
@@ -85,7 +85,7 @@ def _meta_faults(root: JsonObject, steps: Steps, default: Any, path: str) -> lis
     value |= {"kind": "Validation", "apiVersion": "validation/v1"}
     try:
         found = [str(fault) for fault in _resource_faults({**root, **_AS_RESOURCE}, value, "")]
-    except Malformed as error:
+    except MalformedMetadataError as error:
         found = [str(error)]
     if not found:
         return []

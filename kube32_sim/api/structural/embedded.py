@@ -18,7 +18,7 @@ _OBJECT_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 _NOT_TEXT = "must be a string"
 
 
-class Malformed(DecodeError):
+class MalformedMetadataError(DecodeError):
     """An embedded resource that cannot be decoded."""
 
     def __init__(self, fault: FieldError) -> None:
@@ -36,14 +36,14 @@ def coerce(value: Any, path: str) -> list[str]:
         return []
     for name in ("apiVersion", "kind"):
         if name in value and not isinstance(value[name], str):
-            raise Malformed(invalid_value(child_path(path, name), shown(value[name]), _NOT_TEXT))
+            raise MalformedMetadataError(invalid_value(child_path(path, name), shown(value[name]), _NOT_TEXT))
     if "metadata" not in value:
         return []
     at = child_path(path, "metadata")
     try:
         value["metadata"], unknown = decode_value(value["metadata"], _OBJECT_META)
     except DecodeError as error:
-        raise Malformed(invalid_value(at, shown(value["metadata"]), str(error))) from None
+        raise MalformedMetadataError(invalid_value(at, shown(value["metadata"]), str(error))) from None
     return [f"{at}.{each}" for each in unknown]
 
 

@@ -15,7 +15,7 @@ from kube32_sim.api.errors import MOST_FAILURE_TEXT, MOST_FAILURES
 from kube32_sim.api.managed.gotext import quoted
 from kube32_sim.api.structural.correlation import Pair
 from kube32_sim.api.structural.enums import enum_of
-from kube32_sim.api.structural.faults import Fault, invalid, missing, not_in, over, placeless, wrong_type
+from kube32_sim.api.structural.faults import SchemaViolation, invalid, missing, not_in, over, placeless, wrong_type
 from kube32_sim.api.structural.formats import format_check
 from kube32_sim.api.structural.scalars import number_faults, string_faults
 from kube32_sim.api.structural.values import additional, format_of, items_of, json_type, types_of, whole
@@ -32,8 +32,8 @@ class Findings:
 
     __slots__ = ("_text", "faults", "looks", "matches")
 
-    def __init__(self, faults: Iterable[Fault] = (), matches: int = 0) -> None:
-        self.faults: dict[str, Fault] = {}
+    def __init__(self, faults: Iterable[SchemaViolation] = (), matches: int = 0) -> None:
+        self.faults: dict[str, SchemaViolation] = {}
         self.matches = matches
         self.looks = 1
         self._text = 0
@@ -46,7 +46,7 @@ class Findings:
         self.matches += other.matches
         self.looks += other.looks
 
-    def add_fault(self, fault: Fault) -> None:
+    def add_fault(self, fault: SchemaViolation) -> None:
         self.faults.setdefault(fault.message, fault)
         self._text += len(fault.message)
 

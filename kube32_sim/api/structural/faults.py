@@ -31,7 +31,7 @@ class Code(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Fault:
+class SchemaViolation:
     """name: the path, with a dot before it where upstream's has one.  valid: the limit, or the list."""
 
     code: Code
@@ -65,25 +65,25 @@ def _json(value: Any) -> str:
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False, sort_keys=True)
 
 
-def wrong_type(name: str, wanted: str, value: str) -> Fault:
-    return Fault(Code.TYPE, name, f"{name} in body must be of type {wanted}: {quoted(value)}", value)
+def wrong_type(name: str, wanted: str, value: str) -> SchemaViolation:
+    return SchemaViolation(Code.TYPE, name, f"{name} in body must be of type {wanted}: {quoted(value)}", value)
 
 
-def missing(name: str) -> Fault:
-    return Fault(Code.REQUIRED, name, f"{name} in body is required")
+def missing(name: str) -> SchemaViolation:
+    return SchemaViolation(Code.REQUIRED, name, f"{name} in body is required")
 
 
-def not_in(name: str, value: Any, allowed: Enumeration) -> Fault:
-    return Fault(Code.ENUM, name, f"{name} in body should be one of {allowed.shown}", value, allowed.values)
+def not_in(name: str, value: Any, allowed: Enumeration) -> SchemaViolation:
+    return SchemaViolation(Code.ENUM, name, f"{name} in body should be one of {allowed.shown}", value, allowed.values)
 
 
-def over(name: str, message: str, value: int, most: int) -> Fault:
-    return Fault(Code.TOO_MANY, name, f"{name} in body {message}", value, most)
+def over(name: str, message: str, value: int, most: int) -> SchemaViolation:
+    return SchemaViolation(Code.TOO_MANY, name, f"{name} in body {message}", value, most)
 
 
-def invalid(name: str, message: str, value: Any) -> Fault:
-    return Fault(Code.INVALID, name, f"{name} in body {message}", value)
+def invalid(name: str, message: str, value: Any) -> SchemaViolation:
+    return SchemaViolation(Code.INVALID, name, f"{name} in body {message}", value)
 
 
-def placeless(message: str) -> Fault:
-    return Fault(Code.PLACELESS, "", message)
+def placeless(message: str) -> SchemaViolation:
+    return SchemaViolation(Code.PLACELESS, "", message)

@@ -6,7 +6,7 @@ import math
 from typing import Any
 
 from kube32_sim.api.managed.gotext import number
-from kube32_sim.api.structural.faults import Code, Fault, invalid, placeless, wrong_type
+from kube32_sim.api.structural.faults import Code, SchemaViolation, invalid, placeless, wrong_type
 from kube32_sim.api.structural.formats import format_check
 from kube32_sim.api.structural.patterns import PatternError, searcher
 from kube32_sim.api.structural.values import LEAST_INT64, MOST_INT64, format_of, types_of, whole
@@ -22,7 +22,7 @@ def string_demands(schema: JsonObject) -> bool:
     return any(schema.get(key) for key in ("maxLength", "minLength", "pattern", "format")) or "maxLength" in schema
 
 
-def string_faults(schema: JsonObject, value: str, name: str) -> list[Fault]:
+def string_faults(schema: JsonObject, value: str, name: str) -> list[SchemaViolation]:
     """The first of length and pattern, and the format."""
     fault = _text_fault(schema, value, name)
     found = [] if fault is None else [fault]
@@ -33,10 +33,10 @@ def string_faults(schema: JsonObject, value: str, name: str) -> list[Fault]:
     return found
 
 
-def _text_fault(schema: JsonObject, value: str, name: str) -> Fault | None:
+def _text_fault(schema: JsonObject, value: str, name: str) -> SchemaViolation | None:
     most, least, pattern = schema.get("maxLength"), schema.get("minLength"), schema.get("pattern")
     if most is not None and len(value) > most:
-        return Fault(Code.TOO_LONG, name, f"{name} in body should be at most {most} chars long", value, most)
+        return SchemaViolation(Code.TOO_LONG, name, f"{name} in body should be at most {most} chars long", value, most)
     if least is not None and len(value) < least:
         return invalid(name, f"should be at least {least} chars long", value)
     if not pattern:
@@ -53,7 +53,7 @@ def number_demands(schema: JsonObject) -> bool:
     return any(schema.get(key) is not None for key in ("multipleOf", "minimum", "maximum", "format"))
 
 
-def number_faults(schema: JsonObject, value: float, name: str) -> list[Fault]:
+def number_faults(schema: JsonObject, value: float, name: str) -> list[SchemaViolation]:
     """The value's own range, multipleOf, minimum, maximum.
 
     A bound of an integer is cut to an integer, as upstream compares them; a bound that is none by itself is reported.
@@ -90,7 +90,7 @@ def _in_range(value: float, kind: str, form: str) -> bool:
     return form != "float" or abs(value) < _MOST_FLOAT32
 
 
-def _out_of_range(what: str, kind: str, form: str, name: str) -> Fault:
+def _out_of_range(what: str, kind: str, form: str, name: str) -> SchemaViolation:
     shown = f"with format {form}" if form else "(default format)"
     return placeless(f"{what} value must be of type {kind} {shown} in {name}")
 
@@ -102,10 +102,10 @@ def _alike(value: float, bound: float, *, exact: bool) -> tuple[float, float]:
     return float(value), float(bound)
 
 
-def _not_multiple(name: str, value: float, factor: float, _: bool) -> Fault | None:
+def _not_multiple(name: str, value: float, factor: float, _: bool) -> SchemaViolation | None:
     if factor < 0:
         message = f"factor MultipleOf declared for {name} must be positive: {number(factor)}"
-        return Fault(Code.INVALID, name, message, factor)
+        return SchemaViolation(Code.INVALID, name, message, factor)
     if isinstance(value, int) and factor:
         fits = value % factor == 0
     else:
@@ -113,13 +113,13 @@ def _not_multiple(name: str, value: float, factor: float, _: bool) -> Fault | No
     return None if fits else invalid(name, f"should be a multiple of {number(factor)}", value)
 
 
-def _below(name: str, value: float, least: float, exclusive: bool) -> Fault | None:
+def _below(name: str, value: float, least: float, exclusive: bool) -> SchemaViolation | None:
     if value > least or (value == least and not exclusive):
         return None
     return invalid(name, f"should be greater than {'' if exclusive else 'or equal to '}{number(least)}", value)
 
 
-def _above(name: str, value: float, most: float, exclusive: bool) -> Fault | None:
+def _above(name: str, value: float, most: float, exclusive: bool) -> SchemaViolation | None:
     if value < most or (value == most and not exclusive):
         return None
     return invalid(name, f"should be less than {'' if exclusive else 'or equal to '}{number(most)}", value)

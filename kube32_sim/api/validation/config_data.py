@@ -42,7 +42,7 @@ def validate_config_map(obj: JsonObject) -> list[FieldError]:
     return [*found, too_long("[]", MOST_BYTES)] if size > MOST_BYTES else found
 
 
-def locked(new: JsonObject, old: JsonObject, *fields: str) -> list[FieldError]:
+def validate_immutable_fields(new: JsonObject, old: JsonObject, *fields: str) -> list[FieldError]:
     """Failures of changes to an object whose `immutable` is set: neither that nor `fields` may change."""
     if not old.get("immutable"):
         return []

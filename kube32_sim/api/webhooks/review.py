@@ -26,11 +26,11 @@ UNKNOWN_VERSIONS = (
 _SHOWN = 2048
 
 
-class Unusable(Exception):
+class InvalidResponseError(Exception):
     """An answer that says nothing, or not what was asked; the text says why."""
 
 
-class Answer(NamedTuple):
+class AdmissionResponse(NamedTuple):
     """patch: a JSON Patch, not yet looked at.  status: of a refusal."""
 
     allowed: bool
@@ -75,7 +75,7 @@ def _resource(row: ResourceType) -> JsonObject:
 # the answer
 
 
-def read_answer(code: int, data: bytes, uid: str, version: str, *, mutating: bool) -> Answer:
+def read_answer(code: int, data: bytes, uid: str, version: str, *, mutating: bool) -> AdmissionResponse:
     """What the webhook says; raises Unusable."""
     if not 200 <= code <= 206:
         raise _failed(_http_failure(code, data))
@@ -92,12 +92,12 @@ def read_answer(code: int, data: bytes, uid: str, version: str, *, mutating: boo
     return _answer(response, version, mutating=mutating)
 
 
-def _failed(why: str) -> Unusable:
-    return Unusable(f"failed to call webhook: {why}")
+def _failed(why: str) -> InvalidResponseError:
+    return InvalidResponseError(f"failed to call webhook: {why}")
 
 
-def _invalid(why: str) -> Unusable:
-    return Unusable(f"received invalid webhook response: {why}")
+def _invalid(why: str) -> InvalidResponseError:
+    return InvalidResponseError(f"received invalid webhook response: {why}")
 
 
 def _review(data: bytes) -> JsonObject:
@@ -133,14 +133,14 @@ _TYPES: Mapping[str, tuple[type, str]] = {
 """Of an answer's fields: what they are, and what Go calls it."""
 
 
-def _answer(response: JsonObject, version: str, *, mutating: bool) -> Answer:
+def _answer(response: JsonObject, version: str, *, mutating: bool) -> AdmissionResponse:
     for name, (kind, shown) in _TYPES.items():
         value = response.get(name)
         if value is not None and not isinstance(value, kind):
             raise _failed(_wrong_type(value, f"response.{name}", shown))
     patch = _patch(response, version, mutating=mutating)
     warnings = [text for text in response.get("warnings") or () if isinstance(text, str)]
-    return Answer(bool(response.get("allowed")), response.get("status") or {}, patch, warnings)
+    return AdmissionResponse(bool(response.get("allowed")), response.get("status") or {}, patch, warnings)
 
 
 def _patch(response: JsonObject, version: str, *, mutating: bool) -> Any:
@@ -172,17 +172,17 @@ def _check_patch_type(encoded: str, kind: object, *, mutating: bool) -> None:
     if kind == "":
         raise _invalid('webhook returned invalid response.patchType of ""')
     if encoded and kind != "JSONPatch":
-        raise Unusable(f"unsupported patch type {go_value(kind)}")
+        raise InvalidResponseError(f"unsupported patch type {go_value(kind)}")
 
 
 def _decoded_patch(data: bytes) -> Any:
     try:
         patch = orjson.loads(data)
     except orjson.JSONDecodeError as error:
-        raise Unusable(f"received undecodable patch in webhook response: {error}") from None
+        raise InvalidResponseError(f"received undecodable patch in webhook response: {error}") from None
     if patch is not None and not (isinstance(patch, list) and all(isinstance(each, dict) for each in patch)):
         why = "json: cannot unmarshal it into Go value of type jsonpatch.Patch"
-        raise Unusable(f"received undecodable patch in webhook response: {why}")
+        raise InvalidResponseError(f"received undecodable patch in webhook response: {why}")
     return patch
 
 

@@ -1,6 +1,6 @@
 """etcd's members: whom to ask, how long to wait, and what a failure means.
 
-One member is asked until it fails, then the next.  Failures are `Unavailable`, which says whether something may have
+One member is asked until it fails, then the next.  Failures are `StoreUnavailableError`, which says whether something may have
 been written nevertheless.
 """
 
@@ -15,7 +15,7 @@ from aetcd import rpc
 
 from kube32_sim.api import errors
 from kube32_sim.storage.etcd.requests import OPTIONS, Message
-from kube32_sim.storage.interface import StoreError, Unavailable
+from kube32_sim.storage.interface import StoreError, StoreUnavailableError
 
 PATIENCE = 5.0
 """Seconds for one call."""
@@ -93,15 +93,15 @@ class Connection:
         self._current = (self._current + 1) % len(self._members)
 
     def txn(self, request: Message) -> Awaitable[Message]:
-        """Raises Unavailable: the transaction may have been made nevertheless, and the message says so then."""
+        """Raises StoreUnavailableError: the transaction may have been made nevertheless, and the message says so then."""
         return self._call("Txn", request, writes=True)
 
     def look(self, request: Message) -> Awaitable[Message]:
-        """A transaction that only looks.  Raises Unavailable."""
+        """A transaction that only looks.  Raises StoreUnavailableError."""
         return self._call("Txn", request)
 
     def range(self, request: Message) -> Awaitable[Message]:
-        """Raises Unavailable."""
+        """Raises StoreUnavailableError."""
         return self._call("Range", request)
 
     async def compact(self, request: Message) -> None:
@@ -134,11 +134,11 @@ class Connection:
         if error.code() == rpc.StatusCode.DEADLINE_EXCEEDED:
             details = f"no answer within {self.patience:g} s"
         if error.code() not in _GONE_OVER:
-            return Unavailable(f"etcd at {self.name} refuses: {details}")
+            return StoreUnavailableError(f"etcd at {self.name} refuses: {details}")
         lowered = details.lower()
         details = next((said for words, said in _SAID.items() if words in lowered), details)
         maybe = "; what was to be written may or may not have been stored" * (writes and not _was_never_sent(error))
-        return Unavailable(f"etcd at {self.name} cannot be reached: {details}{maybe}")
+        return StoreUnavailableError(f"etcd at {self.name} cannot be reached: {details}{maybe}")
 
     def watch(self) -> Any:
         """A new stream of watches, to be written requests to and read responses from."""

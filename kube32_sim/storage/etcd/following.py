@@ -31,11 +31,11 @@ SILENCE, QUESTIONS = 1.0, 3
 """After so many seconds without a word it is asked whether it is there, at most so often; then it counts as away."""
 
 
-class _Ended(Exception):
+class _WatchEndedError(Exception):
     """The watch has ended; the message says why."""
 
 
-class Following:
+class EtcdWatcher:
     """position: the revision up to which everything is known.  hear: called with each response that tells of events.
 
     begin_anew: awaited where etcd no longer knows what happened after the position.
@@ -92,7 +92,7 @@ class Following:
                 self._lost(error.message)
             except StoreError as error:
                 self._lost(str(error))
-            except _Ended as error:
+            except _WatchEndedError as error:
                 self._lost(f"etcd at {self._connection.name} is not followed: {error}")
             except Exception as error:
                 log.exception("a fault while following etcd")
@@ -120,12 +120,12 @@ class Following:
                 finally:
                     asking.cancel()
         except TimeoutError:
-            raise _Ended("it does not answer") from None
+            raise _WatchEndedError("it does not answer") from None
         finally:
             stream.cancel()
         log.warning("etcd's history begins after what is known here: everything is read anew")
         await self._begin_anew()
-        raise _Ended("its history was compacted")
+        raise _WatchEndedError("its history was compacted")
 
     async def _listen(self, stream: Any, position: int) -> None:
         """Hand on what is told after a position.  Answers when etcd no longer knows what comes next."""
@@ -133,14 +133,14 @@ class Following:
             response = await stream.read()
             self._silent = 0
             if response is aio.EOF:
-                raise _Ended("it has ended the watch")
+                raise _WatchEndedError("it has ended the watch")
             if response.created:  # not before: the watch could have been taken by one that came after who was checked
                 await self._check(position)
                 self._well()
             if response.compact_revision:
                 return
             if response.canceled:
-                raise _Ended(response.cancel_reason or "it has ended the watch")
+                raise _WatchEndedError(response.cancel_reason or "it has ended the watch")
             self._hear(response)
 
     async def _ask(self, stream: Any, patience: asyncio.Timeout) -> None:
@@ -165,12 +165,14 @@ class Following:
         found = await self._connection.range(requests.one(self._keys.origin, whole=True))
         revision = found.header.revision
         if revision < position:
-            raise _Ended(
+            raise _WatchEndedError(
                 f"it is at revision {revision}, but {position} was seen here before, so it has lost data; "
                 "restart kube32-sim"
             )
         if [kv.value for kv in found.kvs] != [self.origin]:
-            raise _Ended("what was seen here before has gone from it, so it has lost data; restart kube32-sim")
+            raise _WatchEndedError(
+                "what was seen here before has gone from it, so it has lost data; restart kube32-sim"
+            )
 
     def _well(self) -> None:
         if self.trouble:

@@ -14,7 +14,7 @@ from weakref import WeakValueDictionary
 
 from kube32_sim.storage.etcd.connection import PATIENCE
 from kube32_sim.storage.etcd.keys import Keys
-from kube32_sim.storage.interface import Unavailable
+from kube32_sim.storage.interface import StoreUnavailableError
 
 
 class Block:
@@ -49,7 +49,7 @@ async def _turn(lock: asyncio.Lock, subject: str) -> None:
             await lock.acquire()  # here and in no other task: who is called off in this moment must not keep it
     except TimeoutError:
         why = f"too many decide on {subject} at once, or etcd does not answer; nothing was written"
-        raise Unavailable(why) from None
+        raise StoreUnavailableError(why) from None
 
 
 class Guards:
@@ -62,7 +62,7 @@ class Guards:
 
     @asynccontextmanager
     async def deciding(self, subjects: Iterable[str]) -> AsyncIterator[None]:
-        """Not within itself: who decides on "a" and "b" says so at once.  Raises Unavailable."""
+        """Not within itself: who decides on "a" and "b" says so at once.  Raises StoreUnavailableError."""
         async with AsyncExitStack() as stack:
             wanted = sorted(set(subjects))
             for subject in wanted:

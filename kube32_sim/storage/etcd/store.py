@@ -25,27 +25,27 @@ from kube32_sim.ids import Ids
 from kube32_sim.storage.etcd import requests, waiting
 from kube32_sim.storage.etcd.caching import Cache, Pending, Written
 from kube32_sim.storage.etcd.connection import Connection, TlsConfig
-from kube32_sim.storage.etcd.following import Following
+from kube32_sim.storage.etcd.following import EtcdWatcher
 from kube32_sim.storage.etcd.guards import Block, block
 from kube32_sim.storage.etcd.keys import FORMAT, ORIGIN, Keys
 from kube32_sim.storage.etcd.renewal import Place
 from kube32_sim.storage.etcd.requests import Message, Transaction
-from kube32_sim.storage.fencing import LEADING, TAKING, Deposed
+from kube32_sim.storage.fencing import LEADING, TAKING, LeadershipLostError
 from kube32_sim.storage.interface import (
     Change,
     JsonObject,
-    KeyExists,
-    KeyMissing,
-    Outrun,
+    KeyExistsError,
+    KeyNotFoundError,
     Remove,
     Storage,
     Store,
     StoreError,
-    Unavailable,
+    StoreUnavailableError,
+    TransactionConflictError,
     Updater,
 )
 from kube32_sim.storage.memory import same
-from kube32_sim.storage.objects import Heartbeat, Ready, StoredObject
+from kube32_sim.storage.objects import EncodedObject, Heartbeat, StoredObject
 
 log = logging.getLogger(__name__)
 
@@ -67,7 +67,7 @@ class EtcdStore(Cache):
         self._etcd = connection
         self._if_same_history = b""
         """Of every write's transaction: encoded, as it is the same for all."""
-        self._following = Following(connection, self.keys, lambda: self.revision, self.hear, self._begin_anew)
+        self._following = EtcdWatcher(connection, self.keys, lambda: self.revision, self.hear, self._begin_anew)
         self._compacting: asyncio.Task[None] | None = None
 
     @classmethod
@@ -95,7 +95,7 @@ class EtcdStore(Cache):
             store._if_same_history = Transaction().if_says(store.keys.origin, origin).encoded()
             kvs, revision = await store._read()
             store.load(kvs, revision)
-        except Unavailable as error:
+        except StoreUnavailableError as error:
             await connection.close()
             raise StoreError(f"--store: {error.message}") from None
         except BaseException:
@@ -160,7 +160,7 @@ class EtcdStore(Cache):
             await waiting.pause(period)
             try:
                 await self._etcd.compact(requests.compaction(revision))
-            except Unavailable as error:
+            except StoreUnavailableError as error:
                 log.debug("not compacted: %s", error.message)
 
     async def reached(self, revision: int) -> bool:
@@ -196,14 +196,14 @@ class EtcdStore(Cache):
             current: StoredObject | None = bucket.objects.get(key)
             if current is not None:
                 if await self._is_last(storage, key, current):
-                    raise KeyExists(key)
+                    raise KeyExistsError(key)
                 continue
             write = self.begin(bucket, key, obj)
             if await self._made(write, None):
                 return Change(write.stored, None, True)
             obj = write.stored.copy() if write.settled else write.stored.object()
 
-    async def create_ready(self, storage: Storage, key: str, known: Ready) -> Change:
+    async def create_ready(self, storage: Storage, key: str, known: EncodedObject) -> Change:
         return await self.create(storage, key, orjson.loads(known.content))
 
     async def update(self, storage: Storage, key: str, change: Updater, *, always: bool = False) -> Change:
@@ -212,7 +212,7 @@ class EtcdStore(Cache):
             current: StoredObject | None = bucket.objects.get(key)
             if current is None:
                 if await self._is_last(storage, key, None):
-                    raise KeyMissing(key)
+                    raise KeyNotFoundError(key)
                 continue
             try:
                 result = change(current)
@@ -265,12 +265,12 @@ class EtcdStore(Cache):
     async def _transact(
         self, name: bytes, place: Place, current: StoredObject | None, wanted: Transaction, write: Pending | None
     ) -> int:
-        """The revision of a write; 0 where it was outrun.  Raises Outrun, Deposed, Unavailable.
+        """The revision of a write; 0 where it was outrun.  Raises TransactionConflictError, LeadershipLostError, StoreUnavailableError.
 
         An etcd that is known not to answer is sent nothing: it might store that long after we said that it has failed.
         """
         if self.trouble and not await self._following.comes_back(RETURN):
-            raise Unavailable(f"{self.trouble}; nothing was written")
+            raise StoreUnavailableError(f"{self.trouble}; nothing was written")
         before, decision, term = self.revision, block(), LEADING.get()
         wanted.if_at(name, current.revision if current is not None else 0)
         guards = decision.at if decision is not None else {}
@@ -286,7 +286,7 @@ class EtcdStore(Cache):
             return 0
         revision = int(response.header.revision)
         if revision <= before:
-            raise Unavailable(f"{self._lost()}; what was to be written has been stored there")
+            raise StoreUnavailableError(f"{self._lost()}; what was to be written has been stored there")
         if decision is not None:
             decision.written(revision)
         if write is not None:
@@ -299,7 +299,7 @@ class EtcdStore(Cache):
     async def _not_made(
         self, name: bytes, place: Place, current: StoredObject | None, decision: Block | None, term: str
     ) -> None:
-        """Find out why, and catch up with what outran a write.  Raises Outrun, Deposed, Unavailable.
+        """Find out why, and catch up with what outran a write.  Raises TransactionConflictError, LeadershipLostError, StoreUnavailableError.
 
         It is asked afterwards: few writes are outrun, and all of them would carry the question.  What stood in the way
         may have gone again by then; then there is nothing to catch up with, and the write may be tried anew.
@@ -310,13 +310,13 @@ class EtcdStore(Cache):
             asked.look(guard)
         try:
             response = await self._etcd.look(asked.message)
-        except Unavailable as error:
-            raise Unavailable(f"{error.message}; nothing was written") from None
+        except StoreUnavailableError as error:
+            raise StoreUnavailableError(f"{error.message}; nothing was written") from None
         origin, leader = requests.found(response, 0), requests.found(response, 1)
         if origin is None or origin.value != self._following.origin:
-            raise Unavailable(f"{self._lost()}; nothing was written")
+            raise StoreUnavailableError(f"{self._lost()}; nothing was written")
         if term and (leader is None or leader.value != term.encode()):
-            raise Deposed(term)
+            raise LeadershipLostError(term)
         at, found = current.revision if current is not None else 0, requests.revision_found(response, 2)
         if found != at:
             await self._moved(place, at, found)
@@ -339,7 +339,7 @@ class EtcdStore(Cache):
             raise self._behind()
         self.guards.look_again(decision)
         if anew:
-            raise Outrun
+            raise TransactionConflictError
 
     async def _is_last(self, storage: Storage, key: str, current: StoredObject | None) -> bool:
         """Whether that is the object's last state; where it is not, the cache has heard of a later one."""
@@ -365,9 +365,9 @@ class EtcdStore(Cache):
     def _lost(self) -> str:
         return f"etcd at {self._etcd.name} has lost data that was seen here before; restart kube32-sim"
 
-    def _behind(self) -> Unavailable:
+    def _behind(self) -> StoreUnavailableError:
         why = f": {self.trouble}" if self.trouble else ""
-        return Unavailable(f"this server has not heard yet of what others have written to etcd{why}")
+        return StoreUnavailableError(f"this server has not heard yet of what others have written to etcd{why}")
 
 
 if TYPE_CHECKING:

@@ -17,7 +17,7 @@ import orjson
 
 from kube32_sim.storage.interface import JsonObject, StoreError
 from kube32_sim.storage.sqlite.header import FORMAT, MARK, Identity, look, other_format
-from kube32_sim.storage.sqlite.rows import Damaged, Row, sealed
+from kube32_sim.storage.sqlite.rows import CorruptRecordError, Row, sealed
 
 _TABLES = f"""
 PRAGMA page_size = 8192;
@@ -45,7 +45,7 @@ _open: set[Identity] = set()
 """What this process has open."""
 
 
-class Moved(Exception):
+class FileMovedError(Exception):
     """The files are not those any more that were opened: what is written there, no start will find."""
 
 
@@ -131,13 +131,13 @@ class StoreFile:
             if number == 1 and sealed(1, about, b"") == crc:
                 found: JsonObject = orjson.loads(about)
                 return found
-        raise Damaged("the row of its state is damaged")
+        raise CorruptRecordError("the row of its state is damaged")
 
     def private(self) -> dict[str, bytes]:
         found = {}
         for name, value, crc in self.database.execute("SELECT name, value, crc FROM private"):
             if sealed(0, name.encode(), value) != crc:
-                raise Damaged(f"what is kept as {name} is damaged")
+                raise CorruptRecordError(f"what is kept as {name} is damaged")
             found[name] = value
         return found
 
@@ -165,7 +165,7 @@ class StoreFile:
         self.database.execute("DELETE FROM filler")
 
     def commit(self) -> None:
-        """Raises Moved where others have removed, replaced or cut off what it would be written to."""
+        """Raises FileMovedError where others have removed, replaced or cut off what it would be written to."""
         for path, (identity, size) in self._sizes.items():
             _check_place(path, identity, size)
         self.database.execute("COMMIT")
@@ -193,11 +193,11 @@ def _check_place(path: str, identity: Identity, size: int) -> None:
     try:
         now = _size_of(path)
     except OSError as error:
-        raise Moved(f"{path} is gone while it was in use ({error.strerror})") from error
+        raise FileMovedError(f"{path} is gone while it was in use ({error.strerror})") from error
     if now[0] != identity:
-        raise Moved(f"{path} was replaced by another file while it was in use")
+        raise FileMovedError(f"{path} was replaced by another file while it was in use")
     if now[1] < size:
-        raise Moved(f"{path} was cut off while it was in use")
+        raise FileMovedError(f"{path} was cut off while it was in use")
 
 
 def damaged(path: Path, text: str) -> str:

@@ -18,9 +18,9 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from kube32_sim.clock import Clock, RealClock
-from kube32_sim.storage.interface import JsonObject, Unavailable
+from kube32_sim.storage.interface import JsonObject, StoreUnavailableError
 from kube32_sim.storage.objects import Event
-from kube32_sim.storage.sqlite.file import Moved, StoreFile
+from kube32_sim.storage.sqlite.file import FileMovedError, StoreFile
 from kube32_sim.storage.sqlite.ledger import Entries, Ledger
 from kube32_sim.storage.sqlite.rows import row_of
 
@@ -91,7 +91,7 @@ class Journal:
     def admit(self) -> None:
         """Before every write: raises Unavailable where it could not be kept.  Bounds what waits."""
         if self.failing or self._torn:
-            raise Unavailable(self.failing or self._torn)
+            raise StoreUnavailableError(self.failing or self._torn)
         batch = self._next
         if self._together:
             return
@@ -99,7 +99,7 @@ class Journal:
             self._catch_up()
 
     @contextmanager
-    def together(self) -> Iterator[None]:
+    def atomic(self) -> Iterator[None]:
         """All that is written meanwhile is one commit, however much it is: kept as a whole, or undone."""
         self._together = True
         try:
@@ -128,7 +128,7 @@ class Journal:
     async def flushed(self, revision: int | None = None) -> None:
         """Wait for the commit that a revision (None: everything so far) is part of; raises Unavailable."""
         if self.failing:
-            raise Unavailable(self.failing)
+            raise StoreUnavailableError(self.failing)
         under_way = self._under_way
         batch = self._next if under_way is None or revision is None or revision > under_way.revision else under_way
         done = asyncio.get_running_loop().create_future()
@@ -210,12 +210,14 @@ class Journal:
             try:
                 error = batch.commit.exception(PATIENCE)
             except TooLate:
-                raise Unavailable(f"the store is not written as fast as it should be ({self._file.path})") from None
+                raise StoreUnavailableError(
+                    f"the store is not written as fast as it should be ({self._file.path})"
+                ) from None
             self._end(batch, error)
         if not self.failing:
             self._begin()
         if self.failing:
-            raise Unavailable(self.failing)
+            raise StoreUnavailableError(self.failing)
 
     # failure
 
@@ -229,7 +231,7 @@ class Journal:
             log.error(
                 "%s",
                 why.removesuffix(TRIED_AGAIN),
-                exc_info=None if isinstance(error, (sqlite3.Error, Moved)) else error,
+                exc_info=None if isinstance(error, (sqlite3.Error, FileMovedError)) else error,
             )
         self._torn = why if self._together else ""
         forgotten = [*batch.forgotten, *lost.forgotten]
@@ -237,7 +239,7 @@ class Journal:
         self._keeper.undo([*batch.written, *lost.written], [*batch.private, *lost.private])
         for waiter in (*batch.waiting, *lost.waiting):
             if not waiter.done():
-                waiter.set_exception(Unavailable(self.failing))
+                waiter.set_exception(StoreUnavailableError(self.failing))
         self._cancel_retry = self._real.call_at(self._real.now() + RETRY, self._retry)
 
     def _retry(self) -> None:
@@ -259,7 +261,7 @@ class Journal:
         while not self.failing:
             try:
                 await self.flushed()
-            except Unavailable:
+            except StoreUnavailableError:
                 break
             if not self._next.written:
                 break

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from kube32_sim.storage.objects import Beaten, Event, StoredObject
+from kube32_sim.storage.objects import Event, HeartbeatRevision, StoredObject
 
 _WHOLE = (1 << 63) - 1
 
@@ -47,7 +47,7 @@ class Ledger:
         """What there is to do for events that were written and others that were forgotten; nothing is another yet."""
         made = Entries(list(written), [], self.rows, self.total)
         for event in written:
-            if isinstance(event.stored, Beaten):
+            if isinstance(event.stored, HeartbeatRevision):
                 self._lean(made, event.stored.base, 1)
         for event in forgotten:
             if event.previous is not None:
@@ -81,7 +81,7 @@ class Ledger:
                 made.bases[revision] = base._replace(alone=True)
                 return
             made.gone.append(revision)
-            if not isinstance(stored, Beaten):
+            if not isinstance(stored, HeartbeatRevision):
                 return
             stored = stored.base
             self._lean(made, stored, -1)

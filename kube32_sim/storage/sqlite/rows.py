@@ -6,7 +6,7 @@ the key, the time, and then by kind
     A, M    uid, labels, {selectable field: value}, uids of owners, whether it is being deleted, where metadata end;
             raw is the object
     D       nothing: the last state is the one before, under this revision
-    H       a heartbeat (`Beaten`): revision of the base, new text, field, text in the base, how often it is there
+    H       a heartbeat (`HeartbeatRevision`): revision of the base, new text, field, text in the base, how often it is there
 
 Nothing is decoded at a start that is not needed to find objects.
 """
@@ -19,14 +19,14 @@ from zlib import crc32
 import orjson
 
 from kube32_sim.storage.interface import Storage
-from kube32_sim.storage.objects import Beaten, Event
+from kube32_sim.storage.objects import Event, HeartbeatRevision
 
 Row = tuple[int, bytes, bytes, int]
 _KINDS = {"ADDED": "A", "MODIFIED": "M", "DELETED": "D"}
 _MASK = 0xFFFFFFFF
 
 
-class Damaged(Exception):
+class CorruptRecordError(Exception):
     """What is read is not what was written; the message says what."""
 
 
@@ -42,7 +42,7 @@ def storage_of(place: str) -> Storage:
 def sealed(revision: int, about: bytes, raw: bytes) -> int:
     """A checksum of a row; raises Damaged for what is no row."""
     if type(about) is not bytes or type(raw) is not bytes:
-        raise Damaged("there is text where there should be bytes")
+        raise CorruptRecordError("there is text where there should be bytes")
     return crc32(raw, crc32(about, revision & _MASK))
 
 
@@ -50,7 +50,7 @@ def row_of(event: Event) -> Row:
     stored, raw = event.stored, b""
     kind, more = _KINDS[event.type], tuple[Any, ...]()
     if kind != "D":
-        if isinstance(stored, Beaten):
+        if isinstance(stored, HeartbeatRevision):
             told = stored.told
             kind, more = "H", (stored.base.revision, stored.text, told.field, told.text, told.times)
         else:
@@ -62,6 +62,6 @@ def row_of(event: Event) -> Row:
 def read(revision: int, about: bytes, raw: bytes, crc: int) -> list[Any]:
     """What a row is about; raises Damaged."""
     if sealed(revision, about, raw) != crc:
-        raise Damaged(f"the row of revision {revision} is damaged")
+        raise CorruptRecordError(f"the row of revision {revision} is damaged")
     found: list[Any] = orjson.loads(about)
     return found

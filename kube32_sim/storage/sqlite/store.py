@@ -18,14 +18,31 @@ from sortedcontainers import SortedDict
 from kube32_sim.api.resources import ResourceTable
 from kube32_sim.clock import Clock, VirtualClock, rfc3339
 from kube32_sim.storage.collector import without_collector
-from kube32_sim.storage.interface import Change, Compacted, JsonObject, Storage, Store, StoreError, Unavailable, Updater
+from kube32_sim.storage.interface import (
+    Change,
+    CompactedError,
+    JsonObject,
+    Storage,
+    Store,
+    StoreError,
+    StoreUnavailableError,
+    Updater,
+)
 from kube32_sim.storage.listeners import Listener, Listeners
-from kube32_sim.storage.memory import Bucket, MemoryPulse, MemoryStore
-from kube32_sim.storage.objects import Beaten, Event, EventType, Facts, Heartbeat, Ready, StoredObject
-from kube32_sim.storage.sqlite.file import Moved, StoreFile, damaged
+from kube32_sim.storage.memory import Bucket, MemoryHeartbeatWriter, MemoryStore
+from kube32_sim.storage.objects import (
+    EncodedObject,
+    Event,
+    EventType,
+    Facts,
+    Heartbeat,
+    HeartbeatRevision,
+    StoredObject,
+)
+from kube32_sim.storage.sqlite.file import FileMovedError, StoreFile, damaged
 from kube32_sim.storage.sqlite.journal import Journal
 from kube32_sim.storage.sqlite.ledger import Ledger
-from kube32_sim.storage.sqlite.rows import Damaged, place_of, read, storage_of
+from kube32_sim.storage.sqlite.rows import CorruptRecordError, place_of, read, storage_of
 
 log = logging.getLogger(__name__)
 
@@ -37,7 +54,7 @@ MOST_UNDONE = 1000
 _OPPOSITE: dict[EventType, EventType] = {"ADDED": "DELETED", "MODIFIED": "MODIFIED", "DELETED": "ADDED"}
 
 
-class SqlitePulse(MemoryPulse):
+class SqliteHeartbeatWriter(MemoryHeartbeatWriter):
     """Over, where nothing can be written now: an ordinary write is told why."""
 
     __slots__ = ()
@@ -46,7 +63,7 @@ class SqlitePulse(MemoryPulse):
     def beat(self, text: str) -> bool:
         try:
             self._store.journal.admit()
-        except Unavailable:
+        except StoreUnavailableError:
             return False
         return super().beat(text)
 
@@ -85,9 +102,11 @@ class SqliteStore(MemoryStore):
     def trouble(self) -> str:
         return self.journal.failing
 
-    async def kept(self, revision: int) -> None:
+    async def wait_until_durable(self, revision: int) -> None:
         if self.was_undone(revision):
-            raise Unavailable(self.journal.failing or "the store could not be written, and what was written is undone")
+            raise StoreUnavailableError(
+                self.journal.failing or "the store could not be written, and what was written is undone"
+            )
         if revision > self.journal.durable:
             await self.journal.flushed(revision)
 
@@ -101,8 +120,8 @@ class SqliteStore(MemoryStore):
             await self.journal.flushed()
         return value
 
-    def together(self) -> AbstractContextManager[None]:
-        return self.journal.together()
+    def atomic(self) -> AbstractContextManager[None]:
+        return self.journal.atomic()
 
     async def keep_time(self, now: float) -> None:
         await self.journal.flushed()
@@ -123,7 +142,7 @@ class SqliteStore(MemoryStore):
     def _refuse_undone(self, revision: int) -> None:
         """Nobody who knows such a revision knows what has been."""
         if self.was_undone(revision):
-            raise Compacted(revision, self.durable)
+            raise CompactedError(revision, self.durable)
 
     def compact(self, revision: int) -> None:
         undone = (before.start - 1 for before in self._undone_ranges if revision in before)
@@ -136,7 +155,7 @@ class SqliteStore(MemoryStore):
         self.journal.admit()
         return await super().create(storage, key, obj)
 
-    async def create_ready(self, storage: Storage, key: str, known: Ready) -> Change:
+    async def create_ready(self, storage: Storage, key: str, known: EncodedObject) -> Change:
         self.journal.admit()
         return await super().create_ready(storage, key, known)
 
@@ -148,11 +167,11 @@ class SqliteStore(MemoryStore):
         self.journal.admit()
         return await super().delete(storage, key, check)
 
-    def pulse(self, storage: Storage, key: str, revision: int, heartbeat: Heartbeat) -> MemoryPulse | None:
+    def pulse(self, storage: Storage, key: str, revision: int, heartbeat: Heartbeat) -> MemoryHeartbeatWriter | None:
         if super().pulse(storage, key, revision, heartbeat) is None:
             return None
         bucket = self.bucket(storage)
-        return SqlitePulse(self, bucket, bucket.objects[key], heartbeat)
+        return SqliteHeartbeatWriter(self, bucket, bucket.objects[key], heartbeat)
 
     def renew(self, bucket: Bucket, stored: StoredObject, previous: StoredObject, text: str) -> Event:
         event = super().renew(bucket, stored, previous, text)
@@ -242,7 +261,7 @@ def _load(store: SqliteStore, table: ResourceTable, file: StoreFile, ledger: Led
         file.stage((), (), ())
         file.stage_state(state)
         file.commit()
-    except (sqlite3.Error, Moved) as error:
+    except (sqlite3.Error, FileMovedError) as error:
         file.close()
         raise StoreError(f"--store: {file.path} cannot be written: {error}; make room, or name another file") from error
     return state
@@ -255,9 +274,9 @@ def _read(store: SqliteStore, table: ResourceTable, file: StoreFile, ledger: Led
             _Loading(store, table, ledger, state).read(file)
             store._private = file.private()
             if len(store._private) != state["private"]:
-                raise Damaged("something is missing of what is kept besides objects")
+                raise CorruptRecordError("something is missing of what is kept besides objects")
             return state
-    except (Damaged, sqlite3.Error, orjson.JSONDecodeError, UnicodeDecodeError) as error:
+    except (CorruptRecordError, sqlite3.Error, orjson.JSONDecodeError, UnicodeDecodeError) as error:
         file.close()
         raise StoreError(damaged(file.path, str(error))) from error
 
@@ -296,7 +315,7 @@ class _Loading:
             self._take(revision, raw, read(revision, about, raw, crc))
         ledger = self._ledger
         if (ledger.rows, ledger.total) != (state["rows"], state["total"]):
-            raise Damaged(f"there are {ledger.rows} rows where there should be {state['rows']}")
+            raise CorruptRecordError(f"there are {ledger.rows} rows where there should be {state['rows']}")
         for place, oldest in state["oldest"].items():
             bucket = self._place(place).bucket
             bucket.oldest = max(bucket.oldest, oldest)
@@ -314,7 +333,7 @@ class _Loading:
         self._ledger.found(revision)
         if kind == "D":
             if previous is None:
-                raise Damaged(f"the row before revision {revision} is missing")
+                raise CorruptRecordError(f"the row before revision {revision} is missing")
             stored = previous.at_revision(revision)
             del place.present[key]
         else:
@@ -325,7 +344,7 @@ class _Loading:
 
     def _remember(self, bucket: Bucket, event: Event) -> None:
         if (event.type == "ADDED") != (event.previous is None):
-            raise Damaged(f"the row before revision {event.revision} is missing")
+            raise CorruptRecordError(f"the row before revision {event.revision} is missing")
         bucket.events.append(event)
         self._store._log.append(event)
         self._store._log_bytes += event.weight
@@ -346,7 +365,7 @@ class _Loading:
         base, text, field, told, times = more
         found = self._states.get(base)
         if found is None:
-            raise Damaged(f"the row of revision {base} is missing")
+            raise CorruptRecordError(f"the row of revision {base} is missing")
         self._ledger.leans(found)
         return found.beaten(revision, Heartbeat(field, told, times), text)
 
@@ -380,9 +399,9 @@ def _inverse_event(event: Event, current: StoredObject | None) -> Event:
         before = current or event.stored
         return Event("DELETED", before.at_revision(event.revision), before, event.time)
     heartbeat = ""
-    if event.heartbeat and isinstance(event.stored, Beaten):
+    if event.heartbeat and isinstance(event.stored, HeartbeatRevision):
         previous = event.previous
-        heartbeat = previous.text if isinstance(previous, Beaten) else event.stored.told.text
+        heartbeat = previous.text if isinstance(previous, HeartbeatRevision) else event.stored.told.text
     return Event(_OPPOSITE[event.type], event.previous, current, event.time, heartbeat)
 
 

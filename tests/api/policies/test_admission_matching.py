@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.dynamic_admission.matching import Equivalents, Matching, of_policy, of_webhook
+from kube32_sim.api.dynamic_admission.matching import Equivalents, RequestMatcher, of_policy, of_webhook
 from kube32_sim.api.dynamic_admission.request import AdmissionRequest
 from kube32_sim.api.errors import ApiError
 
@@ -54,12 +54,12 @@ def rule(*resources: str, **more: Any) -> JsonObject:
     return made | more
 
 
-def policy(*rules: JsonObject, **more: Any) -> Matching:
+def policy(*rules: JsonObject, **more: Any) -> RequestMatcher:
     defaults = {"matchPolicy": "Equivalent", "namespaceSelector": {}, "objectSelector": {}}
     return of_policy({**defaults, "resourceRules": list(rules), **more})
 
 
-def matched(matching: Matching, asked: AdmissionRequest) -> str:
+def matched(matching: RequestMatcher, asked: AdmissionRequest) -> str:
     row = matching.row(asked, EQUIVALENTS, asked.cluster)
     return "" if row is None else f"{row.group}/{row.version}/{row.plural}"
 

@@ -7,7 +7,7 @@ import pytest
 from kube32_sim.api.authorization import Attributes
 from kube32_sim.api.builtin import builtin_table
 from kube32_sim.api.rbac.bootstrap import bootstrap_objects
-from kube32_sim.api.rbac.policy import Policy
+from kube32_sim.api.rbac.policy import RbacAuthorizer
 from kube32_sim.api.users import ADMIN, ANONYMOUS, User
 from kube32_sim.api.validation import config_rbac
 from tests.support.rbac import binding
@@ -16,9 +16,9 @@ OBJECTS = {(made.plural, made.namespace, made.obj["metadata"]["name"]): made.obj
 
 
 @pytest.fixture(scope="module")
-def policy() -> Policy:
+def policy() -> RbacAuthorizer:
     """Of them, with ann bound to view, bob to edit and cat to admin in namespace ns."""
-    made = Policy()
+    made = RbacAuthorizer()
     for (plural, namespace, name), obj in OBJECTS.items():
         if plural.endswith("roles"):
             made.put_role(namespace, name, obj["rules"])
@@ -96,7 +96,7 @@ def test_resources_are_such_as_the_server_has(group: str) -> None:
         (User("cat"), Attributes("update", resource="pods", subresource="status", namespace="ns"), False),
     ],
 )
-def test_who_may_do_what(policy: Policy, user: User, asked: Attributes, allowed: bool) -> None:
+def test_who_may_do_what(policy: RbacAuthorizer, user: User, asked: Attributes, allowed: bool) -> None:
     assert policy.decide(user, asked).allowed is allowed
 
 

@@ -11,7 +11,7 @@ from kube32_sim.api.errors import ApiError
 from kube32_sim.api.rbac.aggregation import aggregated
 from kube32_sim.api.rbac.covering import described, uncovered
 from kube32_sim.api.rbac.escalation import check_binding, check_role
-from kube32_sim.api.rbac.policy import Policy
+from kube32_sim.api.rbac.policy import RbacAuthorizer
 from kube32_sim.api.users import ADMIN, User
 from tests.support.rbac import binding, rule
 
@@ -76,7 +76,7 @@ class Asking(NamedTuple):
 
 
 def asking(*rules: JsonObject, **fields: Any) -> Asking:
-    policy = Policy()
+    policy = RbacAuthorizer()
     policy.put_role("", "own", rules)
     policy.put_binding("", "own", binding("own", "own", "User:ann"))
     policy.put_role("ns", "reader", [rule("get", "secrets")])

@@ -15,7 +15,7 @@ from kube32_sim.api.authorization import (
     refusal_text,
 )
 from kube32_sim.api.rbac.grants import WIDEST, Grants
-from kube32_sim.api.rbac.policy import MOST_USERS, Policy
+from kube32_sim.api.rbac.policy import MOST_USERS, RbacAuthorizer
 from kube32_sim.api.users import ADMIN, ANONYMOUS, User
 from tests.support.rbac import binding, rule
 
@@ -24,9 +24,9 @@ ANN = User("ann", "", ("devs", "system:authenticated"))
 ROBOT = User("system:serviceaccount:ns:robot", "", ("system:serviceaccounts",))
 
 
-def policy_of(*rules: JsonObject, to: str = "User:ann", namespace: str = "") -> Policy:
+def policy_of(*rules: JsonObject, to: str = "User:ann", namespace: str = "") -> RbacAuthorizer:
     """One role, bound to one subject."""
-    policy = Policy()
+    policy = RbacAuthorizer()
     policy.put_role("", "r", rules)
     policy.put_binding(namespace, "b", binding("b", "r", to))
     return policy
@@ -96,7 +96,7 @@ def test_who_is_nobody_in_a_binding(to: str, namespace: str) -> None:
 
 
 def test_a_role_that_is_missing_is_told() -> None:
-    policy = Policy()
+    policy = RbacAuthorizer()
     for name in ("one", "two"):
         policy.put_binding("", name, binding(name, "gone", "User:ann"))
     assert policy.decide(ANN, READ).reason == 'RBAC: clusterrole.rbac.authorization.k8s.io "gone" not found'
