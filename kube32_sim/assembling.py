@@ -11,6 +11,7 @@ from kube32_controllers.scheduler import Scheduler
 
 from kube32_sim.api.admission import AdmissionConfig
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.options import DeleteOptions
 from kube32_sim.api.own import GROUP
 from kube32_sim.client import CLOCKS, FORKS
@@ -27,7 +28,6 @@ from kube32_sim.registry.journal import Journal
 from kube32_sim.registry.registry import Registry
 from kube32_sim.server.call import RequestContext
 from kube32_sim.server.inflight import Work
-from kube32_sim.storage.interface import JsonObject
 
 if TYPE_CHECKING:
     from kube32_sim.branches import Fork

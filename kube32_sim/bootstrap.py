@@ -16,6 +16,7 @@ from contextlib import suppress
 from functools import partial
 
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.rbac.bootstrap import bootstrap_objects
 from kube32_sim.api.rbac.policy import GROUP as RBAC_GROUP
 from kube32_sim.bootstrap_objects import (
@@ -27,7 +28,7 @@ from kube32_sim.bootstrap_objects import (
     own_slice,
     priority_levels,
 )
-from kube32_sim.client import NAMESPACES, SERVICES, JsonObject, Resource
+from kube32_sim.client import NAMESPACES, SERVICES, Resource
 from kube32_sim.ids import Ids
 from kube32_sim.local_client import LocalClient
 from kube32_sim.registry.asked import WriteRequest

@@ -6,7 +6,7 @@ import ipaddress
 from collections.abc import Iterator
 
 from kube32_sim.api.endpoint_slices import SERVICE_LABEL
-from kube32_sim.client import JsonObject
+from kube32_sim.api.jsontypes import JsonObject
 
 NAME = "kubernetes"
 _PRIORITIES = {

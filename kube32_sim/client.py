@@ -11,11 +11,10 @@ from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from typing import Any, Protocol
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.own import GROUP, VERSION
 from kube32_sim.storage.interface import HeartbeatWriter
 from kube32_sim.storage.objects import Heartbeat
-
-JsonObject = dict[str, Any]
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,12 +11,10 @@ import tempfile
 import threading
 from concurrent.futures import Future
 from dataclasses import dataclass, field
-from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.clock import RealClock, parse_time
 from kube32_sim.options import CommandError
-
-JsonObject = dict[str, Any]
 
 
 class ExecPluginError(CommandError):

@@ -21,9 +21,10 @@ import aiohttp
 import orjson
 
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.own import GROUP
 from kube32_sim.api.own import VERSION as VERSION_OF_OWN
-from kube32_sim.client import PATCHES, JsonObject, ListResult, Resource, UnreachableError, WatchEvent
+from kube32_sim.client import PATCHES, ListResult, Resource, UnreachableError, WatchEvent
 from kube32_sim.exec_credentials import Credential, ExecPluginError, load_client_certificate
 from kube32_sim.kubeconfig import Access
 from kube32_sim.storage.interface import HeartbeatWriter

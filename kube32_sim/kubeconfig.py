@@ -17,11 +17,11 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import unquote
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.exec_credentials import ExecPlugin
 from kube32_sim.options import KUBECONFIG, CommandError, OptionError
 from kube32_sim.special_files import kind_of
 
-JsonObject = dict[str, Any]
 NAME = "kube32-sim"
 KUBECTL_CONFIG = Path("~/.kube/config")
 

@@ -16,11 +16,12 @@ import orjson
 from kube32_sim.api import bodies, conversion, decode, errors, reviews, strictness
 from kube32_sim.api.customs.decoding import decode_custom
 from kube32_sim.api.field_selectors import select_fields
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.options import delete_options, parse_resource_version
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.api.selectors import parse_labels
 from kube32_sim.api.users import ADMIN, User
-from kube32_sim.client import PATCHES, JsonObject, ListResult, Resource, WatchEvent
+from kube32_sim.client import PATCHES, ListResult, Resource, WatchEvent
 from kube32_sim.registry import subresources
 from kube32_sim.registry.admitted_pulse import AdmittedHeartbeatWriter
 from kube32_sim.registry.asked import WriteRequest, WriteResult

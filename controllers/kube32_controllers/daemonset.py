@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from kube32_controllers.pod_control import (
     BURST,
@@ -28,12 +27,11 @@ from kube32_controllers.pod_control import (
     told_delete,
 )
 from kube32_controllers.pod_control import int_or_percent as scaled
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.pod_state import finished, ready, terminating
 from kube32_sim.causes import Cause, Ref, ref
 from kube32_sim.client import DAEMONSETS, NODES, PODS, Resource
 from kube32_sim.runtime.actions import Action, Controller, Emit, Lister, Patch, ReconcileResult, reference
-
-JsonObject = dict[str, Any]
 
 COMPONENT = "daemonset-controller"
 HASH_LABEL = "controller-revision-hash"

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
-from typing import Any
 
 from kube32_controllers.deployment_status import (
     REPLICA_FAILURE,
@@ -38,6 +37,7 @@ from kube32_controllers.pod_control import (
     template_hash,
     terminating_namespace,
 )
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.pod_state import finished, ready, terminating
 from kube32_sim.api.rollouts import REVISION, ROLLED_OUT
 from kube32_sim.causes import Cause, ref
@@ -53,8 +53,6 @@ from kube32_sim.runtime.actions import (
     ReconcileResult,
     reference,
 )
-
-JsonObject = dict[str, Any]
 
 COMPONENT = "deployment-controller"
 HASH_LABEL = "pod-template-hash"

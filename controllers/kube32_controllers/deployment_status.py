@@ -8,13 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from kube32_controllers.pod_control import available, int_or_percent
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.pod_state import ready
 from kube32_sim.clock import parse_time, rfc3339
-
-JsonObject = dict[str, Any]
 
 REPLICA_FAILURE = "ReplicaFailure"
 """Condition: pods are missing since the API refuses them."""

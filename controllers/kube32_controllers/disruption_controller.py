@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from kube32_controllers.pod_control import int_or_percent
 from kube32_sim.api.errors import qualified
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.pod_state import ready, terminating
 from kube32_sim.api.resources import ResourceTable
 from kube32_sim.api.scale import scale_of
@@ -19,8 +20,6 @@ from kube32_sim.api.selectors import label_selector
 from kube32_sim.client import DEPLOYMENTS, PODS, Resource
 from kube32_sim.clock import parse_time, rfc3339
 from kube32_sim.runtime.actions import Controller, Emit, Lister, ReconcileResult, Update, reference
-
-JsonObject = dict[str, Any]
 
 COMPONENT = "controllermanager"
 BUDGETS = Resource("policy", "v1", "poddisruptionbudgets")

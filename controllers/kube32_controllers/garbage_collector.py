@@ -20,14 +20,13 @@ from typing import Any, Protocol
 
 from kube32_controllers.pod_control import BURST
 from kube32_controllers.source import AllTypes
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.causes import Cause, Ref
 from kube32_sim.client import Resource
 from kube32_sim.runtime.actions import Action, Delete, Emit, Lister, Patch, ReconcileResult, SweepingLoop, reference
 from kube32_sim.runtime.view import Store
 from kube32_sim.storage.interface import Stored
-
-JsonObject = dict[str, Any]
 
 COMPONENT = "garbage-collector-controller"
 FOREGROUND, ORPHAN = "foregroundDeletion", "orphan"

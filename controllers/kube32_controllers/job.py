@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
-from typing import Any
 
 from kube32_controllers.job_backoff import WHOLE_JOB, resting
 from kube32_controllers.job_indexes import Indexes, indexes_of
@@ -46,13 +45,13 @@ from kube32_controllers.pod_control import (
     terminating_namespace,
     told_delete,
 )
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.pod_state import ready
 from kube32_sim.causes import Cause, ref
 from kube32_sim.client import JOBS, PODS, Resource
 from kube32_sim.clock import parse_time, rfc3339
 from kube32_sim.runtime.actions import Action, Controller, Delete, Emit, Lister, Patch, ReconcileResult, reference
 
-JsonObject = dict[str, Any]
 Outcome = tuple[str, str]
 """(reason, message) of a condition."""
 

@@ -8,14 +8,12 @@ often, or whose failures a policy ignores, must not keep everybody busy.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Any
 
 from kube32_controllers.job_pods import index_of
 from kube32_controllers.job_policies import per_index
 from kube32_controllers.pod_control import created
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.clock import parse_time
-
-JsonObject = dict[str, Any]
 
 AT_ONCE = 6
 """Failures in a row that are replaced without a wait."""

@@ -9,16 +9,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import islice
-from typing import Any
 
 from kube32_controllers.job_indexes import Indexes
 from kube32_controllers.pod_control import BURST, delete_pod, newest_first, pod_from_template, told_delete
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.pod_state import active, finished, ready, terminating
 from kube32_sim.causes import Cause
 from kube32_sim.client import PODS
 from kube32_sim.runtime.actions import Action, Patch
-
-JsonObject = dict[str, Any]
 
 COMPONENT = "job-controller"
 TRACKING = "batch.kubernetes.io/job-tracking"

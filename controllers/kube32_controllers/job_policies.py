@@ -5,13 +5,11 @@ successes are enough (successPolicy).  Pure; the messages are Kubernetes'.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Any
 
 from kube32_controllers.job_indexes import NONE, Indexes, indexes_of, parse_indexes
 from kube32_controllers.job_pods import index_of, indexed, tracked
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.pod_state import terminating
-
-JsonObject = dict[str, Any]
 
 FAILURES = "batch.kubernetes.io/job-index-failure-count"
 """Annotation of a pod: how often its index had failed before it."""

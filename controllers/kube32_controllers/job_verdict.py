@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from kube32_controllers.job_indexes import NONE, Indexes, format_indexes, indexes_of, parse_indexes
 from kube32_controllers.job_pods import JobPods, completions, index_of, indexed
 from kube32_controllers.job_policies import enough_by_policy, failed_indexes, failing_rule, matched_rule
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.clock import parse_time
-
-JsonObject = dict[str, Any]
 
 REACHED = ("CompletionsReached", "Reached expected number of succeeded pods")
 BACKOFF = ("BackoffLimitExceeded", "Job has reached the specified backoff limit")

@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import replace
-from typing import Any
 
 from kube32_controllers.kestrel_nodes import NodeInfo, TopologyDomains, read_node
 from kube32_controllers.kestrel_pods import KestrelRecord, read_pod, told
 from kube32_controllers.scheduler_cache import NODES, PODS, Decision, Event, SchedulerCache, StoredObject, key_of
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.pod_state import finished
 from kube32_sim.kestrel.affinity import Barrier, barrier
 from kube32_sim.kestrel.bindings import Bindings, Pod, eviction_order
@@ -23,8 +23,6 @@ from kube32_sim.kestrel.models import NODE, ZONE, Node, PodSpec, Request
 from kube32_sim.kestrel.preemption import Preemption
 from kube32_sim.kestrel.profiles import KESTREL
 from kube32_sim.translation.kubernetes import age
-
-JsonObject = dict[str, Any]
 
 
 class KestrelCache(SchedulerCache):

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
-from typing import Any
 
 from kube32_controllers.kestrel_pods import KestrelRecord
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.node_state import reports_free
 from kube32_sim.kestrel.models import NODE, ZONE, Node, PodSpec
 from kube32_sim.translation.kubernetes import kestrel_node
 from kube32_sim.translation.terms import HOSTNAME_LABEL, ZONE_LABEL
-
-JsonObject = dict[str, Any]
 
 
 @dataclass(frozen=True, slots=True)

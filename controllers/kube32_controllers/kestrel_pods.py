@@ -4,18 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import Any
 
 from kube32_controllers.scheduler_cache import PodRecord, key_of, scheduled_condition, waits_for_node
 from kube32_sim.api import quantity
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.pod_state import is_unsettled, terminating
 from kube32_sim.api.requests import declared, pod_totals
 from kube32_sim.kestrel.models import PodSpec
 from kube32_sim.translation.beyond import Problem
 from kube32_sim.translation.kubernetes import problems_of_new, translation
 from kube32_sim.translation.terms import NAMESPACE, ReadTerm, labels_of
-
-JsonObject = dict[str, Any]
 
 KIB = 1024
 HIGHEST = 2**31

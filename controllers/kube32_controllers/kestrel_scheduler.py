@@ -7,19 +7,17 @@ create request already.  The loop then has its victims deleted, and binds it whe
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
 
 from kube32_controllers.kestrel_cache import KestrelCache
 from kube32_controllers.kestrel_pods import KestrelRecord, read_pod
 from kube32_controllers.pod_conditions import disruption_target, with_condition
 from kube32_controllers.scheduler import COMPONENT, Scheduler, failed_event, refuse_actions, unschedulable
 from kube32_controllers.scheduler_cache import Decision, PodRecord
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.pod_state import finished, terminating
 from kube32_sim.causes import Cause, ref
 from kube32_sim.client import PODS
 from kube32_sim.runtime.actions import Action, Delete, Emit, Lister, Update, reference
-
-JsonObject = dict[str, Any]
 
 PREEMPTING = f"{COMPONENT}: preempting to accommodate a higher priority pod"
 

@@ -8,17 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from kube32_controllers.source import AllTypes
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.causes import Cause, ref
 from kube32_sim.client import NAMESPACES, Resource
 from kube32_sim.clock import rfc3339
 from kube32_sim.runtime.actions import Action, Delete, Lister, Patch, ReconcileResult, SweepingLoop, Update
 from kube32_sim.runtime.view import Event, Store
-
-JsonObject = dict[str, Any]
 
 COMPONENT = "namespace-controller"
 FINALIZER = "kubernetes"

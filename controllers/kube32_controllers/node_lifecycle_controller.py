@@ -26,12 +26,11 @@ from kube32_controllers.taint_eviction import (
     lose_readiness,
     regain_readiness,
 )
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.causes import Cause, ref
 from kube32_sim.client import LEASES, NODES, PODS, Resource
 from kube32_sim.clock import parse_time, rfc3339
 from kube32_sim.runtime.actions import Action, Controller, Emit, Lister, Patch, ReconcileResult, Update, reference
-
-JsonObject = dict[str, Any]
 
 LEASE_NAMESPACE = "kube-node-lease"
 LEASE_SECONDS = 15.0

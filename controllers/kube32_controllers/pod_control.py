@@ -8,18 +8,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
 from itertools import islice
-from typing import Any
 
 import orjson
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.pod_state import ready_condition, terminating
 from kube32_sim.causes import Cause, Ref
 from kube32_sim.client import NAMESPACES, PODS, Resource
 from kube32_sim.clock import parse_time
 from kube32_sim.ids import ALPHABET
 from kube32_sim.runtime.actions import Create, Delete, Emit, Lister, ReconcileResult
-
-JsonObject = dict[str, Any]
 
 BURST = 500
 """Pods that one plan creates, and deletes, at most (kube-controller-manager's burst replicas).

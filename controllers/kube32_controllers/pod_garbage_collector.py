@@ -10,17 +10,15 @@ The rules and figures are those of Kubernetes' podgc controller.  Keys: `node/NA
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Any
 
 from kube32_controllers.pod_conditions import disruption_target, with_condition
 from kube32_controllers.pod_control import created
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.pod_state import finished, terminating
 from kube32_sim.causes import Cause, Ref
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.clock import rfc3339
 from kube32_sim.runtime.actions import Action, Controller, Delete, Lister, Patch, ReconcileResult
-
-JsonObject = dict[str, Any]
 
 COMPONENT = "pod-garbage-collector"
 CHECK_PERIOD = 20.0

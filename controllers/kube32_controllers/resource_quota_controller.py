@@ -11,12 +11,12 @@ from typing import Any
 
 from kube32_controllers.source import AllTypes
 from kube32_sim.api.admission.usage import counted_in, hard_limits, share, total
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.resources import ResourceTable
 from kube32_sim.client import Resource
 from kube32_sim.runtime.actions import Lister, ReconcileResult, SweepingLoop, Update
 from kube32_sim.runtime.view import Store
 
-JsonObject = dict[str, Any]
 Storage = tuple[str, str]
 
 QUOTAS = Resource("", "v1", "resourcequotas")

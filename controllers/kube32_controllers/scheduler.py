@@ -14,6 +14,7 @@ from typing import Any, Protocol
 from kube32_controllers.pod_conditions import with_condition
 from kube32_controllers.scheduler_cache import Decision, PodRecord, SchedulerCache, scheduled_condition, waits_for_node
 from kube32_controllers.scheduler_figures import pod_request
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.causes import Cause, Placement, placed
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.clock import rfc3339
@@ -28,8 +29,6 @@ from kube32_sim.runtime.actions import (
     Update,
     reference,
 )
-
-JsonObject = dict[str, Any]
 
 COMPONENT = "default-scheduler"
 EAGER_TRIES, PATIENT_PERIOD = 30, 10.0

@@ -12,6 +12,7 @@ from itertools import count
 from typing import Any, Protocol
 
 from kube32_controllers.scheduler_figures import node_resources, pod_request
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.node_state import reports_free
 from kube32_sim.api.pod_state import SCHEDULER_NAMES, finished, is_unsettled
 from kube32_sim.causes import Placement
@@ -20,8 +21,6 @@ from kube32_sim.kestrel.filters import evaluate, no_fit
 from kube32_sim.kestrel.models import Node, Request
 from kube32_sim.kestrel.nodes import NodeTable
 from kube32_sim.kestrel.profiles import KUBE32
-
-JsonObject = dict[str, Any]
 
 NODES, PODS = ("", "nodes"), ("", "pods")
 

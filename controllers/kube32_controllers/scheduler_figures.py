@@ -14,11 +14,10 @@ from typing import Any
 import orjson
 
 from kube32_sim.api import quantity
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.requests import declared, pod_totals
 from kube32_sim.kestrel.models import Amounts, Check, Node, Request
 from kube32_sim.kestrel.profiles import KUBE32
-
-JsonObject = dict[str, Any]
 
 PSRAM = "esp32.io/psram"
 ALIASES = {"esp.io/psram": PSRAM}

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.client import NAMESPACES, Resource
 from kube32_sim.runtime.actions import Controller, Create, Lister, ReconcileResult
-
-JsonObject = dict[str, Any]
 
 SERVICE_ACCOUNTS = Resource("", "v1", "serviceaccounts")
 DEFAULT = "default"

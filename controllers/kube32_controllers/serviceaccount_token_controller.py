@@ -7,14 +7,12 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Iterable
-from typing import Any
 
 from kube32_controllers.serviceaccount_controller import SERVICE_ACCOUNTS
 from kube32_sim.api.account_tokens import OF_THIS_PROCESS, SigningKey, legacy_claims, signed
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.client import Resource
 from kube32_sim.runtime.actions import Controller, Delete, Lister, Patch, ReconcileResult
-
-JsonObject = dict[str, Any]
 
 SECRETS = Resource("", "v1", "secrets")
 TYPE = "kubernetes.io/service-account-token"

@@ -10,16 +10,14 @@ Only the taint `node.kubernetes.io/unreachable:NoExecute` evicts.
 from __future__ import annotations
 
 from math import inf
-from typing import Any
 
 from kube32_controllers.pod_conditions import disruption_target, with_condition
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.pod_state import finished, ready_condition, terminating
 from kube32_sim.causes import Cause, Ref
 from kube32_sim.client import PODS
 from kube32_sim.clock import parse_time, rfc3339
 from kube32_sim.runtime.actions import Action, Delete, Emit, Update, reference
-
-JsonObject = dict[str, Any]
 
 UNREACHABLE = "node.kubernetes.io/unreachable"
 NO_SCHEDULE, NO_EXECUTE = "NoSchedule", "NoExecute"

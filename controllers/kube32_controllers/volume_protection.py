@@ -12,13 +12,11 @@ The rules are those of Kubernetes' protection controllers.  Keys: `claim/NAMESPA
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.pod_state import terminating
 from kube32_sim.client import PODS, Resource
 from kube32_sim.runtime.actions import Controller, Lister, Patch, ReconcileResult
-
-JsonObject = dict[str, Any]
 
 CLAIMS = Resource("", "v1", "persistentvolumeclaims")
 VOLUMES = Resource("", "v1", "persistentvolumes")

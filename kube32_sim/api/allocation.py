@@ -12,12 +12,10 @@ import ipaddress
 from collections import Counter
 from collections.abc import Callable, Container, Iterable, Iterator
 from itertools import chain
-from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.addresses import Network, parse_ip, sloppy_cidr
 from kube32_sim.ids import Ids
-
-JsonObject = dict[str, Any]
 
 SERVICE_RANGE = "10.96.0.0/16"
 NODE_PORTS = (30000, 32767)

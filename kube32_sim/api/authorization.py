@@ -6,12 +6,11 @@ Who decides is a chain of the modes that `--authorization-mode` names; the decis
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Any, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
 from kube32_sim.api.errors import aggregate, go_value
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.users import User
-
-JsonObject = dict[str, Any]
 
 MASTERS = "system:masters"
 """The group whose members may do everything, whatever the mode."""

@@ -16,10 +16,9 @@ from kube32_sim.api.customs.decoding import decode_custom
 from kube32_sim.api.decode import DecodeError, InexactNumberError, cannot_be_handled, decode_value
 from kube32_sim.api.decode.diagnose import describe
 from kube32_sim.api.errors import ApiError, bad_request
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.patching import Patcher
 from kube32_sim.api.resources import ResourceType, Subresource
-
-JsonObject = dict[str, Any]
 
 __all__ = ["Patcher", "decode_body", "decode_plain", "expected", "patcher"]
 

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any
 
-JsonObject = dict[str, Any]
+from kube32_sim.api.jsontypes import JsonObject
 
 OLD_STORAGE_CLASS = "volume.beta.kubernetes.io/storage-class"
 OLD_INGRESS_CLASS = "kubernetes.io/ingress.class"

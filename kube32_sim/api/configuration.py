@@ -8,9 +8,8 @@ from kube32_sim.api import errors, jsontext, strictness
 from kube32_sim.api.confidential import is_confidential, without_values
 from kube32_sim.api.customs.decoding import decode_custom
 from kube32_sim.api.decode import DecodeError, cannot_be_handled, decode_value
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.resources import ResourceType
-
-JsonObject = dict[str, Any]
 
 
 def _read(data: bytes) -> tuple[Any, list[str]]:

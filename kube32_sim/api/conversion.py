@@ -8,12 +8,11 @@ answer objects in their JSON form and never change what they are given; parts ma
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any
 
 from kube32_sim.api.hpa_conversion import hpa_v1_to_v2, hpa_v2_to_v1
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.resources import ResourceType
 
-JsonObject = dict[str, Any]
 Conversion = Callable[[JsonObject], JsonObject]
 
 _EVENT_NAMES = {

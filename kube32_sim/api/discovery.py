@@ -11,18 +11,17 @@ import base64
 import hashlib
 import platform
 from collections.abc import Collection, Iterable
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import orjson
 
 from kube32_sim.api.builtin import GROUP_ORDER
 from kube32_sim.api.errors import method_not_allowed, path_not_found
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.media import Accepted
 from kube32_sim.api.paths import RequestInfo
 from kube32_sim.api.resources import ResourceTable, ResourceType, Subresource, version_rank
 from kube32_sim.version import GIT_VERSION
-
-JsonObject = dict[str, Any]
 
 READ = ("get", "list", "watch")
 

@@ -10,7 +10,6 @@ import zlib
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Any
 
 from kube32_sim.api.endpoints import (
     Entry,
@@ -22,9 +21,8 @@ from kube32_sim.api.endpoints import (
     port_object,
     with_headless,
 )
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.ids import ALPHABET
-
-JsonObject = dict[str, Any]
 
 MOST = 100
 """Endpoints in one EndpointSlice."""

@@ -14,12 +14,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from operator import attrgetter
-from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.pod_state import ready, terminating
 from kube32_sim.api.validation.addresses import parse_ip
 
-JsonObject = dict[str, Any]
 Ports = tuple[tuple[str, int, str, str], ...]
 """Resolved ports of a Service on a pod: (name, number, protocol, appProtocol)."""
 

@@ -13,7 +13,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Any
 
-JsonObject = dict[str, Any]
+from kube32_sim.api.jsontypes import JsonObject
 
 MOST_FAILURES = 1000
 """Of one object: validation goes no further, or a body of empty items would hold the server and fill its memory."""

@@ -13,10 +13,9 @@ from typing import Any, NamedTuple
 
 from kube32_sim.api import errors
 from kube32_sim.api.errors import ApiError, FieldError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.own import GROUP, VERSION
 from kube32_sim.durations import parse_duration
-
-JsonObject = dict[str, Any]
 
 WRITES = ("create", "update", "patch", "delete", "deletecollection")
 VERBS = ("get", "list", "watch", *WRITES)

@@ -11,8 +11,7 @@ from typing import Any
 import orjson
 
 from kube32_sim.api.decode import DecodeError, decode_value
-
-JsonObject = dict[str, Any]
+from kube32_sim.api.jsontypes import JsonObject
 
 _PREFIX = "autoscaling.alpha.kubernetes.io/"
 METRICS = f"{_PREFIX}metrics"

@@ -7,9 +7,8 @@ API server (`--controllers none`) acts on nothing at all, as its users know: it 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
-JsonObject = dict[str, Any]
+from kube32_sim.api.jsontypes import JsonObject
 
 _CONTROLLER = "runs no controller for them"
 _VOLUMES = "binds no volumes: they stay Pending"

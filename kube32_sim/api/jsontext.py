@@ -14,8 +14,7 @@ from typing import Any
 import orjson
 
 from kube32_sim.api.decode.leaves import ExactNumber
-
-JsonObject = dict[str, Any]
+from kube32_sim.api.jsontypes import JsonObject
 
 TOO_DEEP = "exceeded max depth"
 MOST_PARTS = 100_000

@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.resources import ResourceType
-
-JsonObject = dict[str, Any]
 
 
 def object_key(row: ResourceType, namespace: str, name: str) -> str:

@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api import quantity
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.version import PROVIDER
-
-JsonObject = dict[str, Any]
 
 _BOARD_LABELS = ("kube32.io/board", "esp32.io/board")
 _BOARD_RESOURCES = ("esp32.io/", "esp.io/", "hardware.kube32.io/")

@@ -15,12 +15,11 @@ from kube32_sim.api.customs.decoding import decode_custom
 from kube32_sim.api.decode import DecodeError, decode_value
 from kube32_sim.api.decode.diagnose import describe
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.patch import apply_json_patch, apply_merge_patch, apply_strategic
 from kube32_sim.api.patch.gomap import go_text
 from kube32_sim.api.patch.json import takes_along, unknown_members
 from kube32_sim.api.resources import ResourceType
-
-JsonObject = dict[str, Any]
 
 _KINDS = {
     "application/json-patch+json": "json",

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
-
-JsonObject = dict[str, Any]
+from kube32_sim.api.jsontypes import JsonObject
 
 SCHEDULER_NAMES = frozenset(("", "default-scheduler"))
 """Values of spec.schedulerName that mean the simulator's scheduler; other pods are left to others, as upstream does."""

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
-JsonObject = dict[str, Any]
+from kube32_sim.api.jsontypes import JsonObject
+
 Amounts = dict[str, int]
 
 DEFAULT_MEMORY = 16 * 1024

@@ -9,14 +9,15 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Protocol
+
+from kube32_sim.api.jsontypes import JsonObject
 
 if TYPE_CHECKING:
     from kube32_sim.api.managed.shapes import Shape
     from kube32_sim.api.strategies.base import Strategy
     from kube32_sim.api.tables import Columns
 
-JsonObject = dict[str, Any]
 
 MOST_GONE = 256
 """Of how many types that have gone the names are remembered, for requests that began before."""

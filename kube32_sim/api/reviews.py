@@ -8,18 +8,17 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Callable, Sequence
-from typing import Any, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
 from kube32_sim.api.account_tokens import AUDIENCE, ISSUER, OF_THIS_PROCESS, SigningKey, signed
 from kube32_sim.api.authorization import Attributes, Authorizer
 from kube32_sim.api.errors import FieldError, bad_request, invalid, invalid_value, method_not_allowed
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.api.users import ACCOUNT_PREFIX, User
 from kube32_sim.api.validation import access
 from kube32_sim.clock import rfc3339
 from kube32_sim.ids import Ids
-
-JsonObject = dict[str, Any]
 
 _AUTHORIZATION = "authorization.k8s.io"
 _AUTHENTICATION = "authentication.k8s.io"

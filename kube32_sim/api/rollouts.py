@@ -5,11 +5,8 @@ Upstream counts revisions by ReplicaSets, which kube32 does not have.
 
 from __future__ import annotations
 
-from typing import Any
-
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.steering import PREFIX
-
-JsonObject = dict[str, Any]
 
 REVISION = "deployment.kubernetes.io/revision"
 ROLLED_OUT = PREFIX + "pod-template-hash"

@@ -5,8 +5,6 @@ object.
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.customs.scaling import AccessError, ScalePaths, number_at, text_at
 from kube32_sim.api.errors import (
     MODIFIED,
@@ -18,11 +16,10 @@ from kube32_sim.api.errors import (
     path_not_found,
     scale_missing,
 )
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.meta import parse_revision
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.api.selectors import label_selector, label_set
-
-JsonObject = dict[str, Any]
 
 API_VERSION, KIND = "autoscaling/v1", "Scale"
 UNSET = -(1 << 31)

@@ -11,11 +11,10 @@ from collections.abc import Callable, Mapping
 from functools import cache
 from importlib.util import find_spec
 from pathlib import Path
-from typing import Any
 
 import orjson
 
-JsonObject = dict[str, Any]
+from kube32_sim.api.jsontypes import JsonObject
 
 _FILE = "kubernetes-json-schema/v1.36.0-local/_definitions.json"
 _REFERENCE = len("#/$defs/")

@@ -12,9 +12,9 @@ from functools import lru_cache
 from typing import Any, NamedTuple
 
 from kube32_sim.api.errors import FieldError, aggregate, bad_request, go_value
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.names import label_value, qualified_name
 
-JsonObject = dict[str, Any]
 Labels = Mapping[str, str]
 
 _BINARY = "in, notin, =, ==, !=, gt, lt"

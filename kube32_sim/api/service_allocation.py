@@ -6,15 +6,13 @@ Rules and words are upstream's `pkg/registry/core/service/storage/alloc.go`.  `A
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
 from kube32_sim.api.allocation import Allocators, node_ports
 from kube32_sim.api.errors import FieldError, invalid, invalid_value
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.addresses import is_ipv6
 from kube32_sim.api.validation.services_addresses import NO_IP, is_headless
 from kube32_sim.api.validation.services_service import needs_health_check
-
-JsonObject = dict[str, Any]
 
 FULL = "range is full"
 TAKEN = "provided IP is already allocated"

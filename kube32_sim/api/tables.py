@@ -14,9 +14,9 @@ from typing import Any, Literal
 import orjson
 
 from kube32_sim.api.errors import ApiError, bad_request
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.clock import parse_time
 
-JsonObject = dict[str, Any]
 Include = Literal["None", "Metadata", "Object"]
 
 Template = tuple[Any, ...]

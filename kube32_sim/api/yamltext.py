@@ -12,9 +12,8 @@ from dataclasses import dataclass, field
 from functools import cache
 from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.strictness import MOST_FAULTS
-
-JsonObject = dict[str, Any]
 
 _NULLS = frozenset(("", "~", "null", "Null", "NULL"))
 _TRUE = frozenset(("y", "Y", "yes", "Yes", "YES", "true", "True", "TRUE", "on", "On", "ON"))

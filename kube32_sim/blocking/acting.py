@@ -16,6 +16,7 @@ import orjson
 from kube32_sim.api import bodies, strictness
 from kube32_sim.api.configuration import Configuration
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.api.steering import FAULT, FAULT_FORMS
 from kube32_sim.api.steering import fault as read_fault
@@ -28,7 +29,6 @@ from kube32_sim.client import EVENTS, NODES
 from kube32_sim.local_client import LocalClient
 from kube32_sim.registry.asked import WriteRequest
 
-JsonObject = dict[str, Any]
 Objects = list[JsonObject]
 MANAGER = "kube32-test"
 """The field manager of what is written here."""

@@ -8,8 +8,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Protocol
 
 from kube32_sim.api.customs.paths import JSONPath, PathError
-
-JsonObject = dict[str, Any]
+from kube32_sim.api.jsontypes import JsonObject
 
 
 class Condition(Protocol):

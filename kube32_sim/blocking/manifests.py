@@ -6,7 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-JsonObject = dict[str, Any]
+from kube32_sim.api.jsontypes import JsonObject
+
 Manifests = Mapping[str, Any] | str | Path | Sequence[Mapping[str, Any] | str | Path]
 """A text with line breaks, or that begins with a brace, is YAML or JSON; any other text is a path."""
 

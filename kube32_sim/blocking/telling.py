@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Sequence
-from typing import Any
 
-JsonObject = dict[str, Any]
+from kube32_sim.api.jsontypes import JsonObject
+
 MOST = 10
 """Lines of one sort: the newest events, the first pods."""
 

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from datetime import timedelta
-from typing import Any, Protocol
+from typing import Protocol
 
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.blocking.conditions import read_condition
 from kube32_sim.blocking.references import Reference
 from kube32_sim.blocking.telling import of_conditions, of_event, of_pod, of_status, section
@@ -19,7 +20,6 @@ from kube32_sim.options import ServeOptions
 from kube32_sim.registry.registry import Registry
 from kube32_sim.storage.interface import Storage
 
-JsonObject = dict[str, Any]
 VIRTUAL_SECONDS, REAL_SECONDS = 600.0, 30.0
 """How long is waited unless told."""
 PACE = 20.0

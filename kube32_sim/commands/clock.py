@@ -8,8 +8,9 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.own import API_VERSION
-from kube32_sim.client import CLOCKS, Client, JsonObject
+from kube32_sim.client import CLOCKS, Client
 from kube32_sim.clock import RealClock, parse_time
 from kube32_sim.commands.answering import as_document, say
 from kube32_sim.commands.asking import ask

@@ -9,8 +9,9 @@ from pathlib import Path
 
 from kube32_sim.api import steering
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.own import API_VERSION, GROUP, VERSION
-from kube32_sim.client import NODES, Client, JsonObject, Resource
+from kube32_sim.client import NODES, Client, Resource
 from kube32_sim.commands.answering import as_document, say
 from kube32_sim.commands.asking import ask
 from kube32_sim.kubeconfig import find_access

@@ -10,9 +10,10 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.own import API_VERSION
 from kube32_sim.arguments import PROGRAM
-from kube32_sim.client import FORKS, Client, JsonObject
+from kube32_sim.client import FORKS, Client
 from kube32_sim.commands.answering import as_document, say
 from kube32_sim.commands.asking import ask
 from kube32_sim.kubeconfig import Access, KubeconfigError, find_access, full_path, server_of, write_kubeconfig

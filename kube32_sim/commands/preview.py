@@ -10,8 +10,9 @@ from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.options import OptionError
-from kube32_sim.preview.placements import ClusterState, JsonObject, Placement, PreviewError, WantedPod
+from kube32_sim.preview.placements import ClusterState, Placement, PreviewError, WantedPod
 from kube32_sim.terminal import tell
 
 if TYPE_CHECKING:

@@ -6,8 +6,8 @@ import argparse
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.own import API_VERSION
 from kube32_sim.clock import RealClock
 from kube32_sim.cluster import Cluster
@@ -21,8 +21,6 @@ from kube32_sim.replaying.playing import ReplayResult, options_of, play
 from kube32_sim.snapshot import files
 from kube32_sim.snapshot import reading as snapshots
 from kube32_sim.terminal import counted, printable, tell
-
-JsonObject = dict[str, Any]
 
 _OPTIONS = ("nodes", "board", "controllers", "scheduler_profile", "eviction_timeout", "default_toleration_seconds")
 

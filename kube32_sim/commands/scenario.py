@@ -6,8 +6,8 @@ import argparse
 import asyncio
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.own import API_VERSION
 from kube32_sim.commands.answering import as_document, check_output, say
 from kube32_sim.durations import format_duration
@@ -17,8 +17,6 @@ from kube32_sim.scenarios.running import Outcome, Report
 from kube32_sim.scenarios.running import run as run_scenario
 from kube32_sim.scenarios.steps import Scenario
 from kube32_sim.terminal import counted, printable
-
-JsonObject = dict[str, Any]
 
 
 def run(parsed: argparse.Namespace) -> int:

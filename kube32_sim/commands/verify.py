@@ -13,6 +13,7 @@ from copy import deepcopy
 from typing import TYPE_CHECKING, Any
 
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.pod_state import finished, terminating
 from kube32_sim.api.strategies.pod_preparation import unmerge_label_keys
 from kube32_sim.client import NAMESPACES, PODS
@@ -25,7 +26,6 @@ from kube32_sim.translation.terms import name_of
 if TYPE_CHECKING:
     from kube32_sim.cluster import Cluster
 
-JsonObject = dict[str, Any]
 
 STORAGES = {
     "nodes": ("", "nodes"),

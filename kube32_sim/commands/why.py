@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import argparse
 from collections import Counter
-from typing import Any
 
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.own import API_VERSION
 from kube32_sim.client import EXPLANATIONS
 from kube32_sim.clock import parse_time, rfc3339
@@ -16,8 +16,6 @@ from kube32_sim.durations import format_duration
 from kube32_sim.kubeconfig import find_access
 from kube32_sim.options import OptionError
 from kube32_sim.terminal import format_table, printable
-
-JsonObject = dict[str, Any]
 
 PODS = ("pod", "pods", "po")
 MOST_NODES = 10

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
-from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.own import API_VERSION
 from kube32_sim.clock import parse_time, rfc3339_micro
 from kube32_sim.comparing.nodes import NodeChange, nodes
@@ -14,8 +14,6 @@ from kube32_sim.comparing.objects import Kind, kinds, told
 from kube32_sim.comparing.placements import LOST, MOVED, NEW, PENDING, REPLACED, Placement, placements
 from kube32_sim.comparing.states import State
 from kube32_sim.durations import format_duration
-
-JsonObject = dict[str, Any]
 
 EVICTIONS = ("Evicted", "TaintManagerEviction", "Preempted", "EvictionByEvictionAPI")
 KILLS = ("Killing",)

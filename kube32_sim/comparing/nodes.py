@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.steering import FAULT
 from kube32_sim.comparing.states import State
-
-JsonObject = dict[str, Any]
 
 GONE = "gone"
 

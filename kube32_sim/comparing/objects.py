@@ -7,10 +7,9 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.comparing.placements import matched
 from kube32_sim.comparing.states import Key, State
-
-JsonObject = dict[str, Any]
 
 _LEFT_OUT = frozenset((("coordination.k8s.io", "Lease"), ("", "Event"), ("events.k8s.io", "Event")))
 """Heartbeats, and what is counted by itself."""

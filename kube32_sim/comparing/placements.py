@@ -6,11 +6,9 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import zip_longest
-from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.comparing.states import Key, State
-
-JsonObject = dict[str, Any]
 
 MOVED, PENDING, LOST, NEW, PLACED, REPLACED, RESTARTED, CHANGED = (
     "moved",

@@ -6,12 +6,13 @@ import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import orjson
 
 from kube32_sim.api import bodies, strictness
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.own import API_VERSION
 from kube32_sim.clock import parse_time
 from kube32_sim.options import CommandError
@@ -19,8 +20,6 @@ from kube32_sim.recording import audit
 from kube32_sim.snapshot.files import STANDARD, content
 from kube32_sim.snapshot.reading import Source, read
 from kube32_sim.snapshot.saving import ATTEMPTS, Asking, RevisionExpiredError, SnapshotSaver
-
-JsonObject = dict[str, Any]
 
 _CONFIG = re.compile(rb"""^\s*["']?kind["']?\s*:\s*["']?Config["']?\s*,?\s*$|"kind":\s*"Config\"""", re.MULTILINE)
 _LOOKED_INTO = {

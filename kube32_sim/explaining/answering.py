@@ -8,6 +8,7 @@ from typing import Any, Protocol
 
 from kube32_sim.api import errors
 from kube32_sim.api.authorization import Attributes
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.own import API_VERSION, GROUP
 from kube32_sim.api.users import User
 from kube32_sim.causes import Ref
@@ -19,7 +20,6 @@ from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.journal import CREATED, PODS, Journal
 from kube32_sim.registry.own import demand_reading
 from kube32_sim.registry.registry import Registry
-from kube32_sim.storage.interface import JsonObject
 from kube32_sim.storage.objects import StoredObject
 
 EVENTS = ("", "events")

@@ -5,13 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from math import floor, inf
-from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.causes import Ref, ref
 from kube32_sim.clock import parse_time
 from kube32_sim.explaining.story import EVENT, OBJECT, Link
-
-JsonObject = dict[str, Any]
 
 TELLING = frozenset(("Scheduled", "FailedScheduling", "Evicted", "NodeNotReady", "Preempted", "Killing", "Terminated"))
 """Reasons of events that tell why a pod is where it is, or is not."""

@@ -17,6 +17,7 @@ from kube32_sim.api.customs.decoding import decode_custom
 from kube32_sim.api.customs.naming import DEFINITIONS
 from kube32_sim.api.decode import DecodeError, decode_value
 from kube32_sim.api.errors import FieldError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.meta import field_reader, object_key
 from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.api.strategies.base import Context, Lookup
@@ -25,7 +26,6 @@ from kube32_sim.limits import DEFAULT_LIMITS
 from kube32_sim.storage.interface import Storage
 from kube32_sim.storage.objects import NO_LABELS, EncodedObject, ready
 
-JsonObject = dict[str, Any]
 GroupVersionKind = tuple[str, str, str]
 
 _POD, _TEMPLATE = ("spec",), ("spec", "template", "spec")

@@ -16,16 +16,11 @@ from math import ceil
 
 from kube32_sim.api import errors
 from kube32_sim.api.errors import ApiError, FieldError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.own import API_VERSION, GROUP
 from kube32_sim.clock import END, RealClock, VirtualClock, parse_time
 from kube32_sim.importing.conflicts import OnConflict
-from kube32_sim.importing.judging import (
-    ImportValidator,
-    InvalidObjectError,
-    JsonObject,
-    SkippedObjectError,
-    ValidatedObject,
-)
+from kube32_sim.importing.judging import ImportValidator, InvalidObjectError, SkippedObjectError, ValidatedObject
 from kube32_sim.importing.storing import MOST_TOLD, ImportOptions, ImportResult, ImportTransaction
 from kube32_sim.importing.translating import Translator
 from kube32_sim.limits import DEFAULT_LIMITS

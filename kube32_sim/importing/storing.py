@@ -19,8 +19,9 @@ import orjson
 from kube32_sim.api import errors
 from kube32_sim.api.customs.naming import DEFINITIONS
 from kube32_sim.api.errors import ApiError, FieldError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.importing.conflicts import ConflictResolution, OnConflict, fate
-from kube32_sim.importing.judging import JsonObject, ValidatedObject
+from kube32_sim.importing.judging import ValidatedObject
 from kube32_sim.importing.ordering import NAMESPACES, rank, waves
 from kube32_sim.importing.translating import NODES, Translator, adopt, index_external_board_pods
 from kube32_sim.registry.asked import Hooks, WriteRequest

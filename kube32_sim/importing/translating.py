@@ -11,13 +11,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 import orjson
 from kube32_controllers.daemonset import HASH_LABEL as DAEMON_HASH
 from kube32_controllers.deployment_controller import HASH_LABEL as DEPLOYMENT_HASH
 from kube32_controllers.pod_control import controlling, template_hash
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.node_state import reports_free, simulated
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.api.rollouts import ROLLED_OUT
@@ -25,8 +25,6 @@ from kube32_sim.api.steering import FAULT, RUNS_AS
 from kube32_sim.importing.judging import ValidatedObject
 from kube32_sim.kubelet.node_keeper import is_ready
 from kube32_sim.kubelet.played import description
-
-JsonObject = dict[str, Any]
 
 NODES, PODS = ("", "nodes"), ("", "pods")
 DEPLOYMENTS, DAEMON_SETS = ("apps", "deployments"), ("apps", "daemonsets")

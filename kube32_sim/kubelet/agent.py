@@ -14,6 +14,7 @@ from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.steering import NO_FAULT, Fault
 from kube32_sim.client import PODS, Client, UnreachableError, WatchEvent
 from kube32_sim.clock import Clock, yield_to_loop
@@ -23,8 +24,6 @@ from kube32_sim.kubelet.follow import attempt, follow
 from kube32_sim.kubelet.node_keeper import NodeStatusManager
 from kube32_sim.kubelet.pod_keeper import FIRST_RETRY, LONGEST_RETRY, Entry, PodManager
 from kube32_sim.runtime.recorder import Recorder
-
-JsonObject = dict[str, Any]
 
 RENEWALS = 3
 """How often a lease is renewed while it lasts."""

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.steering import EXIT_CODE, READY_AFTER_SECONDS, RUN_SECONDS, exit_code, seconds
-
-JsonObject = dict[str, Any]
 
 INPUT_SECONDS = 2.0
 """How long a container waits for input that nobody can send it: long enough for a client to try to attach."""

@@ -13,10 +13,9 @@ from functools import lru_cache
 from typing import Any
 
 from kube32_sim.api import quantity
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.requests import Amounts, declared, pod_totals
 from kube32_sim.kubelet.boards import COUNTED, HARDWARE, KIB, PSRAM, NodeType
-
-JsonObject = dict[str, Any]
 
 Unit = tuple[str, int]
 

@@ -5,13 +5,11 @@ from __future__ import annotations
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
-from typing import Any
 
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.client import Client, Resource, UnreachableError, WatchEvent
 from kube32_sim.clock import Clock
-
-JsonObject = dict[str, Any]
 
 FIRST_PAUSE = 0.25
 LONGEST_PAUSE = 10.0

@@ -9,6 +9,7 @@ from typing import Any
 
 from kube32_sim.api import steering
 from kube32_sim.api.errors import ApiError, already_exists
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.requests import Amounts
 from kube32_sim.api.steering import FAULT, NO_FAULT, Fault, problems
 from kube32_sim.client import LEASES, NODES, Client, WatchEvent
@@ -32,8 +33,6 @@ from kube32_sim.runtime.actions import Emit, reference
 from kube32_sim.runtime.recorder import Recorder
 from kube32_sim.storage.interface import HeartbeatWriter
 from kube32_sim.storage.objects import Heartbeat
-
-JsonObject = dict[str, Any]
 
 COMPONENT = "kubelet"
 EARLIEST = "1970-01-01T00:00:00Z"

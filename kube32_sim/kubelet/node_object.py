@@ -7,15 +7,13 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Mapping
-from typing import Any
 
 from kube32_sim.api import quantity
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.clock import parse_time, rfc3339, rfc3339_micro
 from kube32_sim.kubelet import addresses
 from kube32_sim.kubelet.boards import HARDWARE, PSRAM, NodeType, profiles
 from kube32_sim.version import GIT_VERSION, PROVIDER, VERSION
-
-JsonObject = dict[str, Any]
 
 LEASE_NAMESPACE = "kube-node-lease"
 _AMOUNTS = ("capacity", "allocatable")

@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Any
 
 import orjson
 
 from kube32_sim.api import quantity
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.node_state import reports_free
 from kube32_sim.api.pod_state import finished, is_unsettled
 from kube32_sim.api.requests import Amounts
@@ -21,8 +21,6 @@ from kube32_sim.api.steering import RUNS_AS
 from kube32_sim.kubelet.boards import NodeType, profiles
 from kube32_sim.kubelet.claims import IGNORED, pod_requests, usage
 from kube32_sim.kubelet.node_object import kind_of
-
-JsonObject = dict[str, Any]
 
 
 @dataclass(frozen=True)

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import Any
 
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.requests import Amounts
 from kube32_sim.api.steering import problems
 from kube32_sim.client import PODS, Client, WatchEvent
@@ -32,8 +32,6 @@ from kube32_sim.kubelet.pod_life import (
 from kube32_sim.kubelet.pod_status import pod_status, resume, status_patch
 from kube32_sim.runtime.actions import Emit, reference
 from kube32_sim.runtime.recorder import Recorder
-
-JsonObject = dict[str, Any]
 
 COMPONENT = "kubelet"
 Key = tuple[str, str]

@@ -13,13 +13,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.durations import format_duration
 from kube32_sim.kubelet.behaviour import PodBehavior, behaviour_of, lasts
 from kube32_sim.kubelet.claims import Rejection
-
-JsonObject = dict[str, Any]
 
 BACK_OFF = 10.0
 MAX_BACK_OFF = 300.0

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.clock import parse_time, rfc3339
 from kube32_sim.kubelet.behaviour import PodBehavior, behaviour_of
 from kube32_sim.kubelet.pod_life import (
@@ -22,8 +23,6 @@ from kube32_sim.kubelet.pod_life import (
     back_off_message,
     is_sidecar,
 )
-
-JsonObject = dict[str, Any]
 
 
 @dataclass(frozen=True, slots=True)

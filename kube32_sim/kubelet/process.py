@@ -8,7 +8,8 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
 
 from kube32_sim.api.errors import ApiError
-from kube32_sim.client import CLOCKS, Client, JsonObject, UnreachableError
+from kube32_sim.api.jsontypes import JsonObject
+from kube32_sim.client import CLOCKS, Client, UnreachableError
 from kube32_sim.clock import Clock, RealClock, VirtualClock, yield_to_loop
 from kube32_sim.ids import Ids
 from kube32_sim.kubeconfig import Access

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.steering import RUNS_AS
 from kube32_sim.clock import parse_time
 from kube32_sim.kubelet.boards import NodeType, profiles
@@ -12,8 +12,6 @@ from kube32_sim.kubelet.node_keeper import fault_of
 from kube32_sim.kubelet.node_object import LEASE_NAMESPACE, kind_of
 from kube32_sim.kubelet.played import described_by, description
 from kube32_sim.storage.interface import Store
-
-JsonObject = dict[str, Any]
 
 NODES, PODS, LEASES = ("", "nodes"), ("", "pods"), ("coordination.k8s.io", "leases")
 

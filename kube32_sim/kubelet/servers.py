@@ -15,7 +15,8 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from kube32_sim.api.errors import ApiError
-from kube32_sim.client import JsonObject, ListResult, Resource, UnreachableError, WatchEvent
+from kube32_sim.api.jsontypes import JsonObject
+from kube32_sim.client import ListResult, Resource, UnreachableError, WatchEvent
 from kube32_sim.clock import Clock
 from kube32_sim.storage.interface import HeartbeatWriter
 from kube32_sim.storage.objects import Heartbeat

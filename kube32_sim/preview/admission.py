@@ -12,9 +12,10 @@ from dataclasses import replace
 
 from kube32_sim.api.admission import AdmissionConfig, limit_ranger, priority, tolerations
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.strategies.base import Storage
 from kube32_sim.preview.objects import POD, PRIORITY_CLASS, checked, context_of
-from kube32_sim.preview.placements import ClusterState, JsonObject, PreviewError
+from kube32_sim.preview.placements import ClusterState, PreviewError
 
 _CONFIG = AdmissionConfig()
 SYSTEM_CLASSES = (("system-cluster-critical", 2_000_000_000), ("system-node-critical", 2_000_001_000))

@@ -15,13 +15,14 @@ from kube32_controllers.scheduler import Scheduler
 from kube32_sim.api import errors
 from kube32_sim.api.authorization import Attributes
 from kube32_sim.api.errors import FieldError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.own import GROUP
 from kube32_sim.clock import RealClock
 from kube32_sim.preview.kestrel import KestrelPlacer
 from kube32_sim.preview.kube32 import Kube32Placer
 from kube32_sim.preview.live import picture_to_change, state_about, state_of, whole_state
 from kube32_sim.preview.manifests import Manifest, ManifestError, manifests_of
-from kube32_sim.preview.placements import ClusterState, JsonObject, Placer, PreviewError, WantedPod
+from kube32_sim.preview.placements import ClusterState, Placer, PreviewError, WantedPod
 from kube32_sim.preview.placing import MOST_VERDICTS, made_by_nobody, place_all
 from kube32_sim.preview.printing import document
 from kube32_sim.preview.remembered import TranslationCache

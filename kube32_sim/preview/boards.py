@@ -13,10 +13,11 @@ from typing import TYPE_CHECKING
 from kube32_controllers.scheduler_cache import SchedulerCache
 from kube32_controllers.scheduler_figures import node_resources
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.node_state import reports_free, simulated
 from kube32_sim.api.pod_state import finished, is_unsettled
 from kube32_sim.kestrel.profiles import KUBE32
-from kube32_sim.preview.placements import ClusterState, JsonObject
+from kube32_sim.preview.placements import ClusterState
 
 if TYPE_CHECKING:
     from kube32_sim.api.requests import Amounts

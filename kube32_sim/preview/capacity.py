@@ -11,9 +11,10 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from math import gcd
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.quantity import QuantityError
 from kube32_sim.kestrel.models import PodSpec
-from kube32_sim.preview.placements import ClusterState, JsonObject, PreviewError, WantedPod
+from kube32_sim.preview.placements import ClusterState, PreviewError, WantedPod
 from kube32_sim.preview.trials import KestrelSimulation, SchedulingSimulation, Stay, lacking, totals, trial_of
 from kube32_sim.translation.amounts import most_pods
 

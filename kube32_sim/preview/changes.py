@@ -12,10 +12,11 @@ from functools import partial
 from typing import Any
 
 from kube32_sim.api import quantity
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.pod_state import SCHEDULER_NAMES
 from kube32_sim.api.requests import DEFAULT_MEMORY, declared
 from kube32_sim.kestrel.filters import untolerated
-from kube32_sim.preview.placements import ClusterState, JsonObject
+from kube32_sim.preview.placements import ClusterState
 from kube32_sim.preview.trials import KestrelSimulation, Kube32Simulation, SchedulingSimulation
 from kube32_sim.translation.amounts import STEPS
 from kube32_sim.translation.beyond import REQUIRED, only_node

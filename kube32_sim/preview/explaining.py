@@ -10,9 +10,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.preview.changes import Change, asked, growth, of_pod, pod_changes, reductions, relaxations
 from kube32_sim.preview.node_changes import cures, more_boards, removals, with_cures
-from kube32_sim.preview.placements import ClusterState, JsonObject, Placement, PreviewError, WantedPod
+from kube32_sim.preview.placements import ClusterState, Placement, PreviewError, WantedPod
 from kube32_sim.preview.placing import make_placer
 from kube32_sim.preview.trials import SchedulingSimulation, trial_of
 from kube32_sim.translation.kubernetes import Reading, Translations

@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import lru_cache
-from typing import Any
 
 from kube32_controllers.scheduler_cache import waits_for_node
 from kube32_controllers.scheduler_figures import pod_request
 
 from kube32_sim.api import quantity
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.node_state import reports_free
 from kube32_sim.kestrel.filters import evaluate, percentages
 from kube32_sim.kestrel.models import Node, Request
@@ -24,8 +24,6 @@ from kube32_sim.preview.boards import Firewalls, at_rest, cache_of
 from kube32_sim.preview.details import about_waiting, detail
 from kube32_sim.preview.placements import ClusterState, NodeResult, Placement, WantedPod, shared
 from kube32_sim.preview.savepoint import Savepoint
-
-JsonObject = dict[str, Any]
 
 BYTES = frozenset(("memory", "esp32.io/psram"))
 """Resources that are shown with binary suffixes."""

@@ -10,13 +10,14 @@ from kube32_controllers.scheduler import Scheduler
 from kube32_controllers.scheduler_cache import key_of
 from kube32_controllers.scheduler_figures import node_resources
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.node_state import reports_free
 from kube32_sim.kestrel.models import Amounts
 from kube32_sim.preview.boards import Firewalls, reported_by_node, reporting_anew
 from kube32_sim.preview.kube32 import Picture, warnings_about
 from kube32_sim.preview.manifests import Manifest
 from kube32_sim.preview.objects import POD, WORKLOADS, row_of
-from kube32_sim.preview.placements import ClusterState, JsonObject, PreviewError
+from kube32_sim.preview.placements import ClusterState, PreviewError
 from kube32_sim.preview.savepoint import Savepoint
 from kube32_sim.storage.interface import Storage, Store
 from kube32_sim.storage.objects import StoredObject

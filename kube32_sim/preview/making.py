@@ -15,7 +15,7 @@ from kube32_controllers.job_pods import completions, indexed, job_pod
 from kube32_controllers.job_policies import FAILURES, per_index
 from kube32_controllers.pod_control import pod_from_template, template_hash
 
-from kube32_sim.preview.placements import JsonObject
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.runtime.actions import reference
 
 TEMPLATE_LABEL = HASH_LABEL

@@ -12,10 +12,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, BinaryIO
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.options import CommandError
 from kube32_sim.preview.documents import documents
-
-JsonObject = dict[str, Any]
 
 EXTENSIONS = (".json", ".yaml", ".yml")
 """Of the files of a directory; a file named itself may be called anything."""

@@ -9,12 +9,13 @@ from itertools import islice
 from kube32_controllers.pod_control import controlling
 from kube32_controllers.scheduler_figures import node_resources
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.kestrel.filters import evaluate, static_reason
 from kube32_sim.kestrel.models import Node
 from kube32_sim.kestrel.profiles import KUBE32
 from kube32_sim.preview.boards import Firewalls
 from kube32_sim.preview.changes import Change, Edit, pod_changes
-from kube32_sim.preview.placements import ClusterState, JsonObject
+from kube32_sim.preview.placements import ClusterState
 from kube32_sim.preview.trials import Altered, KestrelSimulation, SchedulingSimulation, Stay
 from kube32_sim.translation.kubernetes import UNSCHEDULABLE, kestrel_node
 from kube32_sim.translation.terms import ZONE_LABEL, name_of

@@ -15,13 +15,14 @@ from kube32_sim.api import quantity, schema, strictness
 from kube32_sim.api.decode import DecodeError, decode_value
 from kube32_sim.api.decode.leaves import InvalidScalarError, quantity_text
 from kube32_sim.api.errors import failures_of
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.api.strategies import batch, config, core, pods, workloads
 from kube32_sim.api.strategies.base import Context, Lookup, Strategy
 from kube32_sim.api.strategies.pod_preparation import unmerge_label_keys
 from kube32_sim.api.validation.meta import validate_metadata
 from kube32_sim.preview.manifests import Manifest
-from kube32_sim.preview.placements import JsonObject, PreviewError
+from kube32_sim.preview.placements import PreviewError
 
 UID = "00000000-0000-0000-0000-000000000000"
 """Of every object that owns pods and is only previewed: two previews of a manifest are alike."""

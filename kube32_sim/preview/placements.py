@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from heapq import nsmallest
-from typing import Any, Protocol
+from typing import Protocol
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.options import CommandError
-
-JsonObject = dict[str, Any]
 
 
 class PreviewError(CommandError):

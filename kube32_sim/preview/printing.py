@@ -12,7 +12,8 @@ from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any
 
-from kube32_sim.preview.placements import JsonObject, NodeResult, Placement
+from kube32_sim.api.jsontypes import JsonObject
+from kube32_sim.preview.placements import NodeResult, Placement
 from kube32_sim.terminal import format_table, printable
 
 NONE = "<none>"

@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.preview.capacity import MOST, Capacity, Usage
 from kube32_sim.preview.changes import format_quantity
 from kube32_sim.preview.details import some
-from kube32_sim.preview.placements import JsonObject
 from kube32_sim.preview.printing import NONE, Row, yaml_text
 from kube32_sim.preview.surviving import Loss, Survival
 from kube32_sim.terminal import format_table, printable

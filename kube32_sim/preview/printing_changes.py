@@ -6,9 +6,9 @@ import json
 from collections.abc import Sequence
 from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.preview.changes import Change
 from kube32_sim.preview.explaining import Explanation
-from kube32_sim.preview.placements import JsonObject
 from kube32_sim.preview.printing import NONE, Row, yaml_text
 from kube32_sim.terminal import format_table, printable
 from kube32_sim.translation.terms import name_of

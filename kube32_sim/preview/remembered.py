@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.pod_state import finished
 from kube32_sim.kestrel.models import Node
 from kube32_sim.preview.boards import relieved_nodes
-from kube32_sim.preview.placements import JsonObject
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 from kube32_sim.translation.beyond import Problem

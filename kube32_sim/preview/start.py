@@ -8,10 +8,10 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
 
 from kube32_controllers.scheduler_cache import waits_for_node
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.pod_state import finished
 from kube32_sim.kestrel.models import NODE, ZONE, Node, PodSpec
 from kube32_sim.preview.details import about_waiting, some
@@ -26,8 +26,6 @@ from kube32_sim.translation.kubernetes import (
     soft_taints,
 )
 from kube32_sim.translation.terms import HOSTNAME_LABEL, ZONE_LABEL, name_of
-
-JsonObject = dict[str, Any]
 
 _VOLUME = re.compile(r"spec\.volumes\[(\d+)\]")
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.client import NAMESPACES, NODES, PODS, Resource, UnreachableError
 from kube32_sim.preview.placements import ClusterState, PreviewError
 
@@ -14,7 +15,6 @@ if TYPE_CHECKING:
     from kube32_sim.kubeconfig import Access
     from kube32_sim.preview.manifests import Manifest
 
-JsonObject = dict[str, Any]
 
 PRIORITY_CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
 LIMIT_RANGES = Resource("", "v1", "limitranges")

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple, Protocol
 
 from kube32_controllers.scheduler_figures import pod_request
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.pod_state import finished
 from kube32_sim.kestrel.affinity import Barrier, barrier
 from kube32_sim.kestrel.bindings import Bindings, Pod
@@ -23,7 +24,7 @@ from kube32_sim.kestrel.preemption import Preemption
 from kube32_sim.kestrel.profiles import KESTREL, KUBE32, SchedulingPolicy
 from kube32_sim.preview.boards import Firewalls, at_rest, cache_of
 from kube32_sim.preview.kube32 import warnings_about
-from kube32_sim.preview.placements import ClusterState, JsonObject, WantedPod
+from kube32_sim.preview.placements import ClusterState, WantedPod
 from kube32_sim.preview.start import start
 from kube32_sim.translation.amounts import RESOURCES
 from kube32_sim.translation.kubernetes import Reading, age, translation

@@ -18,6 +18,7 @@ from typing import NamedTuple
 
 from kube32_controllers.pod_control import controlling
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.pod_state import finished
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.preview.admission import (
@@ -31,7 +32,7 @@ from kube32_sim.preview.admission import (
 from kube32_sim.preview.making import TEMPLATE_LABEL, Making, making
 from kube32_sim.preview.manifests import Manifest
 from kube32_sim.preview.objects import CRON_JOB, LIMIT_RANGE, NODE, POD, PRIORITY_CLASS, WORKLOADS, accepted, row_of
-from kube32_sim.preview.placements import ClusterState, JsonObject, PreviewError, WantedPod
+from kube32_sim.preview.placements import ClusterState, PreviewError, WantedPod
 
 THERE = "is on a node already, and counts as replaced: it is placed anew"
 MOST_PODS = 50_000

@@ -8,10 +8,9 @@ from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 from kube32_sim.api import media
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.paths import RequestInfo, parse, parse_query
 from kube32_sim.clock import parse_time, rfc3339_micro
-
-JsonObject = dict[str, Any]
 
 API_VERSION = "audit.k8s.io/v1"
 CONTENT_TYPE, REVISION, MADE = (f"sim.kube32.io/{name}" for name in ("content-type", "revision", "name"))

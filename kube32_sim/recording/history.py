@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
-JsonObject = dict[str, Any]
+from kube32_sim.api.jsontypes import JsonObject
 
 BOUND, EVICTED, GONE, WAITS = "Bound", "Evicted", "Gone", "Waits"
 """It got a node; lost it again; was deleted, or ended; fits nowhere."""

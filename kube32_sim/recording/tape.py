@@ -14,12 +14,13 @@ import orjson
 
 from kube32_sim.api import errors
 from kube32_sim.api.authorization import Attributes, Authorizer
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.own import API_VERSION, GROUP
 from kube32_sim.clock import Clock, RealClock, rfc3339_micro
 from kube32_sim.recording.audit import Entry, to_json
 from kube32_sim.recording.history import Placements
 from kube32_sim.registry.own import demand_reading
-from kube32_sim.storage.interface import JsonObject, Store
+from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
 
 if TYPE_CHECKING:

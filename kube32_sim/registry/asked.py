@@ -6,11 +6,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.options import PLAIN_WRITE, WriteOptions
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.api.strategies.base import Context
 from kube32_sim.api.users import ADMIN, User
-from kube32_sim.storage.interface import Change, JsonObject, Storage
+from kube32_sim.storage.interface import Change, Storage
 from kube32_sim.storage.objects import StoredObject
 
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from kube32_sim.api import errors
 from kube32_sim.api.admission.pod_topology import labels_of
 from kube32_sim.api.dynamic_admission.request import CREATE
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.identity import fit_namespace, precondition_failed
 from kube32_sim.registry.registry import Registry
-from kube32_sim.storage.interface import JsonObject
 
 SCHEDULER = "system:kube-scheduler"
 """As whom the scheduler binds; what others bind is their own affair."""

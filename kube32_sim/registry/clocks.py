@@ -6,13 +6,13 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 
 from kube32_sim.api import errors
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.own import API_VERSION, GROUP
 from kube32_sim.client import CLOCKS
 from kube32_sim.clock import END, Clock, ClockNotVirtualError, rfc3339, rfc3339_micro
 from kube32_sim.durations import parse_duration
 from kube32_sim.ids import Ids
 from kube32_sim.registry.asked import WriteRequest
-from kube32_sim.storage.interface import JsonObject
 
 NAME = "cluster"
 DURATION = "spec.duration"

@@ -15,17 +15,11 @@ from contextlib import contextmanager, suppress
 
 from kube32_sim.api.endpoint_slices import MANAGED_BY, MANAGER, SERVICE_LABEL, slices_of
 from kube32_sim.api.endpoints import Entry, endpoints_of, entries_of, has_endpoints
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.selectors import label_set
 from kube32_sim.clock import Clock
 from kube32_sim.ids import Ids
-from kube32_sim.storage.interface import (
-    JsonObject,
-    KeyExistsError,
-    KeyNotFoundError,
-    Storage,
-    Store,
-    StoreUnavailableError,
-)
+from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, Storage, Store, StoreUnavailableError
 from kube32_sim.storage.objects import Event, StoredObject
 from kube32_sim.storage.watching import WatchBroadcaster
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from kube32_sim.api import errors
 from kube32_sim.api.bodies import expected
 from kube32_sim.api.dynamic_admission.request import CONNECT
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.paths import Query
 from kube32_sim.api.steering import RUN_SECONDS
 from kube32_sim.api.validation.addresses import sloppy_ip
 from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.logs import check_node, container_named
 from kube32_sim.registry.registry import Registry
-from kube32_sim.storage.interface import JsonObject
 
 _FLAGS = ("stdin", "stdout", "stderr", "tty")
 

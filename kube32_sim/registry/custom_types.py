@@ -18,11 +18,12 @@ import orjson
 
 from kube32_sim.api import errors
 from kube32_sim.api.customs.naming import DEFINITIONS, FINALIZER, Taken, is_true, status_of, terminating
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.options import DeleteOptions
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.registry import Registry
-from kube32_sim.storage.interface import JsonObject, Storage
+from kube32_sim.storage.interface import Storage
 from kube32_sim.storage.objects import Event, StoredObject
 
 if TYPE_CHECKING:

@@ -6,10 +6,10 @@ from dataclasses import replace
 from typing import Any
 
 from kube32_sim.api import errors
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.options import DeleteOptions
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.clock import parse_time, rfc3339
-from kube32_sim.storage.interface import JsonObject
 
 FOREGROUND, ORPHAN = "foregroundDeletion", "orphan"
 LAST_TIME = 253_402_300_799.0

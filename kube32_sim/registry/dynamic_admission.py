@@ -15,12 +15,12 @@ import orjson
 
 from kube32_sim.api import errors
 from kube32_sim.api.dynamic_admission.request import AdmissionRequest, Policies
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.managed import entries
 from kube32_sim.api.options import PLAIN_WRITE, DeleteOptions, WriteOptions
 from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.api.strategies.base import Lookup
 from kube32_sim.registry.asked import WriteRequest
-from kube32_sim.storage.interface import JsonObject
 
 INVALID_MANAGERS = (
     ".metadata.managedFields was in an invalid state after admission; this could be caused by an outdated mutating "

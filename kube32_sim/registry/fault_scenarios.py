@@ -16,11 +16,11 @@ from typing import TYPE_CHECKING, NamedTuple
 import orjson
 
 from kube32_sim.api import errors
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.own import API_VERSION, GROUP
 from kube32_sim.clock import Clock, rfc3339_micro
 from kube32_sim.ids import Ids
 from kube32_sim.registry.asked import WriteRequest
-from kube32_sim.storage.interface import JsonObject
 
 if TYPE_CHECKING:
     from kube32_sim.api.fault_scenarios import Breaking, Effect, Request, Rule, Scenario

@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from typing import Generic, Protocol, TypeVar
 
 from kube32_sim.api import errors
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.own import GROUP
 from kube32_sim.clock import rfc3339, rfc3339_micro
 from kube32_sim.registry.asked import WriteRequest
-from kube32_sim.storage.interface import JsonObject
 
 KIND, PLURAL, PORT = "Fork", "forks", "spec.port"
 MOST = 16

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
-from typing import Any, Protocol
+from typing import Protocol
 
 from kube32_sim.api.admission import pod_topology, quota
 from kube32_sim.api.allocation import Allocators
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.api.service_allocation import allocate
 from kube32_sim.api.strategies.base import Context
@@ -17,8 +18,6 @@ from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.service_addresses import ADDRESSES, SERVICES, Addresses, held_by, is_ours
 from kube32_sim.storage.interface import Change, KeyNotFoundError, Store
 from kube32_sim.storage.objects import Event, StoredObject
-
-JsonObject = dict[str, Any]
 
 PODS = ("", "pods")
 RANGES = ("networking.k8s.io", "servicecidrs")

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from kube32_sim.api import errors
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.meta import parse_revision
 from kube32_sim.ids import Ids
 from kube32_sim.registry.asked import WriteRequest
-from kube32_sim.storage.interface import JsonObject, Store
+from kube32_sim.storage.interface import Store
 
 NAME_ATTEMPTS = 8
 """How often a colliding generated name is made up again (as upstream)."""

@@ -10,11 +10,12 @@ from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, NamedTuple
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.steering import FAULT
 from kube32_sim.causes import BECAUSE, PLACED, Cause, Placement
 from kube32_sim.clock import Clock
 from kube32_sim.registry.asked import WriteRequest
-from kube32_sim.storage.interface import Change, JsonObject, Storage
+from kube32_sim.storage.interface import Change, Storage
 from kube32_sim.storage.objects import StoredObject
 
 MOST = 20_000

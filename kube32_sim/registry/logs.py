@@ -10,12 +10,12 @@ from dataclasses import dataclass
 from typing import Any
 
 from kube32_sim.api import errors
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.options import LogOptions
 from kube32_sim.api.steering import LOG
 from kube32_sim.clock import parse_time, rfc3339
 from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.registry import Registry
-from kube32_sim.storage.interface import JsonObject
 
 CONTAINERS = ("initContainers", "containers", "ephemeralContainers")
 STATUSES = ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses")

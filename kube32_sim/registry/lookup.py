@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kube32_sim.storage.interface import JsonObject, KeyNotFoundError, Storage, Store
+from kube32_sim.api.jsontypes import JsonObject
+from kube32_sim.storage.interface import KeyNotFoundError, Storage, Store
 from kube32_sim.storage.objects import StoredObject
 
 

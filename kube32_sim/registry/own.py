@@ -15,6 +15,7 @@ from typing import Protocol, cast, runtime_checkable
 
 from kube32_sim.api import errors
 from kube32_sim.api.authorization import Attributes, Authorizer, refusal_text
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.meta import object_key
 from kube32_sim.api.options import DeleteOptions
 from kube32_sim.api.resources import ResourceType
@@ -23,7 +24,7 @@ from kube32_sim.registry.asked import WriteRequest, WriteResult
 from kube32_sim.registry.deletion import check_preconditions
 from kube32_sim.registry.identity import check_unversioned
 from kube32_sim.registry.reading import Page, decode_continue
-from kube32_sim.storage.interface import JsonObject, Store
+from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Decoded, StoredObject
 from kube32_sim.storage.watching import Selection
 

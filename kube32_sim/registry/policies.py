@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING
 from kube32_sim.api.authorization import Authorizer
 from kube32_sim.api.dynamic_admission.matching import Equivalents
 from kube32_sim.api.dynamic_admission.request import DELETE, AdmissionRequest
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.resources import ResourceTable, ResourceType
-from kube32_sim.storage.interface import JsonObject, Storage, Store
+from kube32_sim.storage.interface import Storage, Store
 from kube32_sim.storage.objects import Event, StoredObject
 
 if TYPE_CHECKING:  # what is behind takes time, and most clusters have no policy

@@ -6,9 +6,10 @@ import logging
 from collections.abc import Awaitable, Callable
 
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.registry import Registry
-from kube32_sim.storage.interface import JsonObject, Storage
+from kube32_sim.storage.interface import Storage
 from kube32_sim.storage.objects import StoredObject
 
 log = logging.getLogger(__name__)

@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, Protocol
+from typing import Protocol
 
 from kube32_sim.api.authorization import ALWAYS_ALLOW, Administrators, AlwaysDeny, Authorizer, Chain
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.rbac.aggregation import aggregated
 from kube32_sim.api.rbac.policy import GROUP, RbacAuthorizer
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
-
-JsonObject = dict[str, Any]
 
 CLUSTER_ROLES = (GROUP, "clusterroles")
 ROLES = (CLUSTER_ROLES, (GROUP, "roles"))

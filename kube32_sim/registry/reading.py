@@ -13,8 +13,9 @@ import orjson
 
 from kube32_sim.api import errors, jsontext, selectors
 from kube32_sim.api.field_selectors import FieldSelector
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.resources import ResourceType
-from kube32_sim.storage.interface import CompactedError, JsonObject, Store
+from kube32_sim.storage.interface import CompactedError, Store
 from kube32_sim.storage.objects import StoredObject
 from kube32_sim.storage.watching import Selection
 

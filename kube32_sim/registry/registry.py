@@ -22,6 +22,7 @@ from kube32_sim.api import account_tokens, admission, conversion, errors
 from kube32_sim.api.authorization import ALWAYS_ALLOW, Authorizer
 from kube32_sim.api.configuration import Configuration
 from kube32_sim.api.dynamic_admission.request import CREATE, DELETE, UPDATE
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.managed.manager import Writer
 from kube32_sim.api.options import DeleteOptions
 from kube32_sim.api.resources import ResourceTable, ResourceType
@@ -37,7 +38,6 @@ from kube32_sim.registry.own import VirtualResources
 from kube32_sim.registry.steps import Change, Steps, Update
 from kube32_sim.registry.waiting import ATTEMPTS, Admitted, DynamicAdmissionRunner, named_anew, retried
 from kube32_sim.storage.interface import (
-    JsonObject,
     KeyExistsError,
     KeyNotFoundError,
     Remove,

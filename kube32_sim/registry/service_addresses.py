@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from contextlib import suppress
-from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.addresses import is_ipv6, parse_ip
 from kube32_sim.clock import Clock
 from kube32_sim.ids import Ids
@@ -20,8 +20,6 @@ from kube32_sim.storage.interface import (
     TransactionConflictError,
 )
 from kube32_sim.storage.objects import StoredObject
-
-JsonObject = dict[str, Any]
 
 ADDRESSES, SERVICES = ("networking.k8s.io", "ipaddresses"), ("", "services")
 _MANAGER_LABEL, MANAGER = "ipaddress.kubernetes.io/managed-by", "ipallocator.k8s.io"

@@ -15,6 +15,7 @@ import orjson
 from kube32_sim.api import admission, errors
 from kube32_sim.api.admission import lifecycle
 from kube32_sim.api.authorization import ALWAYS_ALLOW, Authorizer
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.managed.manager import FieldManager, Writer, keep_times
 from kube32_sim.api.resources import ResourceTable
 from kube32_sim.api.strategies.base import Context, Lookup
@@ -24,7 +25,6 @@ from kube32_sim.ids import Ids
 from kube32_sim.option_fields import flag
 from kube32_sim.registry.asked import Hooks, WriteRequest
 from kube32_sim.registry.identity import check_current, check_named, fit_namespace
-from kube32_sim.storage.interface import JsonObject
 
 Change = Callable[[JsonObject], JsonObject]
 """(the current object) -> the object wanted, decoded; raises ApiError.

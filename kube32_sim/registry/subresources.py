@@ -15,6 +15,7 @@ from kube32_sim.api import errors, scale
 from kube32_sim.api.bodies import Patcher, expected
 from kube32_sim.api.configuration import Configuration
 from kube32_sim.api.dynamic_admission.request import CREATE
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.options import WriteOptions
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.registry.asked import WriteRequest
@@ -25,7 +26,6 @@ from kube32_sim.registry.identity import fit_namespace
 from kube32_sim.registry.registry import Registry
 from kube32_sim.registry.steps import Change
 from kube32_sim.registry.tokens import token
-from kube32_sim.storage.interface import JsonObject
 
 
 async def create(registry: Registry, asked: WriteRequest, body: JsonObject) -> JsonObject:

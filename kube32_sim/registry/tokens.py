@@ -8,13 +8,13 @@ from collections.abc import Callable, Mapping, Sequence
 
 from kube32_sim.api import account_tokens, errors, reviews
 from kube32_sim.api.account_tokens import SigningKey
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.reviews import Known
 from kube32_sim.api.strategies.base import Lookup
 from kube32_sim.api.users import User
 from kube32_sim.clock import parse_time
 from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.registry import Registry
-from kube32_sim.storage.interface import JsonObject
 
 GROUP = "authentication.k8s.io"
 BINDABLE = {"Pod": "pods", "Node": "nodes", "Secret": "secrets"}

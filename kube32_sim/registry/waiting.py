@@ -14,6 +14,7 @@ import orjson
 
 from kube32_sim.api import errors
 from kube32_sim.api.dynamic_admission.request import CREATE, DELETE, UPDATE
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.options import DeleteOptions
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.registry.asked import WriteRequest
@@ -27,7 +28,7 @@ from kube32_sim.registry.dynamic_admission import (
 )
 from kube32_sim.registry.identity import fit_namespace
 from kube32_sim.registry.steps import Change, Steps, Update
-from kube32_sim.storage.interface import JsonObject, KeyNotFoundError, Store
+from kube32_sim.storage.interface import KeyNotFoundError, Store
 from kube32_sim.storage.objects import StoredObject
 
 ATTEMPTS = 100

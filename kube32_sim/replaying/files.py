@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
 
 import orjson
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.own import API_VERSION
 from kube32_sim.clock import parse_time
 from kube32_sim.options import CommandError
@@ -21,8 +21,6 @@ from kube32_sim.recording.audit import Entry
 from kube32_sim.recording.history import Step
 from kube32_sim.snapshot.files import STANDARD, content
 from kube32_sim.snapshot.reading import Objects, Source
-
-JsonObject = dict[str, Any]
 
 RECORDING, STEP, END = "Recording", "PlacementStep", "RecordingEnd"
 MOST_PROBLEMS = 20

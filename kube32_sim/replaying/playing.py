@@ -9,6 +9,7 @@ from typing import Any, Protocol, TypeVar
 from urllib.parse import parse_qsl, quote, unquote
 
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.paths import RequestInfo
 from kube32_sim.api.steering import RUNS_AS
 from kube32_sim.clock import Clock, RealClock
@@ -26,8 +27,6 @@ from kube32_sim.replaying.reasons import Taken, explained
 from kube32_sim.snapshot import loading
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
-
-JsonObject = dict[str, Any]
 
 PODS = ("", "pods")
 PROGRAM = "kube32-sim-replay"

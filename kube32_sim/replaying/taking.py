@@ -4,17 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any
 
 import orjson
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.own import API_VERSION, GROUP, VERSION
 from kube32_sim.clock import RealClock
 from kube32_sim.recording.audit import REVISION
 from kube32_sim.replaying.files import END, RECORDING, STEP
 from kube32_sim.snapshot.saving import Asking, SnapshotSaver
-
-JsonObject = dict[str, Any]
 
 PERIOD = 0.5
 """Seconds between two questions for what has happened."""

@@ -10,13 +10,12 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Protocol
+from typing import Protocol
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.causes import Cause
 from kube32_sim.client import Resource
 from kube32_sim.runtime.view import Event
-
-JsonObject = dict[str, Any]
 
 
 @dataclass(frozen=True, slots=True)

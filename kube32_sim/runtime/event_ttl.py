@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from contextlib import suppress
-from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.client import EVENTS, Resource
 from kube32_sim.clock import parse_time
 from kube32_sim.runtime.actions import Controller, Delete, Lister, ReconcileResult
 from kube32_sim.runtime.recorder import TTL
-
-JsonObject = dict[str, Any]
 
 
 def last_told(event: JsonObject) -> float:

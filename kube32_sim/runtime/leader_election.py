@@ -21,6 +21,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Protocol, TypeVar
 
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.client import LEASES, Client
 from kube32_sim.clock import Clock, rfc3339_micro
 from kube32_sim.election import ELECTION_JITTER
@@ -30,7 +31,6 @@ from kube32_sim.storage.interface import StoreUnavailableError
 
 log = logging.getLogger(__name__)
 
-JsonObject = dict[str, Any]
 T = TypeVar("T")
 
 BORROWS = "_borrows"

@@ -12,9 +12,9 @@ from collections import OrderedDict, deque
 from collections.abc import Mapping
 from dataclasses import dataclass
 from types import MappingProxyType
-from typing import Any
 
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.client import EVENTS, Client, UnreachableError
 from kube32_sim.clock import Clock, rfc3339, yield_to_loop
 from kube32_sim.runtime.actions import Emit
@@ -22,7 +22,6 @@ from kube32_sim.storage.interface import StoreUnavailableError
 
 log = logging.getLogger(__name__)
 
-JsonObject = dict[str, Any]
 
 TTL = 3600.0
 """Seconds after its last repeat that an event is kept."""

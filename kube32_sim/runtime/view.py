@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Protocol
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.client import Resource
 from kube32_sim.clock import yield_to_loop
 
-JsonObject = dict[str, Any]
 Storage = tuple[str, str]
 
 STRIDE = 128

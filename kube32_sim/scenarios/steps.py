@@ -7,12 +7,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Protocol
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.blocking.acting import ClusterOperations
 from kube32_sim.blocking.manifests import objects
 from kube32_sim.blocking.references import DEFAULT_NAMESPACE
 from kube32_sim.durations import format_duration
-
-JsonObject = dict[str, Any]
 
 
 class StepFailedError(Exception):

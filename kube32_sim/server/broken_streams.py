@@ -19,9 +19,10 @@ from aiohttp import web
 
 from kube32_sim.api import errors
 from kube32_sim.api.fault_scenarios import Breaking
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.server.forms import Frames
 from kube32_sim.server.streaming import Stream
-from kube32_sim.storage.interface import CompactedError, JsonObject
+from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.objects import StoredObject
 
 WATCH_TOO_OLD = "The resourceVersion for the provided watch is too old."

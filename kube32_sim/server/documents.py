@@ -6,13 +6,14 @@ from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, field
 from email.utils import formatdate
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import orjson
 
 from kube32_sim.api import discovery, media
 from kube32_sim.api.account_tokens import CONFIGURATION_PATH, KEYS_PATH
 from kube32_sim.api.customs.naming import DEFINITIONS
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.paths import Query, RequestInfo
 from kube32_sim.api.resources import ResourceTable
 from kube32_sim.clock import RealClock
@@ -21,7 +22,6 @@ from kube32_sim.storage.interface import Store
 if TYPE_CHECKING:
     from kube32_sim.api.openapi import OpenAPI, OpenAPIResponse, StoredDefinitions
 
-JsonObject = dict[str, Any]
 
 STARTED = "poststarthook/start-cluster"
 """The check that loops and boards have been started."""

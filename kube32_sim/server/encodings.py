@@ -14,8 +14,8 @@ from typing import Any, NamedTuple
 import orjson
 
 from kube32_sim.api import media
+from kube32_sim.api.jsontypes import JsonObject
 
-JsonObject = dict[str, Any]
 _STRING = "tag:yaml.org,2002:str"
 _TIME = r"[0-9]{1,2}:[0-9]{1,2}:[0-9]{1,2}(?:[.,][0-9]+)?"
 _TAKEN_FOR_OTHER = re.compile(

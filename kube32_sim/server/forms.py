@@ -15,12 +15,12 @@ from typing import Any, Protocol
 import orjson
 
 from kube32_sim.api import conversion, tables
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.managed.manager import empty
 from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.clock import Clock
 from kube32_sim.registry.reading import Page
 from kube32_sim.server.encodings import Listing, protobuf_frame
-from kube32_sim.storage.interface import JsonObject
 from kube32_sim.storage.objects import StoredObject
 
 

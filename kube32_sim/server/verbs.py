@@ -17,6 +17,7 @@ from kube32_sim.api.columns import columns_for
 from kube32_sim.api.confidential import REDACTED, unquoted
 from kube32_sim.api.configuration import Configuration
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.media import Accepted
 from kube32_sim.api.resources import ResourceType, Subresource
 from kube32_sim.api.strictness import STRICT
@@ -35,7 +36,7 @@ from kube32_sim.server.incoming import read_body
 from kube32_sim.server.log_following import LogStream
 from kube32_sim.server.long_lists import send_list
 from kube32_sim.server.streaming import Stream, Streams, WatchOptions
-from kube32_sim.storage.interface import CompactedError, JsonObject, StoreUnavailableError
+from kube32_sim.storage.interface import CompactedError, StoreUnavailableError
 from kube32_sim.storage.watching import WatchBroadcaster
 
 READING = frozenset(("get", "list", "watch"))

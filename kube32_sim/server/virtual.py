@@ -6,13 +6,13 @@ Binding is one of them: what is posted to `bindings` binds the pod of its name.
 from __future__ import annotations
 
 from kube32_sim.api import reviews
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.users import User
 from kube32_sim.registry.asked import WriteRequest
 from kube32_sim.registry.binding import bind_named
 from kube32_sim.registry.identity import fit_namespace
 from kube32_sim.registry.registry import Registry
 from kube32_sim.registry.tokens import Tokens
-from kube32_sim.storage.interface import JsonObject
 
 
 async def answer(registry: Registry, asked: WriteRequest, obj: JsonObject, user: User, tokens: Tokens) -> JsonObject:

@@ -7,15 +7,14 @@ import re
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import count
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.own import API_VERSION, GROUP, VERSION
 from kube32_sim.options import CommandError
 from kube32_sim.snapshot.reading import MOST_TOLD, Objects
 from kube32_sim.snapshot.saving import Asking
-
-JsonObject = dict[str, Any]
 
 PART = 2_500_000
 """Bytes of a part, as JSON has them: a body may have some more."""

@@ -13,12 +13,11 @@ from typing import Any, NamedTuple
 import orjson
 
 from kube32_sim.api import own
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.options import CommandError
 from kube32_sim.preview.documents import documents
 from kube32_sim.snapshot.files import STANDARD, content
 from kube32_sim.storage.collector import without_collector
-
-JsonObject = dict[str, Any]
 
 _HEADER = "Snapshot"
 _PLAIN = re.compile(rb'\{"apiVersion":"([a-z0-9./-]+)","kind":"([A-Za-z0-9]+)",')

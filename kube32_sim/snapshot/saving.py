@@ -7,14 +7,13 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Protocol
+from typing import Protocol
 
 from kube32_sim.api import own
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.client import CLOCKS, Resource, UnreachableError
 from kube32_sim.clock import RealClock, rfc3339
-
-JsonObject = dict[str, Any]
 
 PAGE = 500
 ATTEMPTS = 3

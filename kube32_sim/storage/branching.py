@@ -8,9 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.clock import Clock
-from kube32_sim.storage.interface import JsonObject, Storage
+from kube32_sim.storage.interface import Storage
 from kube32_sim.storage.memory import Bucket, MemoryStore
 
 

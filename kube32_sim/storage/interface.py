@@ -15,15 +15,15 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 
 if TYPE_CHECKING:
     from kube32_sim.api.resources import ResourceType
     from kube32_sim.storage.objects import EncodedObject, Event, Heartbeat, StoredObject
 
-JsonObject = dict[str, Any]
 Storage = tuple[str, str]
 """(group, plural) of a type, such as ("", "pods")."""
 

@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING, Any
 import orjson
 from sortedcontainers import SortedDict
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.meta import field_reader
 from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.clock import Clock
 from kube32_sim.storage.interface import (
     Change,
     CompactedError,
-    JsonObject,
     KeyExistsError,
     KeyNotFoundError,
     Remove,

@@ -17,6 +17,8 @@ from typing import Any, Literal, NamedTuple
 
 import orjson
 
+from kube32_sim.api.jsontypes import JsonObject
+
 _HEAD = b'{"metadata":{"resourceVersion":"%d",'
 _BARE_HEAD = b'{"metadata":{'
 _META_START = len(b'{"metadata":')
@@ -25,7 +27,6 @@ _MANAGED, _TIME = b'"managedFields":[', b'"time":"'
 BEAT_SIZE = 256
 """Bytes that a heartbeat in the history takes, roughly."""
 
-JsonObject = dict[str, Any]
 Storage = tuple[str, str]
 EventType = Literal["ADDED", "MODIFIED", "DELETED"]
 

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterable
-from typing import Any
 
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.client import CLOCKS, NODES, PODS, Client, Resource, UnreachableError, WatchEvent
 from kube32_sim.clock import RealClock, parse_time, rfc3339
 from kube32_sim.registry.clocks import NAME
 from kube32_sim.top.picture import ClusterCache
-
-JsonObject = dict[str, Any]
 
 FIRST_PAUSE, LONGEST_PAUSE = 0.5, 10.0
 

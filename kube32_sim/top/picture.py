@@ -8,16 +8,14 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import Any
 
 from kube32_controllers.scheduler_cache import SchedulerCache, key_of
 from kube32_controllers.scheduler_figures import named
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.pod_state import finished
 from kube32_sim.api.steering import FAULT
 from kube32_sim.client import WatchEvent
-
-JsonObject = dict[str, Any]
 
 MEMORY, PSRAM, PINS = "memory", "esp32.io/psram", "esp32.io/gpio"
 SHOWN = (MEMORY, PSRAM, PINS)

@@ -9,9 +9,9 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from kube32_sim.api import quantity
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.requests import declared
 
-JsonObject = dict[str, Any]
 Nanos = dict[str, int]
 """Billionths of a unit, by resource: sums are exact, and rounded once in the end."""
 

@@ -7,12 +7,11 @@ not while it stays where it is.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.pod_state import SCHEDULER_NAMES
 from kube32_sim.translation.amounts import RESOURCES, asked_for
-
-JsonObject = dict[str, Any]
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"

@@ -7,15 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.quantity import QuantityError
 from kube32_sim.kestrel.models import Node, PodSpec, Request, Taint, Term, Toleration, fit
 from kube32_sim.translation.amounts import RESOURCES, asked_for, given_by, room, taken, why_no_quantity
 from kube32_sim.translation.beyond import EFFECTS, Problem, beyond, of_any_pod, of_new_pods, only_node
 from kube32_sim.translation.terms import ZONE_LABEL, ReadTerm, labels_of, name_of, preferred_terms, required_terms
-
-JsonObject = dict[str, Any]
 
 UNSCHEDULABLE = Taint("node.kubernetes.io/unschedulable", "", "NoSchedule")
 """What kube-scheduler takes spec.unschedulable for: a pod that tolerates this taint may be placed there."""

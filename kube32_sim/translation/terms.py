@@ -7,13 +7,12 @@ that it is about, or for none where it is about all.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.selectors import label_selector
 from kube32_sim.kestrel.models import NODE, ZONE, Labels, Term
 from kube32_sim.translation.beyond import PREFERRED, REQUIRED, Problem, beyond
-
-JsonObject = dict[str, Any]
 
 HOSTNAME_LABEL, ZONE_LABEL = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
 TOPOLOGY_KEYS = {HOSTNAME_LABEL: NODE, ZONE_LABEL: ZONE}

@@ -5,7 +5,8 @@ from __future__ import annotations
 import aiohttp
 import orjson
 
-from kube32_sim.api.strategies.base import JsonObject, Lookup
+from kube32_sim.api.jsontypes import JsonObject
+from kube32_sim.api.strategies.base import Lookup
 from kube32_sim.api.webhooks.review import LONGEST
 from kube32_sim.version import VERSION
 from kube32_sim.webhooks.connecting import Resolver, WebhookUnreachableError, target, why

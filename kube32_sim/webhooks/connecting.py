@@ -12,15 +12,14 @@ import os
 import socket
 import ssl
 from functools import lru_cache
-from typing import Any, NamedTuple
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
 import aiohttp
 from aiohttp.abc import AbstractResolver, ResolveResult
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.strategies.base import Lookup
-
-JsonObject = dict[str, Any]
 
 HTTPS = 443
 _SERVICES, _ENDPOINTS = ("", "services"), ("", "endpoints")

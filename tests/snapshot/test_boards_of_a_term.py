@@ -8,11 +8,12 @@ from typing import Any
 import pytest
 
 from kube32_sim import Cluster
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.steering import RUNS_AS
 from kube32_sim.client import NODES
 from kube32_sim.leading import LocalKubelets
 from kube32_sim.storage.fencing import LEADING, leading
-from kube32_sim.storage.interface import JsonObject, Storage
+from kube32_sim.storage.interface import Storage
 from kube32_sim.storage.memory import MemoryStore
 from tests.support.waiting import eventually
 

@@ -7,7 +7,6 @@ over objects and `Context`, listed here in upstream's order for the types they c
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any
 
 from kube32_sim.api import idle
 from kube32_sim.api.admission import (
@@ -25,9 +24,8 @@ from kube32_sim.api.admission import (
     tolerations,
 )
 from kube32_sim.api.admission.config import AdmissionConfig as AdmissionConfig
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.strategies.base import Context
-
-JsonObject = dict[str, Any]
 
 Mutator = Callable[[str, JsonObject, JsonObject | None, Context, AdmissionConfig], None]
 

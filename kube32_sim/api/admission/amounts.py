@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Any
-
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.quantity import Quantity, add, parse
 from kube32_sim.api.validation.pod_resources import aggregate
 
-JsonObject = dict[str, Any]
 Amounts = dict[str, Quantity]
 
 

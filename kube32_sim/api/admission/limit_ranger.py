@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 from kube32_sim.api.admission.amounts import pod_totals
 from kube32_sim.api.admission.config import AdmissionConfig
 from kube32_sim.api.admission.refusal import refuse
 from kube32_sim.api.errors import aggregate
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.quantity import Quantity, parse_all
 from kube32_sim.api.strategies.base import Context
-
-JsonObject = dict[str, Any]
 
 LIMIT_RANGES = ("", "limitranges")
 ANNOTATION = "kubernetes.io/limit-ranger"

@@ -14,9 +14,8 @@ from kube32_sim.api.admission.lifecycle import NAMESPACES
 from kube32_sim.api.admission.pod_security_checks import LEVELS, violated, violations
 from kube32_sim.api.admission.refusal import refuse
 from kube32_sim.api.errors import FieldError, invalid, invalid_value
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.strategies.base import Context
-
-JsonObject = dict[str, Any]
 
 PODS = ("", "pods")
 _LABEL = "pod-security.kubernetes.io/"

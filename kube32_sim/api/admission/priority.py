@@ -6,9 +6,8 @@ from typing import Any
 
 from kube32_sim.api.admission.config import AdmissionConfig
 from kube32_sim.api.admission.refusal import refuse
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.strategies.base import Context
-
-JsonObject = dict[str, Any]
 
 PRIORITY_CLASSES = ("scheduling.k8s.io", "priorityclasses")
 _LOWER = "PreemptLowerPriority"

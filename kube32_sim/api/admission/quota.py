@@ -8,7 +8,6 @@ allows everything, as upstream's does that no controller has looked at.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any
 
 from kube32_sim.api.admission.refusal import refuse
 from kube32_sim.api.admission.usage import (
@@ -23,10 +22,9 @@ from kube32_sim.api.admission.usage import (
     total,
     unspecified,
 )
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.quantity import add, parse_all, sub
 from kube32_sim.api.strategies.base import Context
-
-JsonObject = dict[str, Any]
 
 QUOTAS = ("", "resourcequotas")
 _CHANGING = (SERVICES, CLAIMS)

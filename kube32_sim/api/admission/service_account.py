@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.admission.config import AdmissionConfig
 from kube32_sim.api.admission.refusal import refuse
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.strategies.base import Context
-
-JsonObject = dict[str, Any]
 
 SERVICE_ACCOUNTS = ("", "serviceaccounts")
 DEFAULT = "default"

@@ -9,9 +9,8 @@ from __future__ import annotations
 from typing import Any
 
 from kube32_sim.api.admission.pod_security import TEMPLATES
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.steering import KNOWN, RUN_SECONDS, problems
-
-JsonObject = dict[str, Any]
 
 _PODS, _JOBS = ("", "pods"), ("batch", "jobs")
 _KINDS = {_PODS: "Pod", ("", "nodes"): "Node"}

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.admission.config import AdmissionConfig
 from kube32_sim.api.admission.refusal import refuse
 from kube32_sim.api.classes import (
@@ -14,10 +12,9 @@ from kube32_sim.api.classes import (
     is_default,
     storage_class_of,
 )
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.quantity import parse
 from kube32_sim.api.strategies.base import Context
-
-JsonObject = dict[str, Any]
 
 _PROTECTION = {
     "persistentvolumeclaims": "kubernetes.io/pvc-protection",

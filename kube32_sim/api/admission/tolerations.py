@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.admission.config import AdmissionConfig
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.strategies.base import Context
-
-JsonObject = dict[str, Any]
 
 NOT_READY = "node.kubernetes.io/not-ready"
 UNREACHABLE = "node.kubernetes.io/unreachable"

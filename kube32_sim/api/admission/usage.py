@@ -11,9 +11,9 @@ from typing import Any
 from kube32_sim.api.admission.amounts import pod_totals
 from kube32_sim.api.classes import storage_class_of
 from kube32_sim.api.errors import qualified
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.quantity import NANO, Quantity, add, from_nanos, parse, parse_all
 
-JsonObject = dict[str, Any]
 Storage = tuple[str, str]
 Amounts = dict[str, Quantity]
 

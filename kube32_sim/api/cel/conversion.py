@@ -18,8 +18,8 @@ from google.protobuf.message import Message
 
 from kube32_sim.api.cel.cost_sizes import escape
 from kube32_sim.api.cel.library import duration, timestamp
+from kube32_sim.api.jsontypes import JsonObject
 
-JsonObject = dict[str, Any]
 Converter = Callable[[Any], Any]
 
 _DURATION_PART = re.compile(r"([0-9]*\.?[0-9]+)\s*([a-zA-Zµμ]+)")

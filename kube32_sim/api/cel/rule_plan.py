@@ -14,8 +14,7 @@ from kube32_sim.api.cel.cost_sizes import sized_type
 from kube32_sim.api.cel.environment import CompileError, Environment, Program
 from kube32_sim.api.cel.field_paths import normalized
 from kube32_sim.api.cel.types import DYN, optional_of
-
-JsonObject = dict[str, Any]
+from kube32_sim.api.jsontypes import JsonObject
 
 RULES = "x-kubernetes-validations"
 EMBEDDED = "x-kubernetes-embedded-resource"

@@ -17,9 +17,8 @@ from kube32_sim.api.cel.environment import Activation, EvaluationError, Optional
 from kube32_sim.api.cel.messages import LIMIT_EXCEEDED
 from kube32_sim.api.cel.rule_plan import Place, Rule, has_rules, place_of
 from kube32_sim.api.errors import FieldError, duplicate, forbidden_field, invalid_value, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.structural.correlation import Pair
-
-JsonObject = dict[str, Any]
 
 _MOST_MESSAGE = 5 * 1024
 """Bytes of what a messageExpression may evaluate to."""

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from kube32_sim.api.columns.form import AGE, NAME, age_of, condition_status, integer, name_of, section, text
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.tables import Cell, Columns, human_duration
-
-JsonObject = dict[str, Any]
 
 
 def _binding(obj: JsonObject) -> Sequence[Cell]:

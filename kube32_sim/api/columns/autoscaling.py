@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from kube32_sim.api.columns.form import AGE, NAME, age_of, integer, name_of, number, section, text
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.tables import Cell, ColumnDefinition, Columns
 
-JsonObject = dict[str, Any]
 _SHOWN = 2
 _FIELDS = {
     "External": "external",

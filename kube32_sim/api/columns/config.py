@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from kube32_sim.api.columns.form import AGE, NAME, age_of, name_of, section, text
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.tables import Age, Cell, ColumnDefinition, Columns
-
-JsonObject = dict[str, Any]
 
 
 def _config_map(obj: JsonObject) -> Sequence[Cell]:

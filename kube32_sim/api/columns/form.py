@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.tables import Age, ColumnDefinition
-
-JsonObject = dict[str, Any]
 
 NAME = ColumnDefinition("Name", "The object's name, unique among its kind in its namespace.", format="name")
 AGE = ColumnDefinition("Age", "Time since the object was created.")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from kube32_sim.api.columns.form import (
     AGE,
@@ -17,9 +16,8 @@ from kube32_sim.api.columns.form import (
     shortened,
     text,
 )
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.tables import Cell, Columns
-
-JsonObject = dict[str, Any]
 
 
 def _ingress_points(status: JsonObject) -> list[str]:

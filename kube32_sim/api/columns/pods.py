@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from kube32_sim.api.columns.form import AGE, NAME, age_of, containers_and_images, labels_text, name_of, section, text
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.tables import Age, Cell, Columns
-
-JsonObject = dict[str, Any]
 
 
 @dataclass(slots=True)

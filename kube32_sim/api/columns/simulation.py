@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from kube32_sim.api import own
 from kube32_sim.api.columns.form import NAME, name_of, section, text
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.tables import Cell, Columns
-
-JsonObject = dict[str, Any]
 
 
 def _clock(obj: JsonObject) -> Sequence[Cell]:

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from kube32_sim.api.classes import DEFAULT_ATTRIBUTES, DEFAULT_STORAGE, is_default, storage_class_of
 from kube32_sim.api.columns.form import AGE, NAME, age_of, boolean, deleting, integer, name_of, section, text
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.tables import Cell, ColumnDefinition, Columns
-
-JsonObject = dict[str, Any]
 
 _MODES = {"ReadWriteOnce": "RWO", "ReadOnlyMany": "ROX", "ReadWriteMany": "RWX", "ReadWriteOncePod": "RWOP"}
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from kube32_sim.api.columns.form import (
     AGE,
@@ -26,9 +25,9 @@ from kube32_sim.api.columns.form import (
     text,
     yes_no,
 )
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.tables import Age, Cell, Columns, epoch_seconds, human_duration
 
-JsonObject = dict[str, Any]
 _JOB_CONDITIONS = ("Complete", "Failed", "Suspended", "FailureTarget")
 
 

@@ -11,9 +11,9 @@ import orjson
 
 from kube32_sim.api.columns.form import NAME, name_of
 from kube32_sim.api.customs.paths import JSONPath, PathError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.tables import Age, Cell, ColumnDefinition, Columns
 
-JsonObject = dict[str, Any]
 _RFC3339 = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d([.,]\d+)?(Z|[+-]\d\d:\d\d)")
 _CREATED = ".metadata.creationTimestamp"
 _AGE: JsonObject = {

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.decode import DecodeError, cannot_be_handled, decode_value
 from kube32_sim.api.errors import bad_request, invalid, invalid_value
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.resources import ResourceType
-
-JsonObject = dict[str, Any]
 
 _OBJECT_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 

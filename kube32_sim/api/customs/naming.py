@@ -7,11 +7,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
-from typing import Any
 
 from kube32_sim.api.errors import aggregate
-
-JsonObject = dict[str, Any]
+from kube32_sim.api.jsontypes import JsonObject
 
 DEFINITIONS = ("apiextensions.k8s.io", "customresourcedefinitions")
 """(group, plural) of the definitions themselves."""

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.customs.columns import columns_of
 from kube32_sim.api.customs.naming import names_of
 from kube32_sim.api.customs.strategy import CustomStrategy
 from kube32_sim.api.customs.version import CustomType, CustomVersion, paths_of
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.resources import ResourceType, Subresource
-
-JsonObject = dict[str, Any]
 
 VERBS = ("delete", "deletecollection", "get", "list", "patch", "create", "update", "watch")
 _CHANGES = ("get", "patch", "update")

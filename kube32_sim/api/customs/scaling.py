@@ -10,9 +10,8 @@ from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
 from kube32_sim.api.errors import FieldError, invalid_value
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.managed.gotext import plain, type_name
-
-JsonObject = dict[str, Any]
 
 _MOST_INT32 = (1 << 31) - 1
 

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api import errors
 from kube32_sim.api.customs.version import CustomVersion
 from kube32_sim.api.errors import FieldError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.strategies.base import Context, Strategy
 from kube32_sim.api.validation.meta import finalizer_warnings
-
-JsonObject = dict[str, Any]
 
 TERMINATING = "create not allowed while custom resource definition is terminating"
 

@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import orjson
 
 from kube32_sim.api.customs.paths import simple_path
 from kube32_sim.api.customs.scaling import ScalePaths, spec_faults, status_faults
 from kube32_sim.api.errors import FieldError, invalid_value, too_large
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.managed.shapes import Shape
 from kube32_sim.api.resources import version_rank
 from kube32_sim.api.structural import StructuralSchema
@@ -20,7 +21,6 @@ from kube32_sim.api.structural.defaulting import DefaultingLimitError
 if TYPE_CHECKING:
     from kube32_sim.api.cel.rules import SchemaRules
 
-JsonObject = dict[str, Any]
 
 _BLOCKING = frozenset(f"FieldValue{kind}" for kind in ("Required", "TooLong", "TooMany", "NotSupported", "TypeInvalid"))
 """Failures after which upstream evaluates no rules."""

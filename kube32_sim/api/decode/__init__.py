@@ -14,9 +14,8 @@ from kube32_sim.api.decode import fast
 from kube32_sim.api.decode.diagnose import DecodeAbortedError, Diagnosis
 from kube32_sim.api.decode.types import Type
 from kube32_sim.api.errors import ApiError, bad_request
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.schema import short_name
-
-JsonObject = dict[str, Any]
 
 #: Go's words for nesting that its decoder does not follow.
 TOO_DEEP = "exceeded max depth"

@@ -12,8 +12,7 @@ from typing import Any
 
 from kube32_sim.api import schema
 from kube32_sim.api.decode import gotypes
-
-JsonObject = dict[str, Any]
+from kube32_sim.api.jsontypes import JsonObject
 
 _NONE: frozenset[str] = frozenset()
 #: Definitions that are no plain structs, by their last name.

@@ -8,15 +8,14 @@ asked for every write.  Order and words are upstream's `apiserver/pkg/admission/
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Any, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
 from kube32_sim.api.dynamic_admission.request import NAMESPACES
 from kube32_sim.api.errors import not_found
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.api.selectors import LabelSelector, label_selector
 from kube32_sim.api.strategies.base import Lookup
-
-JsonObject = dict[str, Any]
 
 EXEMPT = frozenset(
     ("admissionregistration.k8s.io", plural)

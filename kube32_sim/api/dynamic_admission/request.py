@@ -14,11 +14,10 @@ from typing import Any, Protocol
 from kube32_sim.api import conversion, errors
 from kube32_sim.api.customs.decoding import decode_custom
 from kube32_sim.api.decode import DecodeError, decode_value
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.api.strategies.base import Lookup
 from kube32_sim.api.users import ADMIN, User
-
-JsonObject = dict[str, Any]
 
 CREATE, UPDATE, DELETE, CONNECT = "CREATE", "UPDATE", "DELETE", "CONNECT"
 NAMESPACES = ("", "namespaces")

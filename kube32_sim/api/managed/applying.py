@@ -7,9 +7,9 @@ others own is a conflict, unless it is the same or forced.
 from __future__ import annotations
 
 from itertools import islice
-from typing import Any
 
 from kube32_sim.api.errors import MOST_FAILURES, ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.managed.comparing import owned, with_structs
 from kube32_sim.api.managed.entries import APPLY, Manager, Owned, Owners
 from kube32_sim.api.managed.fieldset import (
@@ -25,9 +25,6 @@ from kube32_sim.api.managed.fieldset import (
 from kube32_sim.api.managed.merging import merged, removed
 from kube32_sim.api.managed.shapes import Shape
 from kube32_sim.api.managed.tracking import Conflicts, Versions, Write, differences, dispossessed
-
-JsonObject = dict[str, Any]
-
 
 _NAME = single((field("metadata"), field("name")))
 """Every configuration says it, and nobody owns it: what it is in is not given up with the last thing else in it."""

@@ -10,7 +10,6 @@ from kube32_sim.api.managed.comparing import element_of
 from kube32_sim.api.managed.fieldset import text
 from kube32_sim.api.managed.shapes import FREE_SHAPE, KEYED, MAP, SET, Shape
 
-JsonObject = dict[str, Any]
 _SCALARS: dict[str, tuple[type, ...]] = {
     "string": (str,),
     "boolean": (bool,),

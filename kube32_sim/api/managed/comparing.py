@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.managed.fieldset import MEMBER, NOTHING, FieldSet, field, key_item, value_item
 from kube32_sim.api.managed.shapes import FREE, FREE_SHAPE, KEYED, LEAF, MAP, SET, Shape
 
-JsonObject = dict[str, Any]
 Items = dict[str, list[Any]]
 _PLAIN = frozenset((str, int))
 """Classes of key values by which elements are remembered: of others, one equals another that is written otherwise."""

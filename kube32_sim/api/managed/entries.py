@@ -9,10 +9,9 @@ import json
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.managed.fieldset import NOTHING, FieldSet, ordered, read, union
 from kube32_sim.api.managed.gotext import quoted
-
-JsonObject = dict[str, Any]
 
 APPLY, UPDATE = "Apply", "Update"
 LONGEST_NAME = 128

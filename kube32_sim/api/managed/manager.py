@@ -15,6 +15,7 @@ import orjson
 from kube32_sim.api import conversion, errors, schema
 from kube32_sim.api.confidential import KINDS, without_values
 from kube32_sim.api.decode import decode_value
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.managed import resets, scaled
 from kube32_sim.api.managed.applying import ApplyConflictError, applied, beyond, conflict_error
 from kube32_sim.api.managed.checking import faults
@@ -33,8 +34,6 @@ from kube32_sim.api.managed.shapes import LEAF, Shape, custom_shape, shape_of_de
 from kube32_sim.api.managed.tracking import Write, created, updated
 from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.api.scale import replicas_path
-
-JsonObject = dict[str, Any]
 
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _METADATA = field("metadata")

@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.managed.comparing import child_of, element_of, items_of, kind_of
 from kube32_sim.api.managed.fieldset import MEMBER, FieldSet, field
 from kube32_sim.api.managed.shapes import FREE_SHAPE, KEYED, LEAF, MAP, SET, Shape
-
-JsonObject = dict[str, Any]
 
 
 def merged(shape: Shape, live: Any, config: Any) -> Any:

@@ -6,13 +6,10 @@ no longer among them has lost the replicas of the object, and who is new has the
 
 from __future__ import annotations
 
-from typing import Any
-
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.managed.entries import Manager, Owned, Owners, without_empty
 from kube32_sim.api.managed.fieldset import difference, field, has, single
 from kube32_sim.api.managed.shapes import Shape, shape_of_definition
-
-JsonObject = dict[str, Any]
 
 VERSION = "autoscaling/v1"
 SUBRESOURCE = "scale"

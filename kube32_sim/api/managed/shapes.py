@@ -20,9 +20,8 @@ from functools import cache
 from typing import Any
 
 from kube32_sim.api import schema
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.managed.fieldset import field
-
-JsonObject = dict[str, Any]
 
 LEAF, MAP, KEYED, SET, FREE = range(5)
 

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.managed.comparing import compared
 from kube32_sim.api.managed.entries import UPDATE, Manager, Owned, Owners, capped, without_empty
 from kube32_sim.api.managed.fieldset import FieldSet, difference, intersection, ordered, union
 from kube32_sim.api.managed.resets import Told
 from kube32_sim.api.managed.shapes import Shape
-
-JsonObject = dict[str, Any]
 
 
 class Versions(Protocol):

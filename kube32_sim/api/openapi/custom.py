@@ -16,11 +16,10 @@ from typing import Any
 
 import orjson
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.openapi.schemas import PREFIX, Flavour, custom_key
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.api.schema import definition
-
-JsonObject = dict[str, Any]
 
 OBJECT_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 LIST_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ListMeta"

@@ -9,11 +9,12 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
-from typing import Any, Protocol
+from typing import Protocol
 
 import orjson
 
 from kube32_sim.api.discovery import groups_in_order
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.media import JSON
 from kube32_sim.api.openapi.custom import Kind, Published, definitions_of, of_row, published
 from kube32_sim.api.openapi.operations import PRODUCED, RESOURCE_LIST, Operations
@@ -22,8 +23,6 @@ from kube32_sim.api.openapi.schemas import Flavour, definitions, has_definition,
 from kube32_sim.api.openapi.wording import group_words, tag_of
 from kube32_sim.api.resources import ResourceTable
 from kube32_sim.version import GIT_VERSION
-
-JsonObject = dict[str, Any]
 
 _INFO = {"title": "Kubernetes", "version": GIT_VERSION}
 _CUSTOM_INFO = {"title": "Kubernetes CRD Swagger", "version": "v0.1.0"}

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.media import JSON, PROTOBUF, STREAM, YAML
 from kube32_sim.api.openapi.parameters import Parameter, common, of_operation, of_path
 from kube32_sim.api.openapi.schemas import PREFIX, Flavour, key_of, list_key
@@ -17,8 +17,6 @@ from kube32_sim.api.openapi.wording import METHODS, describe, operation_id, tag_
 from kube32_sim.api.paths import path_of
 from kube32_sim.api.resources import ResourceType, Subresource
 from kube32_sim.api.schema import key_for
-
-JsonObject = dict[str, Any]
 
 STATUS = "io.k8s.apimachinery.pkg.apis.meta.v1.Status"
 PATCH = "io.k8s.apimachinery.pkg.apis.meta.v1.Patch"

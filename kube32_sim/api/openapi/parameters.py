@@ -7,11 +7,9 @@ Which operation takes which is kubectl's business too: it asks the documents whe
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from kube32_sim.api.resources import Subresource
-
-JsonObject = dict[str, Any]
 
 
 class Parameter(NamedTuple):

@@ -12,9 +12,8 @@ from typing import Any
 
 import orjson
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.protobuf.wire import put, put_number, put_real
-
-JsonObject = dict[str, Any]
 
 # Document
 _SWAGGER, _INFO, _PATHS, _DEFINITIONS, _SECURITY, _SCHEMES = 1, 2, 8, 9, 12, 13

@@ -11,11 +11,11 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Literal
 
 from kube32_sim.api.decode.types import Struct, Type, struct
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.openapi import defaults, enums
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.api.schema import all_definitions, json_type
 
-JsonObject = dict[str, Any]
 Flavour = Literal[2, 3]
 
 PREFIX: dict[Flavour, str] = {2: "#/definitions/", 3: "#/components/schemas/"}

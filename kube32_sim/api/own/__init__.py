@@ -7,8 +7,9 @@ from both.  What answers for them is put together in `assembling.py`.
 from __future__ import annotations
 
 from kube32_sim.api import schema
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.own import clocks, explanations, faults, forks, previews, recordings, snapshots
-from kube32_sim.api.own.parts import API_VERSION, GROUP, PREFIX, VERSION, JsonObject
+from kube32_sim.api.own.parts import API_VERSION, GROUP, PREFIX, VERSION
 
 __all__ = ["API_VERSION", "GROUP", "PREFIX", "VERSION", "definitions"]
 

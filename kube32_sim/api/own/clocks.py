@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from kube32_sim.api.own.parts import META, JsonObject, kind, list_of, own, part, reference, text
+from kube32_sim.api.jsontypes import JsonObject
+from kube32_sim.api.own.parts import META, kind, list_of, own, part, reference, text
 
 _MODE = "Real: time moves by itself. Virtual: it moves only when it is advanced."
 _NOW = "The time that it is, by this clock."

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from kube32_sim.api.own.parts import META, JsonObject, flag, kind, number, own, part, reference, text
+from kube32_sim.api.jsontypes import JsonObject
+from kube32_sim.api.own.parts import META, flag, kind, number, own, part, reference, text
 
 NAMESPACE, NAME = text("Its namespace; default where none is given."), text("Its name.")
 

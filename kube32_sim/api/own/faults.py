@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from kube32_sim.api.own.parts import META, JsonObject, flag, kind, list_of, number, own, part, reference, text
+from kube32_sim.api.jsontypes import JsonObject
+from kube32_sim.api.own.parts import META, flag, kind, list_of, number, own, part, reference, text
 
 _DURATION = "As Go writes durations (500ms, 15s, 1m30s), or a number of seconds."
 

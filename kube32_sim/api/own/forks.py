@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from kube32_sim.api.own.parts import META, JsonObject, kind, list_of, number, own, part, reference, text
+from kube32_sim.api.jsontypes import JsonObject
+from kube32_sim.api.own.parts import META, kind, list_of, number, own, part, reference, text
 
 
 def definitions() -> dict[str, JsonObject]:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from kube32_sim.api.own.parts import JsonObject, flag, kind, number, own, part, reference, text
+from kube32_sim.api.jsontypes import JsonObject
+from kube32_sim.api.own.parts import flag, kind, number, own, part, reference, text
 
 POD = "io.k8s.api.core.v1.Pod"
 ANY = "io.k8s.apimachinery.pkg.runtime.RawExtension"

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from kube32_sim.api.own.parts import JsonObject, flag, kind, number, own, part, text
+from kube32_sim.api.jsontypes import JsonObject
+from kube32_sim.api.own.parts import flag, kind, number, own, part, text
 
 
 def definitions() -> dict[str, JsonObject]:

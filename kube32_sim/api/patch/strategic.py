@@ -15,11 +15,10 @@ from typing import Any
 from kube32_sim.api import schema
 from kube32_sim.api.decode.diagnose import describe
 from kube32_sim.api.errors import ApiError, bad_request
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.patch.gomap import go_text
 from kube32_sim.api.patch.json import PatchNotApplicableError
 from kube32_sim.api.patch.order import identity, in_order
-
-JsonObject = dict[str, Any]
 
 DIRECTIVE = "$patch"
 RETAIN_KEYS = "$retainKeys"

@@ -7,17 +7,16 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from kube32_sim.api.dynamic_admission.matching import Equivalents, RequestMatcher, namespace_name, of_policy
 from kube32_sim.api.dynamic_admission.request import AdmissionRequest
 from kube32_sim.api.errors import ApiError, forbidden
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.policies.conditions import Conditions
 from kube32_sim.api.policies.expressions import Expression, Scope
 from kube32_sim.api.policies.params import PolicyConfigurationError, find_params, params_row
 from kube32_sim.api.resources import ResourceType
-
-JsonObject = dict[str, Any]
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,14 +6,12 @@ Upstream's `apiserver/pkg/admission/plugin/webhook/matchconditions`.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from kube32_sim.api.cel.types import BOOL
 from kube32_sim.api.errors import aggregate
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.policies.evaluation import Run
 from kube32_sim.api.policies.expressions import Expression, ExpressionError, Scope
-
-JsonObject = dict[str, Any]
 
 
 class Conditions:

@@ -14,6 +14,7 @@ from kube32_sim.api.authorization import Attributes, Authorizer
 from kube32_sim.api.cel.messages import LIMIT_EXCEEDED
 from kube32_sim.api.dynamic_admission.matching import namespace_name
 from kube32_sim.api.dynamic_admission.request import NAMESPACES, AdmissionRequest
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.policies.expressions import VARIABLES, Expression, ExpressionError, running, stands_alone
 from kube32_sim.api.resources import ResourceType
 
@@ -21,7 +22,6 @@ if TYPE_CHECKING:
     from kube32_sim.api.cel.environment import Activation
     from kube32_sim.api.cel.functions.authorizer import AuthorizerValue
 
-JsonObject = dict[str, Any]
 
 MOST_EXTENT, PART_EXTENT = 10_000_000, 32
 """Of a variable: so many characters at most, of which each value that is in it counts as some."""

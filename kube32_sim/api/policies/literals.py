@@ -12,8 +12,6 @@ from typing import Any, NamedTuple
 
 from kube32_sim.api.cel.types import DYN, STRING, CelType, object_type
 
-JsonObject = dict[str, Any]
-
 TYPE_KEY = "\x00type"
 """Where the map of a literal remembers its type."""
 OBJECT, JSON_PATCH = "Object", "JSONPatch"

@@ -7,18 +7,17 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from kube32_sim.api.authorization import Authorizer
 from kube32_sim.api.dynamic_admission.matching import Equivalents
 from kube32_sim.api.dynamic_admission.request import AdmissionRequest
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.policies.compiled import Bound, Failure, Invocation, Policy, common_of, invocations, refusal
 from kube32_sim.api.policies.evaluation import Run
 from kube32_sim.api.policies.expressions import APPLY, FIELDS, RETURNS, Expression, ExpressionError
 from kube32_sim.api.policies.patching import apply_configuration, apply_operations
-
-JsonObject = dict[str, Any]
 
 _INVOKED = "MutatingAdmissionPolicy"
 """Under which a request remembers the policies that may be asked again."""

@@ -6,15 +6,13 @@ Upstream's `apiserver/pkg/admission/plugin/policy/generic`.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from kube32_sim.api import conversion
 from kube32_sim.api.groupkinds import split_version
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.api.selectors import label_selector
 from kube32_sim.api.strategies.base import Lookup
-
-JsonObject = dict[str, Any]
 
 
 class PolicyConfigurationError(ValueError):

@@ -12,6 +12,7 @@ import orjson
 
 from kube32_sim.api.decode import DecodeError, decode_value
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.managed.checking import faults
 from kube32_sim.api.managed.comparing import child_of, kind_of
 from kube32_sim.api.managed.manager import shape_of_row
@@ -21,8 +22,6 @@ from kube32_sim.api.patch import apply_json_patch
 from kube32_sim.api.policies.expressions import ExpressionError
 from kube32_sim.api.policies.literals import plain, type_faults
 from kube32_sim.api.resources import ResourceType
-
-JsonObject = dict[str, Any]
 
 
 def apply_configuration(row: ResourceType, shown: JsonObject, value: Any) -> JsonObject:

@@ -6,19 +6,19 @@ Words are upstream's `pkg/registry/admissionregistration/*/authz.go`.
 from __future__ import annotations
 
 from functools import cache
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from kube32_sim.api.authorization import MASTERS, Attributes, Authorizer
 from kube32_sim.api.customs.naming import DEFINITIONS
 from kube32_sim.api.errors import FieldError, forbidden_field
 from kube32_sim.api.groupkinds import split_version
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.users import User
 
 if TYPE_CHECKING:
     from kube32_sim.api.resources import ResourceTable
     from kube32_sim.api.strategies.base import Lookup
 
-JsonObject = dict[str, Any]
 
 _EVERYTHING = Attributes("", "*", "*", "*")
 

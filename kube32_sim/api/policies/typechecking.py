@@ -28,10 +28,9 @@ from kube32_sim.api.cel.types import (
     object_type,
 )
 from kube32_sim.api.groupkinds import split_version
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.policies.expressions import Scope
 from kube32_sim.api.resources import ResourceTable, ResourceType
-
-JsonObject = dict[str, Any]
 
 MOST_TYPES = 10
 """Of one rule's, after which no more are looked at."""

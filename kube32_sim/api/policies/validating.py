@@ -15,11 +15,10 @@ from kube32_sim.api.cel.types import BOOL, NULL, STRING
 from kube32_sim.api.dynamic_admission.matching import Equivalents
 from kube32_sim.api.dynamic_admission.request import AdmissionRequest
 from kube32_sim.api.errors import ApiError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.policies.compiled import Binding, Bound, Failure, Policy, common_of, invocations, refusal
 from kube32_sim.api.policies.evaluation import Run
 from kube32_sim.api.policies.expressions import Expression, ExpressionError
-
-JsonObject = dict[str, Any]
 
 _FAULT = ""
 _CODES = {"Forbidden": 403, "Invalid": 422, "RequestEntityTooLarge": 413, "Unauthorized": 401}

@@ -12,8 +12,8 @@ from typing import Any
 from kube32_sim.api.confidential import KINDS, REDACTED
 from kube32_sim.api.errors import ApiError, bad_request
 from kube32_sim.api.jsontext import check_extent
+from kube32_sim.api.jsontypes import JsonObject
 
-JsonObject = dict[str, Any]
 _SHOWN = 30
 
 

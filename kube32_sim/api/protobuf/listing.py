@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Any
-
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.protobuf import serialized
 from kube32_sim.api.protobuf.envelope import wrapped
 from kube32_sim.api.protobuf.messages import fields_of, message_for
 from kube32_sim.api.protobuf.wire import put_varint
 
-JsonObject = dict[str, Any]
 _DELIMITED = 2
 """The wire type of what says its length first."""
 

@@ -15,10 +15,10 @@ from typing import Any
 import orjson
 
 from kube32_sim.api.jsontext import MOST_PARTS
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.protobuf.envelope import PREFIX, unwrapped
 from kube32_sim.api.protobuf.messages import EXTENSIONS, META, RUNTIME, Field, fields_of, message_class, message_for
 
-JsonObject = dict[str, Any]
 Reader = Callable[[Any], Any]
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 import orjson
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.selectors import label_selector
-
-JsonObject = dict[str, Any]
 
 
 def aggregated(role: JsonObject, others: Sequence[JsonObject]) -> list[JsonObject]:

@@ -8,10 +8,9 @@ from functools import cache
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.rbac.aggregation import aggregated
 from kube32_sim.api.rbac.policy import GROUP
-
-JsonObject = dict[str, Any]
 
 CONTROLLER = "system:controller:"
 _AGGREGATE = "rbac.authorization.k8s.io/aggregate-to-"

@@ -10,11 +10,10 @@ from collections.abc import Iterator, Sequence
 from functools import reduce
 from itertools import chain
 from operator import and_, or_
-from typing import Any
 
 from kube32_sim.api.errors import go_list
+from kube32_sim.api.jsontypes import JsonObject
 
-JsonObject = dict[str, Any]
 Masks = list[tuple[str, int]]
 """Values of a rule, each with the rules held that allow it."""
 

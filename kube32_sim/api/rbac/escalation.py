@@ -6,16 +6,15 @@ Upstream's `pkg/registry/rbac/*/policybased`; the strategies of the four types c
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, Protocol
+from typing import Protocol
 
 from kube32_sim.api import errors
 from kube32_sim.api.authorization import MASTERS, Attributes, Authorizer
 from kube32_sim.api.errors import ApiError, aggregate, go_list, go_value
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.rbac.covering import described, uncovered
 from kube32_sim.api.rbac.policy import GROUP
 from kube32_sim.api.users import User
-
-JsonObject = dict[str, Any]
 
 FULL_AUTHORITY: Sequence[JsonObject] = (
     {"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"]},

@@ -7,11 +7,9 @@ Rules are PolicyRule objects of rbac.authorization.k8s.io/v1.  The matching is u
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 from kube32_sim.api.authorization import Attributes, Decision
-
-JsonObject = dict[str, Any]
+from kube32_sim.api.jsontypes import JsonObject
 
 WIDEST = 4096
 """Combinations of verb, group and resource of a rule that are put into the index one by one."""

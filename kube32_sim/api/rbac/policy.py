@@ -7,14 +7,13 @@ found by their subjects; what a user holds is put together once and kept until a
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from kube32_sim.api.authorization import NO_OPINION, Attributes, Decision, ResolvedRules, Rules
 from kube32_sim.api.errors import aggregate, go_value
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.rbac.grants import Grants
 from kube32_sim.api.users import ACCOUNT_PREFIX, User
-
-JsonObject = dict[str, Any]
 
 GROUP = "rbac.authorization.k8s.io"
 MOST_USERS = 1024

@@ -5,15 +5,12 @@ What checks them knows CEL and is imported late: a start can do without.
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.errors import FieldError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.policies import permissions
 from kube32_sim.api.strategies.base import Context, Strategy
 from kube32_sim.api.strategies.spec import ALL_METADATA, SpecStrategy
 from kube32_sim.api.validation import config_extend as extend
-
-JsonObject = dict[str, Any]
 
 _GROUP = "admissionregistration.k8s.io"
 

@@ -14,14 +14,14 @@ I/O: what it needs of the cluster it reads through `Context.cluster`.  A kind wi
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
 from kube32_sim.api.authorization import ALWAYS_ALLOW, Authorizer
 from kube32_sim.api.errors import FieldError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.users import ADMIN, User
 from kube32_sim.api.validation.names import dns1123_subdomain
 
-JsonObject = dict[str, Any]
 Storage = tuple[str, str]
 
 

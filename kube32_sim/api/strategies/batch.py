@@ -5,9 +5,8 @@ Their validation is in `kube32_sim.api.validation.workloads_batch` and its neigh
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.errors import FieldError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.strategies.base import Context, Strategy
 from kube32_sim.api.strategies.pod_defaults import default_pod_template
 from kube32_sim.api.strategies.spec import SpecStrategy
@@ -16,8 +15,6 @@ from kube32_sim.api.validation import workloads_apps as apps
 from kube32_sim.api.validation import workloads_batch as batch
 from kube32_sim.api.validation.pod_warnings import pod_template_warnings
 from kube32_sim.api.validation.workloads_job_status import validate_job_status
-
-JsonObject = dict[str, Any]
 
 
 class Job(Workload):

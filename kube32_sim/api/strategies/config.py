@@ -6,9 +6,9 @@ The other kinds by which a cluster is extended are in `admission_registration` a
 from __future__ import annotations
 
 import base64
-from typing import Any
 
 from kube32_sim.api.errors import FieldError, forbidden_field
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.rbac import escalation
 from kube32_sim.api.strategies.base import Context, Strategy
 from kube32_sim.api.strategies.spec import CreatedByPut, SpecStrategy, Unversioned
@@ -18,8 +18,6 @@ from kube32_sim.api.validation import config_limits as limits
 from kube32_sim.api.validation import config_rbac as rbac
 from kube32_sim.api.validation.names import path_segment
 from kube32_sim.api.validation.workloads_common import immutable
-
-JsonObject = dict[str, Any]
 
 
 class ConfigMap(Strategy):

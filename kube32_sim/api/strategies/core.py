@@ -5,17 +5,14 @@ Events are in `events`, pods in `pods`, what users configure in `config` and its
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.errors import NOT_NEGATIVE, FieldError, forbidden_field, invalid_value, not_supported
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.strategies.base import Context, Strategy
 from kube32_sim.api.strategies.events import EventStrategy
 from kube32_sim.api.strategies.spec import keep_all_but_status
 from kube32_sim.api.validation import nodes
 from kube32_sim.api.validation.meta import validate_finalizer_names, validate_finalizers
 from kube32_sim.api.validation.names import dns1123_label
-
-JsonObject = dict[str, Any]
 
 NAME_LABEL = "kubernetes.io/metadata.name"
 KUBERNETES = "kubernetes"

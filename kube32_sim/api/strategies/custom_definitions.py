@@ -6,14 +6,11 @@ The rules are many and imported late: a start can do without.  What it defines c
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.customs.naming import FINALIZER
 from kube32_sim.api.errors import FieldError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.strategies.base import Context, Strategy
 from kube32_sim.api.strategies.spec import Unversioned
-
-JsonObject = dict[str, Any]
 
 
 class CustomResourceDefinition(Unversioned):

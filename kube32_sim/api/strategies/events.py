@@ -8,11 +8,10 @@ from __future__ import annotations
 from typing import Any
 
 from kube32_sim.api.errors import FieldError, invalid_value, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.strategies.base import Context, Strategy
 from kube32_sim.api.validation.meta import IMMUTABLE
 from kube32_sim.api.validation.names import dns1123_subdomain, path_segment, qualified_name
-
-JsonObject = dict[str, Any]
 
 _UNSET = "needs to be unset"
 _MISMATCH = "does not match event.namespace"

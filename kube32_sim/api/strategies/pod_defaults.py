@@ -7,11 +7,9 @@ Everything changes its argument in place and may run again without effect.
 from __future__ import annotations
 
 import re
-from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.pod_resources import aggregate, is_huge_page, is_pod_level
-
-JsonObject = dict[str, Any]
 
 _REFERENCE = re.compile(
     r"[A-Za-z0-9][A-Za-z0-9.:/_-]*?"

@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Any
-
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.quantity import parse
-
-JsonObject = dict[str, Any]
 
 COMPUTE = ("cpu", "memory")
 

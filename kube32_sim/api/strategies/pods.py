@@ -6,9 +6,9 @@ Defaults are in `pod_defaults`, the rules on fields in `validation.pod*`; here t
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from kube32_sim.api.errors import FieldError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.strategies.base import Context, Strategy
 from kube32_sim.api.strategies.pod_defaults import default_pod
 from kube32_sim.api.strategies.pod_preparation import merge_label_keys, profiles_from_annotations
@@ -22,8 +22,6 @@ from kube32_sim.api.validation.pod_status import pod_status_warnings, validate_p
 from kube32_sim.api.validation.pod_update import validate_ephemeral_update, validate_pod_update
 from kube32_sim.api.validation.pod_warnings import pod_template_warnings as pod_template_warnings
 from kube32_sim.api.validation.pod_warnings import pod_warnings
-
-JsonObject = dict[str, Any]
 
 FINISHED = ("Succeeded", "Failed")
 

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.errors import FieldError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.strategies.base import Context, Strategy
 from kube32_sim.api.strategies.spec import ALL_METADATA, SpecStrategy, Unversioned
 from kube32_sim.api.validation import node_labels
@@ -12,8 +11,6 @@ from kube32_sim.api.validation import policy_flow as flow
 from kube32_sim.api.validation import policy_rules as rules
 from kube32_sim.api.validation.names import path_segment
 from kube32_sim.api.validation.policy_autoscaler import validate_autoscaler, validate_autoscaler_status
-
-JsonObject = dict[str, Any]
 
 
 class PodDisruptionBudget(Unversioned):

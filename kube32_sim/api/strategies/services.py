@@ -6,9 +6,8 @@ Addresses and node ports are given out by `kube32_sim.api.allocation`, after val
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.errors import FieldError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.strategies.base import Context, Strategy
 from kube32_sim.api.strategies.spec import ALL_METADATA, SpecStrategy
 from kube32_sim.api.validation import services_endpoints as endpoints
@@ -26,8 +25,6 @@ from kube32_sim.api.validation.services_service import (
     validate_service_update,
 )
 from kube32_sim.api.validation.workloads_common import immutable
-
-JsonObject = dict[str, Any]
 
 
 class Service(SpecStrategy):

@@ -5,11 +5,8 @@
 
 from __future__ import annotations
 
-from typing import Any
-
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.strategies.base import Context, Strategy
-
-JsonObject = dict[str, Any]
 
 
 def keep_all_but_status(obj: JsonObject, old: JsonObject, *locked: str) -> None:

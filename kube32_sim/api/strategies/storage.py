@@ -5,9 +5,8 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.errors import FieldError
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.strategies.base import Context, Strategy
 from kube32_sim.api.strategies.pod_defaults import default_volume
 from kube32_sim.api.strategies.spec import ALL_METADATA, SpecStrategy, Unversioned
@@ -17,8 +16,6 @@ from kube32_sim.api.validation import storage_classes as classes
 from kube32_sim.api.validation import storage_devices as devices
 from kube32_sim.api.validation import storage_volumes as volumes
 from kube32_sim.api.validation.workloads_common import immutable
-
-JsonObject = dict[str, Any]
 
 
 class PersistentVolume(SpecStrategy):

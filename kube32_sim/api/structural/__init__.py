@@ -9,11 +9,11 @@ are elsewhere (`api.cel`), as is whether a schema may be stored at all (`api.val
 from __future__ import annotations
 
 from functools import cached_property
-from typing import Any
 
 from kube32_sim.api.decode import TOO_DEEP, DecodeError
 from kube32_sim.api.errors import FieldError, invalid_value
 from kube32_sim.api.jsontext import MOST_PARTS
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.managed.shapes import Shape
 from kube32_sim.api.structural import defaulting
 from kube32_sim.api.structural.checking import Checker
@@ -25,8 +25,6 @@ from kube32_sim.api.structural.owning import shape_of_object
 from kube32_sim.api.structural.pruning import Pruner
 from kube32_sim.api.structural.values import copied
 from kube32_sim.api.structural.visiting import Visitor, visitor_of
-
-JsonObject = dict[str, Any]
 
 __all__ = ["StructuralSchema"]
 

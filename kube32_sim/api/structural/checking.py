@@ -11,6 +11,7 @@ from collections.abc import Callable
 from functools import lru_cache
 from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.structural.enums import Enum
 from kube32_sim.api.structural.explaining import repeats
 from kube32_sim.api.structural.formats import format_check
@@ -26,7 +27,6 @@ from kube32_sim.api.structural.values import (
     whole,
 )
 
-JsonObject = dict[str, Any]
 Test = Callable[[Any], bool]
 Tests = dict[type, Test | None]
 

@@ -7,9 +7,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.structural.values import child_of, items_of, same
-
-JsonObject = dict[str, Any]
 
 
 class Pair:

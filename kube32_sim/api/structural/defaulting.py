@@ -5,9 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from kube32_sim.api.jsontext import parts_of
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.structural.values import additional, child_of, copied, items_of, must_go
-
-JsonObject = dict[str, Any]
 
 
 class DefaultingLimitError(Exception):

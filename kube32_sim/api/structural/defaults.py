@@ -8,13 +8,13 @@ from __future__ import annotations
 from typing import Any
 
 from kube32_sim.api.errors import FieldError, aggregate, invalid_value
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.structural.embedded import MalformedMetadataError, coerce, embedded_faults, is_embedded
 from kube32_sim.api.structural.explaining import explain
 from kube32_sim.api.structural.pruning import META_FIELDS, Pruner
 from kube32_sim.api.structural.values import copied, items_of, shown
 from kube32_sim.api.structural.visiting import visitor_of
 
-JsonObject = dict[str, Any]
 Steps = tuple[str | int, ...]
 """Where a value is within its resource."""
 

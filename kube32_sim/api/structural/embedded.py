@@ -7,12 +7,11 @@ from typing import Any
 
 from kube32_sim.api.decode import DecodeError, decode_value
 from kube32_sim.api.errors import FieldError, invalid_value, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.structural.values import shown
 from kube32_sim.api.structural.visiting import child_path
 from kube32_sim.api.validation.meta import validate_object_metadata
 from kube32_sim.api.validation.names import dns1035, path_segment
-
-JsonObject = dict[str, Any]
 
 _OBJECT_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 _NOT_TEXT = "must be a string"

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from kube32_sim.api.errors import MOST_FAILURE_TEXT, MOST_FAILURES
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.managed.gotext import quoted
 from kube32_sim.api.structural.correlation import Pair
 from kube32_sim.api.structural.enums import enum_of
@@ -19,8 +20,6 @@ from kube32_sim.api.structural.faults import SchemaViolation, invalid, missing, 
 from kube32_sim.api.structural.formats import format_check
 from kube32_sim.api.structural.scalars import number_faults, string_faults
 from kube32_sim.api.structural.values import additional, format_of, items_of, json_type, types_of, whole
-
-JsonObject = dict[str, Any]
 
 MOST_LOOKS = 100_000
 """Of an object that is wrong already: many schemas for each of many values take long, and each says much the same."""

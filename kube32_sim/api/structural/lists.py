@@ -6,9 +6,8 @@ import json
 from typing import Any
 
 from kube32_sim.api.errors import FieldError, duplicate, invalid_value
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.structural.values import shown
-
-JsonObject = dict[str, Any]
 
 
 def is_set_or_map(schema: JsonObject) -> bool:

@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Any
-
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.managed.shapes import FREE_SHAPE, MAP, Shape, custom_shape, shape_of
 from kube32_sim.api.structural.embedded import is_embedded
 from kube32_sim.api.structural.values import additional, items_of
 from kube32_sim.api.structural.visiting import visitor_of
-
-JsonObject = dict[str, Any]
 
 _META: JsonObject = {
     "apiVersion": {"type": "string"},

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.structural.values import additional, child_of, copied, items_of, kept, must_go, reread
 
-JsonObject = dict[str, Any]
 Path = tuple[Any, str | int] | None
 """The path of a value from the inside out: (path of what holds it, name or index)."""
 

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import math
-from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.managed.gotext import number
 from kube32_sim.api.structural.faults import Code, SchemaViolation, invalid, placeless, wrong_type
 from kube32_sim.api.structural.formats import format_check
 from kube32_sim.api.structural.patterns import PatternError, searcher
 from kube32_sim.api.structural.values import LEAST_INT64, MOST_INT64, format_of, types_of, whole
-
-JsonObject = dict[str, Any]
 
 _INT32 = (-(1 << 31), (1 << 31) - 1)
 _MOST_FLOAT32 = 3.4028235677973366e38

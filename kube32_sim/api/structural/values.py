@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.structural.formats import format_check
-
-JsonObject = dict[str, Any]
 
 MOST_INT64, LEAST_INT64 = (1 << 63) - 1, -(1 << 63)
 _MOST_EXACT = (1 << 53) - 1

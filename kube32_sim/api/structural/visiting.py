@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.structural.values import additional, items_of
 
-JsonObject = dict[str, Any]
 Act = Callable[[JsonObject, Any, str], None]
 """What is done with (schema, value, path)."""
 

@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.errors import FieldError, forbidden_field, invalid_value, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.names import label_value, qualified_name
-
-JsonObject = dict[str, Any]
 
 _SYSTEM = frozenset(("uid", "creationTimestamp", "deletionTimestamp", "selfLink", "managedFields"))
 """Metadata that does not count: a server takes it off, or leaves it out of the question."""

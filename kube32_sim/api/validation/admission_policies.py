@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from typing import Any
 
 from kube32_sim.api.cel.types import BOOL, NULL, STRING
 from kube32_sim.api.errors import FieldError, duplicate, forbidden_field, invalid_value, not_supported, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.policies.expressions import APPLY, FIELDS, JSON_PATCH, RETURNS, Scope
 from kube32_sim.api.validation import names
 from kube32_sim.api.validation.admission_webhooks import (
@@ -25,8 +25,6 @@ from kube32_sim.api.validation.admission_webhooks import (
 )
 from kube32_sim.api.validation.conditions import validate_conditions
 from kube32_sim.api.validation.workloads_common import validate_label_selector
-
-JsonObject = dict[str, Any]
 
 _REASONS = ("Forbidden", "Invalid", "RequestEntityTooLarge")
 _ACTIONS = ("Audit", "Deny", "Warn")

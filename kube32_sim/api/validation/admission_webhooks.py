@@ -7,16 +7,14 @@ Rules, order and words are upstream's `pkg/apis/admissionregistration/validation
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 from urllib.parse import SplitResult, urlsplit
 
 from kube32_sim.api.cel.types import BOOL
 from kube32_sim.api.errors import FieldError, duplicate, invalid_value, not_supported, required, too_many
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.policies.expressions import Expression, Scope
 from kube32_sim.api.validation import names
 from kube32_sim.api.validation.workloads_common import only_wildcard, validate_label_selector
-
-JsonObject = dict[str, Any]
 
 FAILURE_POLICIES = ("Fail", "Ignore")
 _MATCH_POLICIES = ("Equivalent", "Exact")

@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from typing import Any
 
 from kube32_sim.api.errors import FieldError, duplicate, invalid_value, not_supported, required, too_long
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation import names
-
-JsonObject = dict[str, Any]
 
 _STATUSES = ("False", "True", "Unknown")
 _REASON = "[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?"

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import base64
 import re
-from typing import Any
 
 from kube32_sim.api import jsontext
 from kube32_sim.api.decode.diagnose import describe
 from kube32_sim.api.errors import FieldError, forbidden_field, invalid_value, required, too_long
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.names import byte_length, config_map_key
 from kube32_sim.api.validation.workloads_common import IMMUTABLE
-
-JsonObject = dict[str, Any]
 
 MOST_BYTES = 1024 * 1024
 """Of all values of a ConfigMap or Secret together."""

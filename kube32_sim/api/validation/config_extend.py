@@ -22,9 +22,8 @@ from kube32_sim.api.errors import (
     required,
     too_long,
 )
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation import names
-
-JsonObject = dict[str, Any]
 
 
 def default_webhook(webhook: JsonObject, *, mutating: bool) -> None:

@@ -7,9 +7,8 @@ from typing import Any
 
 from kube32_sim.api import quantity
 from kube32_sim.api.errors import NOT_NEGATIVE, FieldError, duplicate, forbidden_field, invalid_value, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation import names
-
-JsonObject = dict[str, Any]
 
 _BOUNDS = ("max", "min", "default", "defaultRequest", "maxLimitRequestRatio")
 _INTEGER = "must be an integer"

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.errors import FieldError, forbidden_field, invalid_value, not_supported, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation import names
 from kube32_sim.api.validation.workloads_common import validate_label_selector
-
-JsonObject = dict[str, Any]
 
 GROUP = "rbac.authorization.k8s.io"
 

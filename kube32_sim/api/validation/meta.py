@@ -8,16 +8,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from kube32_sim.api.errors import NOT_NEGATIVE, FieldError, forbidden_field, go_value, invalid_value, required, too_long
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.names import byte_length, dns1123_label, label_value, qualified_name
 
 if TYPE_CHECKING:
     from kube32_sim.api.resources import ResourceType
     from kube32_sim.api.strategies.base import ResourceInfo
 
-JsonObject = dict[str, Any]
 
 ANNOTATIONS_LIMIT = 256 * 1024
 """Bytes of all annotation keys and values together."""

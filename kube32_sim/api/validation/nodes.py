@@ -5,17 +5,15 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Sequence
-from typing import Any
 
 from kube32_sim.api.errors import FieldError, duplicate, forbidden_field, invalid_value, not_supported, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.quantity import parse
 from kube32_sim.api.validation import pod_shown
 from kube32_sim.api.validation.addresses import cidr_errors, cidr_warnings
 from kube32_sim.api.validation.names import label_value, qualified_name
 from kube32_sim.api.validation.pod_resources import validate_amount
 from kube32_sim.api.validation.pod_scheduling import EFFECTS
-
-JsonObject = dict[str, Any]
 
 _LONGEST_FEATURE = 253
 _FEATURE = re.compile(r"[A-Z][A-Za-z0-9]*(/[A-Za-z][A-Za-z0-9]*)*").fullmatch

@@ -9,11 +9,11 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 from functools import lru_cache
-from typing import Any
 
 import orjson
 
 from kube32_sim.api.errors import FieldError, forbidden_field, invalid_value, required, too_long
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.addresses import ip_errors
 from kube32_sim.api.validation.meta import validate_labels, validate_template_metadata
 from kube32_sim.api.validation.names import dns1123_label, dns1123_subdomain, in_range, max_characters, regex_error
@@ -43,8 +43,6 @@ from kube32_sim.api.validation.pod_scheduling import (
 from kube32_sim.api.validation.pod_security import validate_host_users, validate_pod_security
 from kube32_sim.api.validation.pod_volumes import validate_volumes
 from kube32_sim.api.validation.pod_windows import validate_host_process, validate_operating_system
-
-JsonObject = dict[str, Any]
 
 MAX_INT32 = 2**31 - 1
 RESTART_POLICIES = ("Always", "OnFailure", "Never")

@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Iterator
-from typing import Any
 
 from kube32_sim.api.errors import FieldError, forbidden_field, invalid_value
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.pod_mounts import validate_descending
 from kube32_sim.api.validation.pod_windows import all_containers
-
-JsonObject = dict[str, Any]
 
 MIRROR = "kubernetes.io/config.mirror"
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from kube32_sim.api.errors import (
     NOT_NEGATIVE,
@@ -21,14 +20,13 @@ from kube32_sim.api.errors import (
     required,
     too_many,
 )
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.names import dns1123_label, http_header_name, port_name, port_number
 from kube32_sim.api.validation.pod_env import validate_env, validate_env_from
 from kube32_sim.api.validation.pod_mounts import validate_devices, validate_mounts
 from kube32_sim.api.validation.pod_resources import validate_resources
 from kube32_sim.api.validation.pod_security import validate_container_security
 from kube32_sim.api.validation.workloads_common import PROTOCOLS
-
-JsonObject = dict[str, Any]
 
 PULL_POLICIES = ("Always", "IfNotPresent", "Never")
 MESSAGE_POLICIES = ("File", "FallbackToLogsOnError")

@@ -7,13 +7,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from typing import Any
 
 from kube32_sim.api.errors import FieldError, invalid_value, not_supported, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.names import byte_length, dns1123_label, in_range
 from kube32_sim.api.validation.pod_mounts import validate_descending, validate_no_backsteps
 
-JsonObject = dict[str, Any]
 Check = Callable[[JsonObject, str], list[FieldError]]
 
 _HOST_PATH_TYPES = (

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from typing import Any
 
 from kube32_sim.api.errors import FieldError, invalid_value, not_found_field, not_supported, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.quantity import parse
 from kube32_sim.api.validation.names import (
     config_map_key,
@@ -16,8 +16,6 @@ from kube32_sim.api.validation.names import (
 )
 from kube32_sim.api.validation.pod_mounts import validate_no_backsteps
 from kube32_sim.api.validation.pod_windows import all_containers
-
-JsonObject = dict[str, Any]
 
 _SOURCES = ("fieldRef", "resourceFieldRef", "configMapKeyRef", "secretKeyRef", "fileKeyRef")
 ENV_FIELDS = (

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 from kube32_sim.api.errors import (
     FieldError,
@@ -13,8 +12,7 @@ from kube32_sim.api.errors import (
     not_supported,
     required,
 )
-
-JsonObject = dict[str, Any]
+from kube32_sim.api.jsontypes import JsonObject
 
 _PROPAGATIONS = ("Bidirectional", "HostToContainer", "None")
 _RECURSIONS = ("Disabled", "Enabled", "IfPossible")

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from kube32_sim.api.errors import FieldError, forbidden_field, invalid_value
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.strategies.pod_qos import qos_class
 from kube32_sim.api.validation.pod import MIRROR, validate_pod_object
 from kube32_sim.api.validation.pod_update import ratchet
-
-JsonObject = dict[str, Any]
 
 _RESIZABLE = ("cpu", "memory")
 

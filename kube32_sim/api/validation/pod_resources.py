@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
 from functools import lru_cache
-from typing import Any
 
 from kube32_sim.api.errors import (
     NOT_NEGATIVE,
@@ -16,11 +15,10 @@ from kube32_sim.api.errors import (
     not_supported,
     required,
 )
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.quantity import Quantity, add, parse, parse_all
 from kube32_sim.api.validation import pod_shown
 from kube32_sim.api.validation.names import dns1123_label, dns1123_subdomain, qualified_name
-
-JsonObject = dict[str, Any]
 
 _CONTAINER_RESOURCES = frozenset(("cpu", "memory", "ephemeral-storage"))
 _COUNTED = (

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from typing import Any
 
 from kube32_sim.api.errors import (
     FieldError,
@@ -14,10 +13,9 @@ from kube32_sim.api.errors import (
     not_supported,
     required,
 )
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.names import dns1123_label, dns1123_subdomain, label_value, qualified_name
 from kube32_sim.api.validation.workloads_common import validate_label_selector
-
-JsonObject = dict[str, Any]
 
 EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from typing import Any
 
 from kube32_sim.api.errors import (
     FieldError,
@@ -14,12 +13,11 @@ from kube32_sim.api.errors import (
     required,
     too_long,
 )
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation import pod_shown
 from kube32_sim.api.validation.names import byte_length, user_or_group_id
 from kube32_sim.api.validation.pod_mounts import validate_descending
 from kube32_sim.api.validation.pod_windows import all_containers, validate_windows_options
-
-JsonObject = dict[str, Any]
 
 _PROFILES = ("Localhost", "RuntimeDefault", "Unconfined")
 _SYSCTL = "([a-z0-9]([-_a-z0-9]*[a-z0-9])?[\\./])*[a-z0-9]([-_a-z0-9]*[a-z0-9])?"

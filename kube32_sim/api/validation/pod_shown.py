@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-JsonObject = dict[str, Any]
+from kube32_sim.api.jsontypes import JsonObject
 
 
 def _struct(value: Mapping[str, Any] | None, texts: str, others: str = "") -> JsonObject | None:

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Any
 
 from kube32_sim.api.errors import FieldError, duplicate, forbidden_field, invalid_value, not_supported, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation import pod_shown
 from kube32_sim.api.validation.addresses import ip_errors, ip_warnings
 from kube32_sim.api.validation.names import (
@@ -16,8 +16,6 @@ from kube32_sim.api.validation.names import (
 )
 from kube32_sim.api.validation.pod_update import validate_annotation_changes
 from kube32_sim.api.validation.workloads_common import immutable
-
-JsonObject = dict[str, Any]
 
 _SYSTEM_CONDITIONS = ("PodScheduled", "Ready", "Initialized")
 _LISTS = ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses")

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from kube32_sim.api.errors import FieldError, forbidden_field, go_value, invalid_value, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation import pod_shown
 from kube32_sim.api.validation.names import in_range
 from kube32_sim.api.validation.pod import MAX_INT32, MIRROR, validate_pod_object
@@ -17,8 +17,6 @@ from kube32_sim.api.validation.pod_annotations import (
 )
 from kube32_sim.api.validation.pod_scheduling import validate_tolerations
 from kube32_sim.api.validation.workloads_common import map_value
-
-JsonObject = dict[str, Any]
 
 _UPDATABLE = ",".join(
     (

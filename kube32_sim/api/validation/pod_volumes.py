@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any
 
 from kube32_sim.api.errors import (
     FieldError,
@@ -13,6 +12,7 @@ from kube32_sim.api.errors import (
     not_supported,
     required,
 )
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.quantity import parse
 from kube32_sim.api.validation.meta import validate_annotations, validate_labels
 from kube32_sim.api.validation.names import dns1123_label, dns1123_subdomain
@@ -21,8 +21,6 @@ from kube32_sim.api.validation.pod_env import validate_field_reference, validate
 from kube32_sim.api.validation.pod_mounts import validate_file_path
 from kube32_sim.api.validation.storage_claims import validate_claim
 from kube32_sim.api.validation.storage_sources import driver_name
-
-JsonObject = dict[str, Any]
 
 _PULL_POLICIES = ("Always", "IfNotPresent", "Never")
 VOLUME_FIELDS = (

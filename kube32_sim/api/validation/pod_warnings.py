@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
 from itertools import islice
-from typing import Any
 
 import orjson
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.quantity import NANO, parse
 from kube32_sim.api.validation.addresses import ip_warnings
 from kube32_sim.api.validation.names import dns1123_label
@@ -16,8 +16,6 @@ from kube32_sim.api.validation.node_labels import DEPRECATED_NODE_LABELS, term_w
 from kube32_sim.api.validation.pod_annotations import APP_ARMOR, SECCOMP_CONTAINER, SECCOMP_POD, annotated_profiles
 from kube32_sim.api.validation.pod_windows import all_containers
 from kube32_sim.api.validation.storage_claims import claim_warnings
-
-JsonObject = dict[str, Any]
 
 _DEPRECATED_ANNOTATIONS = {
     "scheduler.alpha.kubernetes.io/critical-pod": 'non-functional in v1.16+; use the "priorityClassName" field instead',

@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from typing import Any
 
 from kube32_sim.api.errors import FieldError, forbidden_field, invalid_value, not_supported, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.names import byte_length, dns1123_subdomain
-
-JsonObject = dict[str, Any]
 
 _LARGEST_CREDENTIAL_KIB = 64
 _LONGEST_DOMAIN = 256

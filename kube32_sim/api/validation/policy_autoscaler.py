@@ -6,14 +6,12 @@ Rules, order and words are upstream's `pkg/apis/autoscaling/validation`.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
 
 from kube32_sim.api.errors import FieldError, forbidden_field, invalid_value, not_supported, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.quantity import parse
 from kube32_sim.api.validation import names
 from kube32_sim.api.validation.workloads_common import non_negative
-
-JsonObject = dict[str, Any]
 
 _LONGEST_WINDOW, _LONGEST_PERIOD = 3600, 1800
 

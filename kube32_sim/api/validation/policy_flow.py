@@ -6,13 +6,11 @@ Rules, order and words are upstream's `pkg/apis/flowcontrol/validation`.
 from __future__ import annotations
 
 import math
-from typing import Any
 
 from kube32_sim.api.errors import FieldError, duplicate, forbidden_field, invalid_value, not_supported, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation import names
 from kube32_sim.api.validation.workloads_common import only_wildcard
-
-JsonObject = dict[str, Any]
 
 _VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "proxy", "update", "watch")
 _METHODS = ("ByNamespace", "ByUser")

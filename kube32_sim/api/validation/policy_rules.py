@@ -7,9 +7,8 @@ Rules, order and words are upstream's.
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.errors import FieldError, duplicate, invalid_value, not_supported, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation import names
 from kube32_sim.api.validation.conditions import validate_conditions
 from kube32_sim.api.validation.meta import validate_labels
@@ -23,8 +22,6 @@ from kube32_sim.api.validation.workloads_common import (
     selector_value,
     validate_label_selector,
 )
-
-JsonObject = dict[str, Any]
 
 _BUDGET_COUNTS = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods")
 

@@ -6,12 +6,9 @@ about them.  A client may give the singular field, the plural one, or both; then
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.errors import FieldError, duplicate, invalid_value, not_supported, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.addresses import ip_errors, is_ipv6
-
-JsonObject = dict[str, Any]
 
 NO_IP = "None"
 FAMILIES = ("IPv4", "IPv6")

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.errors import (
     FieldError,
     duplicate,
@@ -12,12 +10,11 @@ from kube32_sim.api.errors import (
     required,
     too_many,
 )
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation import names
 from kube32_sim.api.validation.addresses import ip_errors, is_ipv6, special_ip_errors
 from kube32_sim.api.validation.meta import validate_labels
 from kube32_sim.api.validation.workloads_common import PROTOCOLS, one_of
-
-JsonObject = dict[str, Any]
 
 
 def validate_endpoints(endpoints: JsonObject) -> list[FieldError]:

@@ -6,7 +6,6 @@ Rules, order and words are upstream's `pkg/apis/networking/validation`.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
 
 from kube32_sim.api.classes import OLD_INGRESS_CLASS
 from kube32_sim.api.errors import (
@@ -18,6 +17,7 @@ from kube32_sim.api.errors import (
     required,
     too_long,
 )
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation import names
 from kube32_sim.api.validation.addresses import (
     Network,
@@ -36,8 +36,6 @@ from kube32_sim.api.validation.workloads_common import (
     one_of,
     validate_label_selector,
 )
-
-JsonObject = dict[str, Any]
 
 _PROTOCOLS = ("TCP", "UDP", "SCTP")
 """As the messages about NetworkPolicies have them, which are not sorted."""

@@ -5,12 +5,9 @@ Rules and words are upstream's `GetWarningsForService` and those of the status s
 
 from __future__ import annotations
 
-from typing import Any
-
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.addresses import cidr_warnings, ip_warnings
 from kube32_sim.api.validation.services_service import TOPOLOGY_HINTS, TOPOLOGY_MODE
-
-JsonObject = dict[str, Any]
 
 
 def service_warnings(service: JsonObject) -> list[str]:

@@ -6,13 +6,12 @@ from typing import Any
 
 from kube32_sim.api.classes import OLD_STORAGE_CLASS
 from kube32_sim.api.errors import FieldError, forbidden_field, invalid_value, not_supported, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.quantity import NANO
 from kube32_sim.api.validation import names
 from kube32_sim.api.validation.config_limits import nanos
 from kube32_sim.api.validation.storage_common import VOLUME_MODES, access_modes, class_name, positive
 from kube32_sim.api.validation.workloads_common import immutable, validate_label_selector
-
-JsonObject = dict[str, Any]
 
 _SNAPSHOTS = "snapshot.storage.k8s.io"
 _SIZE = "spec.resources.requests.storage"

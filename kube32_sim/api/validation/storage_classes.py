@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from kube32_sim.api.errors import (
     NOT_NEGATIVE,
@@ -15,6 +14,7 @@ from kube32_sim.api.errors import (
     required,
     too_long,
 )
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation import names
 from kube32_sim.api.validation.config_limits import non_negative_quantity
 from kube32_sim.api.validation.storage_common import class_name
@@ -26,8 +26,6 @@ from kube32_sim.api.validation.workloads_common import (
     selector_value,
     validate_label_selector,
 )
-
-JsonObject = dict[str, Any]
 
 _BINDING = ("Immediate", "WaitForFirstConsumer")
 _MOST_PARAMETERS = 512

@@ -17,12 +17,12 @@ from kube32_sim.api.errors import (
     too_long,
     too_many,
 )
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation import names
 from kube32_sim.api.validation.pod_scheduling import validate_node_selector
 from kube32_sim.api.validation.storage_sources import driver_name
 from kube32_sim.api.validation.workloads_common import immutable
 
-JsonObject = dict[str, Any]
 Check = Callable[[Any, str], list[FieldError]]
 
 _MOST = 32

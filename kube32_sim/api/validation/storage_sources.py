@@ -5,9 +5,8 @@ Rules and words are upstream's.  What pods and PersistentVolumes have alike is i
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.errors import FieldError, forbidden_field, invalid_value, required, too_long
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation import names
 from kube32_sim.api.validation.pod_disks import (
     BAD_INITIATOR,
@@ -19,8 +18,6 @@ from kube32_sim.api.validation.pod_disks import (
     portal_too_long,
 )
 from kube32_sim.api.validation.pod_mounts import validate_no_backsteps
-
-JsonObject = dict[str, Any]
 
 _CSI_SECRETS = (
     "controllerPublishSecretRef",

@@ -6,6 +6,7 @@ import posixpath
 from typing import Any
 
 from kube32_sim.api.errors import FieldError, forbidden_field, invalid_value, not_supported, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.quantity import NANO
 from kube32_sim.api.validation.config_limits import nanos
 from kube32_sim.api.validation.node_labels import node_affinity_warnings
@@ -16,8 +17,6 @@ from kube32_sim.api.validation.storage_claims import validate_claim as validate_
 from kube32_sim.api.validation.storage_common import VOLUME_MODES, access_modes, class_name, positive
 from kube32_sim.api.validation.storage_sources import SOURCES, source_of, validate_sources
 from kube32_sim.api.validation.workloads_common import IMMUTABLE, immutable
-
-JsonObject = dict[str, Any]
 
 _RECLAIM = ("Delete", "Recycle", "Retain")
 _INLINE = "may not be specified in the context of inline volumes"

@@ -5,9 +5,9 @@ StatefulSet.  Rules, order and words are upstream's `pkg/apis/apps/validation` a
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 from kube32_sim.api.errors import FieldError, forbidden_field, invalid_value, not_supported, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation import names
 from kube32_sim.api.validation.pod import validate_pod_template
 from kube32_sim.api.validation.storage_volumes import validate_claim
@@ -22,8 +22,6 @@ from kube32_sim.api.validation.workloads_common import (
     selects,
     validate_label_selector,
 )
-
-JsonObject = dict[str, Any]
 
 MISMATCH = "`selector` does not match template `labels`"
 

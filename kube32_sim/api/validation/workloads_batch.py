@@ -6,9 +6,8 @@ Rules, order and words are upstream's `pkg/apis/batch/validation`.
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.errors import FieldError, invalid_value, not_supported, required, too_long
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation import names
 from kube32_sim.api.validation.pod import validate_pod_template
 from kube32_sim.api.validation.workloads_apps import mismatch, template_labels
@@ -23,8 +22,6 @@ from kube32_sim.api.validation.workloads_common import (
 )
 from kube32_sim.api.validation.workloads_cron import schedule_errors, time_zone_errors
 from kube32_sim.api.validation.workloads_job_policies import pod_failure_policy, success_policy
-
-JsonObject = dict[str, Any]
 
 UID_LABEL = "batch.kubernetes.io/controller-uid"
 NAME_LABEL = "batch.kubernetes.io/job-name"

@@ -7,10 +7,9 @@ from collections.abc import Sequence
 from typing import Any
 
 from kube32_sim.api.errors import FieldError, duplicate, invalid_value, required, too_long, too_many
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation import names
 from kube32_sim.api.validation.workloads_common import non_negative, one_of
-
-JsonObject = dict[str, Any]
 
 _ACTIONS = ("Count", "FailIndex", "FailJob", "Ignore")
 _MOST_RULES, _MOST_CONDITIONS, _MOST_EXIT_CODES = 20, 20, 255

@@ -7,13 +7,12 @@ Most of them look only at what a write changes: a status that was odd before may
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from kube32_sim.api.errors import FieldError, duplicate, invalid_value, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.workloads_common import non_negative
 from kube32_sim.api.validation.workloads_job_policies import count_indexes, intervals
-
-JsonObject = dict[str, Any]
 
 _COUNTS = ("active", "succeeded", "failed", "ready", "terminating")
 _CONDITIONS = "status.conditions"

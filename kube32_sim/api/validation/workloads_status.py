@@ -7,12 +7,10 @@ A Job's status has rules of its own, in `workloads_job_status.py`.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any
 
 from kube32_sim.api.errors import FieldError, invalid_value
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.workloads_common import non_negative
-
-JsonObject = dict[str, Any]
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from kube32_sim.api.dynamic_admission.matching import RequestMatcher, of_webhook
+from kube32_sim.api.jsontypes import JsonObject
 
 if TYPE_CHECKING:  # what is behind takes time, and few webhooks have conditions
     from kube32_sim.api.policies.conditions import Conditions
 
-JsonObject = dict[str, Any]
 
 VERSIONS = ("v1", "v1beta1")
 """Of AdmissionReview, that are spoken."""

@@ -13,9 +13,8 @@ from kube32_sim.api import errors, jsontext
 from kube32_sim.api.decode.diagnose import describe
 from kube32_sim.api.dynamic_admission.request import NAMESPACES, AdmissionRequest
 from kube32_sim.api.errors import ApiError, go_value
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.resources import ResourceType
-
-JsonObject = dict[str, Any]
 
 GROUP, KIND = "admission.k8s.io", "AdmissionReview"
 LONGEST = 16 << 20

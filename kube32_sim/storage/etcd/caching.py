@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 
 import orjson
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.clock import Clock
 from kube32_sim.storage.etcd import waiting
@@ -24,7 +25,7 @@ from kube32_sim.storage.etcd.guards import Guards
 from kube32_sim.storage.etcd.keys import Keys
 from kube32_sim.storage.etcd.renewal import Found, Place, missed
 from kube32_sim.storage.etcd.requests import Message
-from kube32_sim.storage.interface import JsonObject, Storage, StoreError
+from kube32_sim.storage.interface import Storage, StoreError
 from kube32_sim.storage.memory import Bucket, MemoryStore
 from kube32_sim.storage.objects import Decoded, StoredObject
 

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any
 
 import orjson
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.resources import ResourceTable
 from kube32_sim.clock import Clock, VirtualClock
 from kube32_sim.ids import Ids
@@ -33,7 +34,6 @@ from kube32_sim.storage.etcd.requests import Message, Transaction
 from kube32_sim.storage.fencing import LEADING, TAKING, LeadershipLostError
 from kube32_sim.storage.interface import (
     Change,
-    JsonObject,
     KeyExistsError,
     KeyNotFoundError,
     Remove,

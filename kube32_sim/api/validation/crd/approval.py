@@ -6,13 +6,11 @@ The condition KubernetesAPIApprovalPolicyConformant says the same of what is sto
 from __future__ import annotations
 
 from enum import Enum
-from typing import Any
 from urllib.parse import urlsplit
 
 from kube32_sim.api.customs.naming import APPROVED as ANNOTATION
 from kube32_sim.api.errors import FieldError, go_value, invalid_value, required
-
-JsonObject = dict[str, Any]
+from kube32_sim.api.jsontypes import JsonObject
 
 _SEE = "see https://github.com/kubernetes/enhancements/pull/1111"
 _PATH = f"metadata.annotations[{ANNOTATION}]"

@@ -3,13 +3,10 @@ none to convert objects."""
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.errors import FieldError, forbidden_field, invalid_value, not_supported, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation import names
 from kube32_sim.api.validation.admission_webhooks import client_config
-
-JsonObject = dict[str, Any]
 
 _PATH = "spec.conversion"
 _STRATEGIES = ("None", "Webhook")

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.customs.naming import is_true
 from kube32_sim.api.errors import FieldError, invalid_value, not_supported, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation import names
 from kube32_sim.api.validation.crd.approval import approval_faults
 from kube32_sim.api.validation.crd.conversion import conversion_faults
@@ -17,8 +16,6 @@ from kube32_sim.api.validation.crd.selectable import selectable_faults
 from kube32_sim.api.validation.crd.shown import shown_version
 from kube32_sim.api.validation.crd.versions import column_faults, deprecation_faults, subresource_faults
 from kube32_sim.api.validation.workloads_common import immutable
-
-JsonObject = dict[str, Any]
 
 _SCOPES = ("Cluster", "Namespaced")
 _PRESERVES = "cannot set to true, set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema instead"

@@ -7,7 +7,7 @@ the business of `rules`; this is called for schemas that are in order otherwise.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from kube32_sim.api.cel.cost import estimate
 from kube32_sim.api.cel.cost_budget import Cardinality, CostBudget
@@ -19,10 +19,8 @@ from kube32_sim.api.cel.schema_types import checked_type
 from kube32_sim.api.cel.tree import Tree
 from kube32_sim.api.cel.types import BOOL, STRING, CelType, optional_of
 from kube32_sim.api.errors import FieldError, invalid_value
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.crd.shown import shown_rule
-
-JsonObject = dict[str, Any]
-
 
 _NO_TYPE = f"failed to retrieve type information for {RULES}"
 

@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Any
-
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.crd.nodes import nodes, schemas_of
-
-JsonObject = dict[str, Any]
 
 _NAMES = (
     "bsonobjectid uri email hostname ipv4 ipv6 cidr mac uuid uuid3 uuid4 uuid5 isbn isbn10 isbn13 creditcard ssn"

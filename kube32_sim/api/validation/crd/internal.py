@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-JsonObject = dict[str, Any]
+from kube32_sim.api.jsontypes import JsonObject
 
 _MOVABLE = ("schema", "subresources", "additionalPrinterColumns", "selectableFields")
 _LISTS = ("additionalPrinterColumns", "selectableFields")

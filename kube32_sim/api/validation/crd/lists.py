@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.errors import FieldError, forbidden_field, invalid_value, not_supported, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.crd.nodes import LIST_TYPE, MAP_KEYS, MAP_TYPE
-
-JsonObject = dict[str, Any]
 
 _ATOMIC = "must be atomic as item of a list with x-kubernetes-list-type=set"
 _KEY = "this property is in x-kubernetes-list-map-keys, so it"

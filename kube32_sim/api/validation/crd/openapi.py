@@ -5,14 +5,13 @@ Most fields are plain and passed over (`is_plain`), so that a large schema costs
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from kube32_sim.api.errors import FieldError, forbidden_field, invalid_value, not_supported
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.crd.lists import list_faults, map_faults
 from kube32_sim.api.validation.crd.nodes import DEEPEST, EMBEDDED, PRESERVES, QUANTIFIERS, RULES, is_plain
 from kube32_sim.api.validation.crd.rules import rule_faults
-
-JsonObject = dict[str, Any]
 
 TYPES = ("array", "boolean", "integer", "number", "object", "string")
 _META_FIELDS = ("metadata", "kind", "apiVersion")

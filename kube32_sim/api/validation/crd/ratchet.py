@@ -4,13 +4,12 @@ of the new one either, or nothing else of it could be changed."""
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.crd.lists import is_loose_set, key_faults
 from kube32_sim.api.validation.crd.nodes import nodes, schemas_of
 from kube32_sim.api.validation.crd.openapi import TYPES, Options
-
-JsonObject = dict[str, Any]
 
 
 class Ratchet(NamedTuple):

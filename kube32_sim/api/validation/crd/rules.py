@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import re
-from typing import Any
 
 from kube32_sim.api.errors import FieldError, invalid_value, not_supported, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.validation.crd.nodes import RULES
 from kube32_sim.api.validation.crd.selectable import is_field_path
-
-JsonObject = dict[str, Any]
 
 _REASONS = ("FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired")
 _broken = re.compile("[\n\r]").search

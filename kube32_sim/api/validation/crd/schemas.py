@@ -4,18 +4,16 @@ its defaults are good, what no schema may have, and, where no more than defaults
 from __future__ import annotations
 
 from functools import lru_cache
-from typing import Any
 
 import orjson
 
 from kube32_sim.api.errors import FieldError, forbidden_field, invalid_value
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.structural.defaults import default_faults
 from kube32_sim.api.validation.crd.nodes import DEEPEST
 from kube32_sim.api.validation.crd.openapi import OpenApiWalk, Options
 from kube32_sim.api.validation.crd.shown import GO_NAMES, shown_schema
 from kube32_sim.api.validation.crd.structural import structural_faults
-
-JsonObject = dict[str, Any]
 
 _AT_ROOT = (
     "Description Type Format Title Maximum ExclusiveMaximum Minimum ExclusiveMinimum MaxLength MinLength Pattern"

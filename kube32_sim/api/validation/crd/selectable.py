@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from kube32_sim.api.errors import FieldError, duplicate, invalid_value, required, too_many
-
-JsonObject = dict[str, Any]
+from kube32_sim.api.jsontypes import JsonObject
 
 _MOST = 8
 _TYPES = ("string", "boolean", "integer")

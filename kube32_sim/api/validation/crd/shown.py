@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-JsonObject = dict[str, Any]
+from kube32_sim.api.jsontypes import JsonObject
 
 _SCHEMA_FIELDS: tuple[tuple[str, str, Any], ...] = (
     ("ID", "id", ""),

@@ -6,9 +6,8 @@ the root speak of.  Failures are sorted by their text, as upstream sorts them.
 
 from __future__ import annotations
 
-from typing import Any
-
 from kube32_sim.api.errors import FieldError, forbidden_field, invalid_value, required
+from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.structural.patterns import PatternError, searcher
 from kube32_sim.api.validation.crd.nodes import (
     EMBEDDED,
@@ -21,8 +20,6 @@ from kube32_sim.api.validation.crd.nodes import (
     RULES,
     is_plain,
 )
-
-JsonObject = dict[str, Any]
 
 _ROOT, _ITEM, _FIELD = "at the root", "for specified array items", "for specified object fields"
 """Levels, by what a missing type is said about."""

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import unicodedata
-from typing import Any
 
 from kube32_sim.api.errors import FieldError, invalid_value, required
-
-JsonObject = dict[str, Any]
+from kube32_sim.api.jsontypes import JsonObject
 
 _COLUMN_TYPES = ("boolean", "date", "integer", "number", "string")
 _COLUMN_FORMATS = ("byte", "date", "date-time", "double", "float", "int32", "int64", "password")
