@@ -18,11 +18,9 @@ from kube32_sim.api.builtin import builtin_table
 from kube32_sim.api.resources import ResourceTable
 from kube32_sim.api.users import User
 from kube32_sim.clock import Clock, VirtualClock
-from kube32_sim.election import DEFAULT_ELECTION as ELECTION
-from kube32_sim.etcd_access import PLAIN
 from kube32_sim.ids import Ids
 from kube32_sim.interfaces import reachable
-from kube32_sim.options import ServeOptions
+from kube32_sim.options import DEFAULT_ELECTION, PLAIN, ServeOptions
 from kube32_sim.registry.forks import ForkQuota
 from kube32_sim.registry.journal import Journal
 from kube32_sim.server.app import ApiServer
@@ -125,7 +123,7 @@ def options_of(options: ServeOptions) -> ServeOptions:
         clock="virtual",
         seed=None,
         faults=None,
-        election=ELECTION,
+        election=DEFAULT_ELECTION,
         etcd=PLAIN,
     )
 

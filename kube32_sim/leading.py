@@ -18,11 +18,10 @@ from kube32_sim.api.steering import RUNS_AS
 from kube32_sim.api.users import node
 from kube32_sim.client import LEASES
 from kube32_sim.clock import Clock
-from kube32_sim.election import Election
 from kube32_sim.ids import Ids
 from kube32_sim.local_client import LocalClient
 from kube32_sim.loops import ControllerManager, make_recorder
-from kube32_sim.options import ServeOptions
+from kube32_sim.options import Election, ServeOptions
 from kube32_sim.runtime.actions import Emit
 from kube32_sim.runtime.leader_election import BORROWS, LeaderElector, Rules
 from kube32_sim.runtime.recorder import Recorder

@@ -1,21 +1,214 @@
-"""The options of `kube32-sim serve` as one value: what the command line parses into and `Cluster` starts from.
+"""Define and validate the options of `kube32-sim serve` and `Cluster`.
 
-Checks that need no I/O are here, so that the library refuses what the command line refuses, in the same words.
+The command line parser imports this module, so it must need only the standard library.
 """
 
 from __future__ import annotations
 
+import argparse
 import ipaddress
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field, fields, replace
+from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING, Any, TypeVar
 
-from kube32_sim.election import DEFAULT_ELECTION as ELECTION
-from kube32_sim.election import Election
-from kube32_sim.etcd_access import PLAIN, EtcdAccess
 from kube32_sim.hosts import is_loopback, spelled
-from kube32_sim.limits import DEFAULT_LIMITS, Limits
-from kube32_sim.option_fields import invalid_value, one_of
+
+if TYPE_CHECKING:
+    from _typeshed import DataclassInstance
+
+    T = TypeVar("T", bound=DataclassInstance)
+
+
+def flag(name: str) -> str:
+    """Return the command-line option for a field name."""
+    return f"--{name.replace('_', '-')}"
+
+
+def invalid_value(option: str, value: object, reason: str) -> str:
+    """Format the usage error for an invalid option value."""
+    escaped = repr(str(value))[1:-1]  # Keeps control characters out of terminals and logs.
+    return f'invalid value "{escaped}" for {option}: {reason}'
+
+
+def one_of(choices: Iterable[str]) -> str:
+    """Format a list of valid values as the reason for `invalid_value`."""
+    return f"must be one of {', '.join(choices)}"
+
+
+def taken(kind: type[T], values: dict[str, Any]) -> T:
+    """Build a dataclass from parsed options, removing its fields from `values`."""
+    return kind(**{each.name: values.pop(each.name) for each in fields(kind)})
+
+
+def _bound(default: float, text: str, least: float = 1) -> Any:
+    """A field with its option: a number, or where the default is a float, a duration in seconds."""
+    return field(default=default, metadata={"text": text, "least": least})
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Limits:
+    """Each field is an option of the same name; sizes are bytes, durations seconds.  Raises ValueError."""
+
+    max_request_body_bytes: int = _bound(3 << 20, "Maximum size of a request body. Larger requests get HTTP 413.")
+    max_object_bytes: int = _bound(1536 << 10, "Maximum size of a stored object. Larger writes get HTTP 413.")
+    max_url_bytes: int = _bound(64 << 10, "Maximum length of a request URL. Longer URLs get HTTP 414.", 1 << 10)
+    max_header_bytes: int = _bound(
+        1 << 20, "Maximum total size of a request's headers. Larger headers get HTTP 431.", 4 << 10
+    )
+    max_connections: int = _bound(
+        10_000, "Maximum number of open connections. Further connections get HTTP 429 and are closed."
+    )
+    max_requests_inflight: int = _bound(
+        400,
+        "Maximum number of concurrent reads. Further reads are queued, and get HTTP 429 if the queue is full or "
+        "they wait too long.",
+    )
+    max_mutating_requests_inflight: int = _bound(
+        200,
+        "Maximum number of concurrent writes. Further writes are queued, and get HTTP 429 if the queue is full or "
+        "they wait too long.",
+    )
+    max_watches: int = _bound(10_000, "Maximum number of open watches and log streams. Further ones get HTTP 429.")
+    max_watch_backlog_bytes: int = _bound(
+        32 << 20, "Maximum unread data for one watcher before it is disconnected.", 1 << 16
+    )
+    max_total_backlog_bytes: int = _bound(
+        512 << 20, "Maximum unread data for all watchers. Those furthest behind are disconnected first.", 1 << 16
+    )
+    request_timeout: float = _bound(60.0, "Timeout for requests other than watches. Slower requests get HTTP 504.", 0.1)
+    min_request_timeout: int = _bound(1800, "Watches that set no timeout are closed after between N and 2N seconds.", 1)
+    watch_history_events: int = _bound(
+        50_000,
+        "Maximum number of events in the watch history. Watches and lists at an older resourceVersion get HTTP 410.",
+    )
+    watch_history_bytes: int = _bound(64 << 20, "Maximum size of the old object versions in the watch history.")
+    watch_history_duration: float = _bound(600.0, "Maximum age of the events in the watch history.", 1.0)
+    read_header_timeout: float = _bound(
+        32.0, "Timeout for receiving a request's headers. Slower requests get HTTP 408.", 0.1
+    )
+
+    def __post_init__(self) -> None:
+        for bound in fields(self):
+            value, least = getattr(self, bound.name), bound.metadata["least"]
+            if value < least:
+                raise ValueError(invalid_value(flag(bound.name), value, f"must be at least {least}"))
+
+
+DEFAULT_LIMITS = Limits()
+
+ELECTION_JITTER = 1.2
+"""Candidates wait up to this much of the retry period longer (client-go's JitterFactor)."""
+
+
+def _option(default: Any, text: str, shown: str) -> Any:
+    return field(default=default, metadata={"text": text, "shown": shown})
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Election:
+    """Each field is an option of the same name; durations are seconds.  Raises ValueError."""
+
+    leader_elect: bool | None = _option(
+        None, "Elect one of the replicas that share an etcd to run the controllers and nodes.", "true with etcd"
+    )
+    leader_elect_lease_duration: float = _option(
+        15.0, "Time without a renewal after which another replica can become leader, in whole seconds.", "15s"
+    )
+    leader_elect_renew_deadline: float = _option(
+        10.0, "Time without a successful renewal after which the leader steps down.", "10s"
+    )
+    leader_elect_retry_period: float = _option(2.0, "Interval between attempts to acquire or renew the Lease.", "2s")
+    leader_elect_resource_name: str = _option("kube32-sim", "Name of the leader election Lease.", "kube32-sim")
+    leader_elect_resource_namespace: str = _option(
+        "kube-system", "Namespace of the leader election Lease.", "kube-system"
+    )
+
+    def __post_init__(self) -> None:
+        lease, deadline = self.leader_elect_lease_duration, self.leader_elect_renew_deadline
+        retry = self.leader_elect_retry_period
+        if lease < 1 or lease != int(lease):
+            raise ValueError(
+                invalid_value(
+                    "--leader-elect-lease-duration", f"{lease:g}s", "must be a whole number of seconds, at least 1"
+                )
+            )
+        if lease <= deadline:
+            raise ValueError(
+                invalid_value(
+                    "--leader-elect-lease-duration",
+                    f"{lease:g}s",
+                    f"must be longer than --leader-elect-renew-deadline ({deadline:g}s)",
+                )
+            )
+        if retry <= 0:
+            raise ValueError(invalid_value("--leader-elect-retry-period", f"{retry:g}s", "must be positive"))
+        if deadline <= ELECTION_JITTER * retry:
+            raise ValueError(
+                invalid_value(
+                    "--leader-elect-renew-deadline",
+                    f"{deadline:g}s",
+                    f"must be longer than {ELECTION_JITTER} times --leader-elect-retry-period ({retry:g}s)",
+                )
+            )
+        for name in ("leader_elect_resource_name", "leader_elect_resource_namespace"):
+            if not getattr(self, name):
+                raise ValueError(invalid_value(flag(name), "", "must not be empty"))
+
+
+def add_election(group: argparse._ArgumentGroup, duration: Callable[[str], float]) -> None:
+    """The options; duration: reads one."""
+    for option in fields(Election):
+        text = f"{option.metadata['text']} (default: {option.metadata['shown']})"
+        add = partial(group.add_argument, flag(option.name), default=option.default, help=text)
+        if option.default is None:
+            add(type=_truth, metavar="BOOL", nargs="?", const=True)
+        elif isinstance(option.default, float):
+            add(type=duration, metavar="DURATION")
+        else:
+            add(metavar="NAME")
+
+
+def _truth(text: str) -> bool:
+    """As Go's flags have it."""
+    if text.lower() in ("true", "t", "1"):
+        return True
+    if text.lower() in ("false", "f", "0"):
+        return False
+    raise argparse.ArgumentTypeError("must be true or false")
+
+
+DEFAULT_ELECTION = Election()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EtcdAccess:
+    """Each field is an option of the same name; without any, etcd is spoken to without TLS.  Raises ValueError."""
+
+    etcd_cafile: Path | None = field(
+        default=None, metadata={"text": "Connect to etcd over TLS and verify it against this PEM CA bundle."}
+    )
+    etcd_certfile: Path | None = field(default=None, metadata={"text": "PEM client certificate for etcd."})
+    etcd_keyfile: Path | None = field(default=None, metadata={"text": "PEM private key for --etcd-certfile."})
+
+    def __post_init__(self) -> None:
+        if (self.etcd_certfile is None) != (self.etcd_keyfile is None):
+            raise ValueError("--etcd-certfile and --etcd-keyfile must be used together")
+        if self.etcd_certfile is not None and self.etcd_cafile is None:
+            raise ValueError("--etcd-certfile requires --etcd-cafile")
+
+    @property
+    def given(self) -> bool:
+        return self.etcd_cafile is not None
+
+
+def add_etcd_access(group: argparse._ArgumentGroup) -> None:
+    for option in fields(EtcdAccess):
+        group.add_argument(flag(option.name), type=Path, metavar="FILE", help=option.metadata["text"])
+
+
+PLAIN = EtcdAccess()
 
 LOOPS = (
     "scheduler",
@@ -215,7 +408,7 @@ class ServeOptions:
     """A file with faults of the API, from the start on."""
     limits: Limits = DEFAULT_LIMITS
     """How much of anything the server takes; each of its fields is an option of the command line."""
-    election: Election = ELECTION
+    election: Election = DEFAULT_ELECTION
     """How replicas elect who runs the loops; its fields are options too."""
     etcd: EtcdAccess = PLAIN
     """How an etcd is spoken to; its fields are options too."""

@@ -10,8 +10,7 @@ import pytest
 from kube32_sim import cli
 from kube32_sim.arguments import build_parser
 from kube32_sim.cluster import Cluster
-from kube32_sim.limits import DEFAULT_LIMITS, Limits
-from kube32_sim.option_fields import flag, taken
+from kube32_sim.options import DEFAULT_LIMITS, Limits, flag, taken
 from kube32_sim.storage.interface import CompactedError
 from tests.support.objects import MAPS
 from tests.support.servers import CLONE

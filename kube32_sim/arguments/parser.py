@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias
 
 from kube32_sim.durations import parse_duration
-from kube32_sim.option_fields import invalid_value, one_of
+from kube32_sim.options import invalid_value, one_of
 from kube32_sim.terminal import printable
 
 PROGRAM = "KUBE32_SIM_PROGRAM"

@@ -8,11 +8,7 @@ from pathlib import Path
 
 from kube32_sim.arguments.boards import add_board, add_heartbeat_options
 from kube32_sim.arguments.parser import Commands, add_command, duration
-from kube32_sim.election import add_election
-from kube32_sim.etcd_access import add_etcd_access
-from kube32_sim.limits import Limits
-from kube32_sim.option_fields import flag
-from kube32_sim.options import KUBECONFIG, LOOPS, SCHEDULER_PROFILES
+from kube32_sim.options import KUBECONFIG, LOOPS, SCHEDULER_PROFILES, Limits, add_election, add_etcd_access, flag
 
 
 def add(commands: Commands) -> None:

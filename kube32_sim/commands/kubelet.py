@@ -6,8 +6,7 @@ import argparse
 from collections.abc import Callable, Coroutine
 from typing import Any
 
-from kube32_sim.option_fields import invalid_value, one_of
-from kube32_sim.options import BOARDS, DEFAULT_BOARD, OptionError, check_pace
+from kube32_sim.options import BOARDS, DEFAULT_BOARD, OptionError, check_pace, invalid_value, one_of
 
 
 def run(parsed: argparse.Namespace) -> int:

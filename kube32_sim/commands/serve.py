@@ -8,11 +8,7 @@ import os
 from collections.abc import Callable, Coroutine
 from typing import Any
 
-from kube32_sim.election import Election
-from kube32_sim.etcd_access import EtcdAccess
-from kube32_sim.limits import Limits
-from kube32_sim.option_fields import taken
-from kube32_sim.options import CommandError, OptionError, ServeOptions
+from kube32_sim.options import CommandError, Election, EtcdAccess, Limits, OptionError, ServeOptions, taken
 
 NO_LISTENING = (errno.EADDRINUSE, errno.EADDRNOTAVAIL, errno.EACCES, errno.EPERM)
 OTHER_PORTS = "; name another with --port N, or take a free one with --port 0"

@@ -22,7 +22,7 @@ from kube32_sim.api.meta import field_reader, object_key
 from kube32_sim.api.resources import ResourceTable, ResourceType
 from kube32_sim.api.strategies.base import Context, Lookup
 from kube32_sim.api.validation.meta import validate_metadata
-from kube32_sim.limits import DEFAULT_LIMITS
+from kube32_sim.options import DEFAULT_LIMITS
 from kube32_sim.storage.interface import Storage
 from kube32_sim.storage.objects import NO_LABELS, EncodedObject, ready
 

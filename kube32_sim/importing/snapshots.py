@@ -23,7 +23,7 @@ from kube32_sim.importing.conflicts import OnConflict
 from kube32_sim.importing.judging import ImportValidator, InvalidObjectError, SkippedObjectError, ValidatedObject
 from kube32_sim.importing.storing import MOST_TOLD, ImportOptions, ImportResult, ImportTransaction
 from kube32_sim.importing.translating import Translator
-from kube32_sim.limits import DEFAULT_LIMITS
+from kube32_sim.options import DEFAULT_LIMITS
 from kube32_sim.registry.asked import Hooks, WriteRequest
 from kube32_sim.registry.registry import Registry
 from kube32_sim.storage.collector import without_collector

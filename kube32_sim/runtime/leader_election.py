@@ -24,8 +24,8 @@ from kube32_sim.api.errors import ApiError
 from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.client import LEASES, Client
 from kube32_sim.clock import Clock, rfc3339_micro
-from kube32_sim.election import ELECTION_JITTER
 from kube32_sim.ids import Ids
+from kube32_sim.options import ELECTION_JITTER
 from kube32_sim.storage.fencing import leading, taking
 from kube32_sim.storage.interface import StoreUnavailableError
 

@@ -18,7 +18,7 @@ from typing import Any, Protocol
 from aiohttp import web
 
 from kube32_sim.clock import Clock
-from kube32_sim.limits import DEFAULT_LIMITS, Limits
+from kube32_sim.options import DEFAULT_LIMITS, Limits
 from kube32_sim.server.browsers import harden
 from kube32_sim.server.connections import MOST_HEADERS, Connection, Connections, probe
 from kube32_sim.server.refusals import RejectionCounter

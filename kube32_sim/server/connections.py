@@ -16,8 +16,7 @@ from aiohttp.http_exceptions import InvalidHeader, LineTooLong
 
 from kube32_sim.api import errors, media
 from kube32_sim.api.errors import ApiError
-from kube32_sim.limits import Limits
-from kube32_sim.option_fields import flag
+from kube32_sim.options import Limits, flag
 from kube32_sim.server.answers import status_body
 from kube32_sim.server.refusals import RejectionCounter
 

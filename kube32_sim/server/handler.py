@@ -16,10 +16,9 @@ from kube32_sim.api import errors, media, paths
 from kube32_sim.api.builtin import deprecation
 from kube32_sim.api.errors import ApiError
 from kube32_sim.api.paths import Query, RequestInfo
-from kube32_sim.limits import DEFAULT_LIMITS, Limits
 from kube32_sim.metrics.meters import stopwatch
 from kube32_sim.metrics.traffic import Traffic
-from kube32_sim.option_fields import flag
+from kube32_sim.options import DEFAULT_LIMITS, Limits, flag
 from kube32_sim.registry.registry import Registry
 from kube32_sim.server import impersonation, openid
 from kube32_sim.server.accidents import tell_accident

@@ -19,8 +19,7 @@ from aiohttp import HttpVersion11, web
 from kube32_sim.api import errors
 from kube32_sim.api.resources import ResourceType
 from kube32_sim.clock import RealClock, yield_to_loop
-from kube32_sim.limits import DEFAULT_LIMITS, Limits
-from kube32_sim.option_fields import flag
+from kube32_sim.options import DEFAULT_LIMITS, Limits, flag
 from kube32_sim.registry.reading import list_page
 from kube32_sim.registry.registry import Registry
 from kube32_sim.server.forms import ResponseFormat, frames_of

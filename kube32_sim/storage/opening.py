@@ -6,8 +6,7 @@ from typing import Any
 
 from kube32_sim.api.resources import ResourceTable
 from kube32_sim.clock import Clock
-from kube32_sim.limits import DEFAULT_LIMITS, Limits
-from kube32_sim.options import StorePlace
+from kube32_sim.options import DEFAULT_LIMITS, Limits, StorePlace
 from kube32_sim.storage.interface import Store, StoreError, StoreUnavailableError
 from kube32_sim.storage.memory import MemoryStore
 

@@ -6,8 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.election import Election
-from kube32_sim.options import OptionError, ServeOptions
+from kube32_sim.options import Election, OptionError, ServeOptions
 
 ETCD = "etcd://127.0.0.1:2379"
 

@@ -11,7 +11,7 @@ import pytest
 
 from kube32_sim.api.errors import ApiError
 from kube32_sim.cluster import Cluster
-from kube32_sim.limits import Limits
+from kube32_sim.options import Limits
 from kube32_sim.server import streaming
 from kube32_sim.server.app import ApiServer
 from kube32_sim.server.inflight import Seats, asked_timeout

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.cluster import Cluster
-from kube32_sim.limits import Limits
+from kube32_sim.options import Limits
 from tests.server.test_bounds_requests import handler_of
 from tests.server.test_bounds_together import connections_of
 from tests.support.loop_time import pace_event_loop

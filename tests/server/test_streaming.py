@@ -12,7 +12,7 @@ import pytest
 from kube32_sim.client import NAMESPACES, PODS, Resource
 from kube32_sim.clock import yield_to_loop
 from kube32_sim.cluster import Cluster
-from kube32_sim.limits import Limits
+from kube32_sim.options import Limits
 from kube32_sim.server import app, streaming
 from tests.support.loop_time import skip_time
 from tests.support.waiting import NEVER, PATIENCE, eventually

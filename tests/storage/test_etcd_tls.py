@@ -8,8 +8,7 @@ import pytest
 
 from kube32_sim.api.builtin import builtin_table
 from kube32_sim.clock import RealClock
-from kube32_sim.etcd_access import EtcdAccess
-from kube32_sim.options import OptionError, ServeOptions
+from kube32_sim.options import EtcdAccess, OptionError, ServeOptions
 from kube32_sim.storage.interface import Store, StoreError
 from kube32_sim.storage.opening import open_store
 from tests.server.test_access_certificates import Maker

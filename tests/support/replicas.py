@@ -14,7 +14,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
-from kube32_sim.election import Election
+from kube32_sim.options import Election
 from tests.support.http import Http
 from tests.support.servers import put_away, ready_line, start_command
 from tests.support.waiting import NEVER, PATIENCE, until

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from kube32_sim.limits import DEFAULT_LIMITS
+from kube32_sim.options import DEFAULT_LIMITS
 
 
 @dataclass(frozen=True, slots=True)
