@@ -12,6 +12,18 @@ from kube32_sim.api.strategies.base import Strategy
 
 _AREAS = (
     "pods",
+    "resource",
+    "volumes",
+    "networking",
+    "discovery",
+    "flowcontrol",
+    "runtime_class",
+    "autoscaling",
+    "coordination",
+    "apiregistration",
+    "certificates",
+    "scheduling",
+    "rbac",
     "core",
     "workloads",
     "batch",

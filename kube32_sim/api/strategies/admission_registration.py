@@ -5,12 +5,41 @@ What checks them knows CEL and is imported late: a start can do without.
 
 from __future__ import annotations
 
-from kube32_sim.api.errors import FieldError
+from kube32_sim.api.errors import (
+    FieldError,
+)
 from kube32_sim.api.jsontypes import JsonObject
 from kube32_sim.api.policies import permissions
 from kube32_sim.api.strategies.base import Context, Strategy
 from kube32_sim.api.strategies.spec import ALL_METADATA, SpecStrategy
-from kube32_sim.api.validation import config_extend as extend
+
+
+def default_webhook(webhook: JsonObject, *, mutating: bool) -> None:
+    webhook.setdefault("failurePolicy", "Fail")
+    webhook.setdefault("matchPolicy", "Equivalent")
+    webhook.setdefault("namespaceSelector", {})
+    webhook.setdefault("objectSelector", {})
+    webhook.setdefault("timeoutSeconds", 10)
+    if mutating:
+        webhook.setdefault("reinvocationPolicy", "Never")
+    service = (webhook.get("clientConfig") or {}).get("service")
+    if service is not None:
+        service.setdefault("port", 443)
+    for rule in webhook.get("rules") or ():
+        rule.setdefault("scope", "*")
+
+
+def default_match(match: JsonObject | None) -> None:
+    """Defaults of what an admission policy applies to."""
+    if match is None:
+        return
+    match.setdefault("matchPolicy", "Equivalent")
+    match.setdefault("namespaceSelector", {})
+    match.setdefault("objectSelector", {})
+    for field in ("resourceRules", "excludeResourceRules"):
+        for rule in match.get(field) or ():
+            rule.setdefault("scope", "*")
+
 
 _GROUP = "admissionregistration.k8s.io"
 
@@ -25,7 +54,7 @@ class Webhooks(Strategy):
 
     def default(self, obj: JsonObject) -> None:
         for webhook in obj.get("webhooks") or ():
-            extend.default_webhook(webhook, mutating=self.mutating)
+            default_webhook(webhook, mutating=self.mutating)
 
     def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
         from kube32_sim.api.validation.admission_webhooks import validate_webhooks
@@ -44,7 +73,7 @@ class AdmissionPolicy(SpecStrategy):
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("failurePolicy", "Fail")
-        extend.default_match(spec.get("matchConstraints"))
+        default_match(spec.get("matchConstraints"))
 
     def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
         return self._validate(obj, None, context)
@@ -71,7 +100,7 @@ class AdmissionPolicyBinding(SpecStrategy):
         self.mutating = mutating
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
-        extend.default_match(spec.get("matchResources"))
+        default_match(spec.get("matchResources"))
 
     def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
         from kube32_sim.api.validation.admission_policies import validate_policy_binding

@@ -1,9 +1,4 @@
-"""Defaults and validation of kinds that extend a cluster: what webhooks and admission policies are filled in with, and
-what certificate requests and aggregated APIs may say.
-
-Rules, order and words are upstream's.  Webhooks are checked in `admission_webhooks`, admission policies in
-`admission_policies`.
-"""
+"""Validation and write strategy for CertificateSigningRequest (certificates.k8s.io)."""
 
 from __future__ import annotations
 
@@ -23,35 +18,10 @@ from kube32_sim.api.errors import (
     too_long,
 )
 from kube32_sim.api.jsontypes import JsonObject
+from kube32_sim.api.strategies.base import Context, Strategy
+from kube32_sim.api.strategies.spec import SpecStrategy
 from kube32_sim.api.validation import names
-
-
-def default_webhook(webhook: JsonObject, *, mutating: bool) -> None:
-    webhook.setdefault("failurePolicy", "Fail")
-    webhook.setdefault("matchPolicy", "Equivalent")
-    webhook.setdefault("namespaceSelector", {})
-    webhook.setdefault("objectSelector", {})
-    webhook.setdefault("timeoutSeconds", 10)
-    if mutating:
-        webhook.setdefault("reinvocationPolicy", "Never")
-    service = (webhook.get("clientConfig") or {}).get("service")
-    if service is not None:
-        service.setdefault("port", 443)
-    for rule in webhook.get("rules") or ():
-        rule.setdefault("scope", "*")
-
-
-def default_match(match: JsonObject | None) -> None:
-    """Defaults of what an admission policy applies to."""
-    if match is None:
-        return
-    match.setdefault("matchPolicy", "Equivalent")
-    match.setdefault("namespaceSelector", {})
-    match.setdefault("objectSelector", {})
-    for field in ("resourceRules", "excludeResourceRules"):
-        for rule in match.get(field) or ():
-            rule.setdefault("scope", "*")
-
+from kube32_sim.api.validation.names import path_segment
 
 _USAGES = (
     "any",
@@ -197,50 +167,62 @@ def _labels(text: str, reasons_of: Any, path: str) -> list[FieldError]:
     return []
 
 
-def validate_api_service(obj: JsonObject) -> list[FieldError]:
-    spec, name = obj["spec"], obj["metadata"].get("name", "")
-    group, version = spec.get("group", ""), spec.get("version", "")
-    found: list[FieldError] = []
-    if name and not names.path_segment(name) and name != f"{version}.{group}":
-        why = f'must be `spec.version+"."+spec.group`: {json.dumps(f"{version}.{group}")}'
-        found.append(invalid_value("metadata.name", name, why))
-    if not group and version != "v1":
-        found.append(required("spec.group", "only v1 may have an empty group and it better be legacy kube"))
-    if group:
-        found += [invalid_value("spec.group", group, why) for why in names.dns1123_subdomain(group)]
-    found += [invalid_value("spec.version", version, why) for why in names.dns1035(version)]
-    for field, highest in (("groupPriorityMinimum", 20000), ("versionPriority", 1000)):
-        value = spec.get(field, 0)
-        if not 0 < value <= highest:
-            found.append(invalid_value(f"spec.{field}", value, f"must be positive and less than {highest}"))
-    service, insecure, bundle = spec.get("service"), spec.get("insecureSkipTLSVerify"), spec.get("caBundle") or ""
-    if service is None:
-        return found + _local(bundle, bool(insecure))
-    found += [required(f"spec.service.{field}") for field in ("namespace", "name") if not service.get(field)]
-    port = service.get("port", 0)
-    if reasons := names.port_number(port):
-        found.append(invalid_value("spec.service.port", port, f"port is not valid: {', '.join(reasons)}"))
-    if insecure and bundle:
-        found.append(invalid_value("spec.insecureSkipTLSVerify", True, "may not be true if caBundle is present"))
-    return found
+class CertificateSigningRequest(SpecStrategy):
+    """Who asks is written by the server; the spec never changes, and approval is a subresource of its own."""
+
+    def prepare_create(self, obj: JsonObject, context: Context) -> None:
+        super().prepare_create(obj, context)
+        spec = obj["spec"]
+        for name in ("username", "groups", "uid", "extra"):
+            spec.pop(name, None)
+        spec.update(context.user.info())
+
+    def prepare_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+        conditions = (obj.get("status") or {}).get("conditions") or []
+        super().prepare_update(obj, old, context)
+        obj["spec"] = old["spec"]
+        if context.subresource == "approval":
+            timed = _timed(conditions, _conditions(old), context.now)
+            obj["status"] = {**(old.get("status") or {}), "conditions": timed}
+
+    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+        super().prepare_status_update(obj, old, context)
+        if conditions := _conditions(obj):
+            timed = _timed(conditions, _conditions(old), context.now)
+            obj["status"] = {**obj["status"], "conditions": timed}
+
+    def validate_name(self, name: str, *, prefix: bool) -> list[str]:
+        return path_segment(name, prefix=prefix)
+
+    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+        return validate_signing_request(obj)
+
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+        return self.validate(obj, context) + signing_request_fixed(obj, old, context.subresource)
+
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+        return self.validate_update(obj, old, context)
 
 
-def _local(bundle: str, insecure: bool) -> list[FieldError]:
-    """An API of the server itself has nothing to trust or not to trust."""
-    found: list[FieldError] = []
-    if bundle:
-        shown = f"{len(base64.b64decode(bundle))} bytes"
-        found.append(invalid_value("spec.caBundle", shown, "local APIServices may not have a caBundle"))
-    if insecure:
-        why = "local APIServices may not have insecureSkipTLSVerify"
-        found.append(invalid_value("spec.insecureSkipTLSVerify", True, why))
-    return found
+def _conditions(obj: JsonObject) -> list[JsonObject]:
+    return (obj.get("status") or {}).get("conditions") or []
 
 
-def validate_api_service_status(status: JsonObject) -> list[FieldError]:
-    supported = ("True", "False", "Unknown")
+def _timed(conditions: list[JsonObject], before: list[JsonObject], now: str) -> list[JsonObject]:
+    """Conditions with the times that are missing: now, but a status that was so before keeps the time it came about."""
+    since = {(each.get("type"), each.get("status")): each.get("lastTransitionTime") for each in before}
     return [
-        not_supported(f"status.conditions[{index}].status", condition.get("status", ""), supported)
-        for index, condition in enumerate(status.get("conditions") or ())
-        if condition.get("status") not in supported
+        each
+        | {
+            "lastUpdateTime": each.get("lastUpdateTime") or now,
+            "lastTransitionTime": each.get("lastTransitionTime")
+            or since.get((each.get("type"), each.get("status")))
+            or now,
+        }
+        for each in conditions
     ]
+
+
+STRATEGIES: dict[tuple[str, str], Strategy] = {
+    ("certificates.k8s.io", "CertificateSigningRequest"): CertificateSigningRequest(),
+}
