@@ -63,7 +63,7 @@ def run_tests(options: list[str]) -> NoReturn:
 
 
 def print_help() -> None:
-    from kube32_sim.arguments import build_parser  # Needs Python 3.11, but no installed packages.
+    from kube32_sim.cli.arguments import build_parser  # Needs Python 3.11, but no installed packages.
 
     try:
         print(__doc__, build_parser().format_help(), sep="\n", end="", flush=True)

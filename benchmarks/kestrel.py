@@ -14,11 +14,10 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
-from kube32_controllers.scheduler_cache import SchedulerCache
-from kube32_controllers.scheduler_figures import pod_request
-
 from benchmarks.measuring import Bench, Figure
 from kube32_sim.kestrel import run
+from kube32_sim.scheduler.cache import SchedulerCache
+from kube32_sim.scheduler.resources import pod_request
 
 Operations = list[Any]
 Measure = Callable[[Bench], Awaitable[list[Figure]]]

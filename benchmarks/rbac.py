@@ -6,10 +6,10 @@ import time
 from collections.abc import Sequence
 
 from benchmarks.measuring import Bench, Figure
-from kube32_sim.api.authorization import Attributes, Chain
-from kube32_sim.api.rbac.bootstrap import bootstrap_objects
-from kube32_sim.api.rbac.policy import RbacAuthorizer
-from kube32_sim.api.users import User
+from kube32_sim.apimachinery.authorization import Attributes, Chain
+from kube32_sim.apimachinery.users import User
+from kube32_sim.apis.rbac.authorizer import RbacAuthorizer
+from kube32_sim.apis.rbac.bootstrap import bootstrap_objects
 
 BINDINGS = 500
 DECISIONS = 100_000

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from kube32_sim.cluster import Cluster
+    from kube32_sim.cluster.cluster import Cluster
     from kube32_sim.options import ServeOptions
 
 __all__ = ["Cluster", "ServeOptions"]
@@ -17,7 +17,7 @@ __all__ = ["Cluster", "ServeOptions"]
 def __getattr__(name: str) -> Any:
     """Import a part when it is asked for: the command line answers `--help` without importing everything."""
     if name == "Cluster":
-        from kube32_sim.cluster import Cluster
+        from kube32_sim.cluster.cluster import Cluster
 
         return Cluster
     if name == "ServeOptions":

@@ -1,6 +1,6 @@
 """`python -m kube32_sim` is `kube32-sim`."""
 
-from kube32_sim.cli import main
+from kube32_sim.cli.main import main
 
 if __name__ == "__main__":
     main()

@@ -13,7 +13,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from kube32_sim.hosts import is_loopback, spelled
+from kube32_sim.apimachinery.util.hosts import is_loopback, spelled
 
 if TYPE_CHECKING:
     from _typeshed import DataclassInstance

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from kube32_sim import cli
-from kube32_sim.arguments import COMMANDS, PROGRAM
+from kube32_sim.cli import main
+from kube32_sim.cli.arguments import COMMANDS, PROGRAM
 from kube32_sim.options import LOOPS
 from kube32_sim.version import VERSION
 from tests.support.servers import command_environment
@@ -34,7 +34,7 @@ def run(*arguments: str) -> subprocess.CompletedProcess[str]:
 def refused(arguments: Sequence[str], capsys: pytest.CaptureFixture[str]) -> str:
     """stderr of a command that is refused with exit code 2 before it starts, in this process."""
     with pytest.raises(SystemExit) as caught:
-        cli.run(arguments)
+        main.run(arguments)
     assert caught.value.code == 2
     return capsys.readouterr().err
 
@@ -103,7 +103,7 @@ def test_version_and_help_answer_without_loading_the_server() -> None:
     code = (
         "import sys; from kube32_sim import cli\n"
         "try: cli.main([sys.argv[1]])\n"
-        "finally: print(sorted({'aiohttp', 'yaml', 'kube32_sim.cluster', 'kube32_sim.api'} & set(sys.modules)))"
+        "finally: print(sorted({'aiohttp', 'yaml', 'kube32_sim.cluster', 'kube32_sim.apis'} & set(sys.modules)))"
     )
     for argument, text in (("--version", f"kube32-sim {VERSION}"), ("--help", "commands:")):
         done = run_python("-c", code, argument)
@@ -115,7 +115,7 @@ def test_version_and_help_answer_without_loading_the_server() -> None:
 @pytest.mark.parametrize("command", ["serve", "kubelet"])
 def test_help_of_a_command_tells_defaults_and_examples(command: str, capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit) as caught:
-        cli.run([command, "--help"])
+        main.run([command, "--help"])
     assert caught.value.code == 0
     text = capsys.readouterr().out
     assert "examples:" in text
@@ -206,7 +206,7 @@ def test_usage_calls_the_program_as_it_was_started(
 ) -> None:
     monkeypatch.setenv(PROGRAM, "python3 run.py")
     with pytest.raises(SystemExit):
-        cli.run([*command, "--help"])
+        main.run([*command, "--help"])
     text = capsys.readouterr().out
     assert text.startswith(" ".join(["usage: python3 run.py", *command]))
     assert "kube32-sim serve" not in text
@@ -253,7 +253,7 @@ def test_the_loops_named_in_a_refusal_are_all(capsys: pytest.CaptureFixture[str]
 def test_of_much_that_is_wrong_the_first_lines_are_told(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "many.yaml"
     file.write_text("---\n".join(["apiVersion: v1\nkind: Pod\nmetadata: {}\n"] * 200), encoding="utf-8")
-    assert cli.run(["preview", "-f", str(file), "--nodes", str(file)]) == 1
+    assert main.run(["preview", "-f", str(file), "--nodes", str(file)]) == 1
     lines = capsys.readouterr().err.splitlines()
-    assert len(lines) == cli.MOST_LINES + 1
+    assert len(lines) == main.MOST_LINES + 1
     assert lines[-1].startswith("kube32-sim: and ")

@@ -53,7 +53,7 @@ def test_who_takes_over_a_kubeconfig_says_whose_it_was(tmp_path: Path) -> None:
     with running_server(tmp_path, *options) as first, running_server(tmp_path / "second", *options) as second:
         assert first.log.read_text() == ""
         (line,) = second.log.read_text().splitlines()
-    assert f"WARNING kube32_sim.kubeconfig: {tmp_path / 'shared'} pointed to {first.url} before" in line
+    assert f"WARNING kube32_sim.client.kubeconfig: {tmp_path / 'shared'} pointed to {first.url} before" in line
 
 
 @contextmanager
@@ -110,8 +110,8 @@ def test_boards_wait_for_their_server_and_find_one_that_was_started_anew(tmp_pat
                 until(lambda http=http: ready_nodes(http) == {"bench"}, "the board is Ready")  # type: ignore[misc]
     told = (tmp_path / "kubelet.log").read_text()
     address = f"http://127.0.0.1:{port}"
-    assert f"WARNING kube32_sim.http_client: {address} does not answer: Connection refused; it is asked again" in told
-    assert f"INFO kube32_sim.http_client: {address} answers\n" in told
+    assert f"WARNING kube32_sim.client.http: {address} does not answer: Connection refused; it is asked again" in told
+    assert f"INFO kube32_sim.client.http: {address} answers\n" in told
     assert "INFO kube32_sim.kubelet.process: registered: bench\n" in told
 
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import (
     CLOCKS,
     DEPLOYMENTS,
@@ -23,8 +23,8 @@ from kube32_sim.client import (
     Resource,
     WatchEvent,
 )
-from kube32_sim.cluster import Cluster
-from kube32_sim.http_client import HttpClient
+from kube32_sim.client.http import HttpClient
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.objects import ENDPOINTS, MAPS, REPLICASETS, config_map, node, pod, replica_set, service
 from tests.support.waiting import PATIENCE, eventually

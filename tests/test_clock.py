@@ -7,7 +7,16 @@ import math
 
 import pytest
 
-from kube32_sim.clock import END, EPOCH, RealClock, VirtualClock, parse_time, rfc3339, rfc3339_micro, yield_to_loop
+from kube32_sim.apimachinery.util.clock import (
+    END,
+    EPOCH,
+    RealClock,
+    VirtualClock,
+    parse_time,
+    rfc3339,
+    rfc3339_micro,
+    yield_to_loop,
+)
 from tests.support.waiting import PATIENCE
 
 

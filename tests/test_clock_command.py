@@ -17,8 +17,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kube32_sim import cli
-from kube32_sim.arguments import build_parser
+from kube32_sim.cli import main
+from kube32_sim.cli.arguments import build_parser
 from kube32_sim.options import ServeOptions
 from tests.support.servers import CLONE, Server, command_environment, running_server
 from tests.support.waiting import PATIENCE, until
@@ -53,7 +53,7 @@ def clock(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, t
 
     def run(*arguments: str) -> Said:
         try:
-            code = cli.run(["clock", *arguments])
+            code = main.run(["clock", *arguments])
         except SystemExit as stop:
             code = int(stop.code or 0)
         return code, *capsys.readouterr()

@@ -4,14 +4,15 @@ import asyncio
 import logging
 import subprocess
 import sys
+from importlib.util import find_spec
 
 import pytest
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, SERVICES, Resource
-from kube32_sim.cluster import Cluster
-from kube32_sim.http_client import HttpClient
-from kube32_sim.kubeconfig import Access
+from kube32_sim.client.http import HttpClient
+from kube32_sim.client.kubeconfig import Access
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.http import Http
 from tests.support.objects import ENDPOINTS
@@ -180,7 +181,7 @@ async def test_a_cluster_may_be_stopped_twice():
 
 START = """
 import asyncio, sys
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 
 async def start():
     async with Cluster(nodes=1, clock="virtual"):
@@ -189,16 +190,21 @@ async def start():
 asyncio.run(start())
 """
 LATE = {
-    *("cel", "customs.version", "policies.compiled", "policies.expressions", "structural", "validation.crd"),
+    "kube32_sim.apis.cel",
+    "kube32_sim.apis.apiextensions.version",
+    "kube32_sim.apiserver.admission.policy.compiled",
+    "kube32_sim.apis.admissionregistration.expressions",
+    "kube32_sim.apis.apiextensions.structural",
+    "kube32_sim.apis.apiextensions.validation",
     *("cel_expr_python", "cryptography", "google.protobuf", "jwt", "prometheus_client", "re2", "rich", "tzdata"),
-    *("kube32_controllers.kestrel_scheduler", "kube32_controllers.kestrel_cache", "kube32_sim.translation"),
+    *("kube32_controllers.kestrel_scheduler", "kube32_sim.scheduler.kestrel_cache", "kube32_sim.scheduler.translation"),
 }
-"""What custom resources, policies, patterns, tokens and the profile `kestrel` need; modules of `kube32_sim.api` without
-that."""
+"""Modules that load on first use of custom resources, policies, patterns, tokens or the Kestrel scheduler."""
 
 
 def test_a_start_does_without_what_few_clusters_need():
     done = subprocess.run([sys.executable, "-c", START], check=True, capture_output=True, text=True)
-    loaded = {name.removeprefix("kube32_sim.api.") for name in done.stdout.split()}
-    assert "rbac.policy" in loaded
+    loaded = set(done.stdout.split())
+    assert "kube32_sim.apis.rbac.authorizer" in loaded
+    assert all(map(find_spec, LATE))
     assert loaded & LATE == set()

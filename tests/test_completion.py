@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim import cli
-from kube32_sim.arguments import COMMANDS
-from kube32_sim.arguments.completion import SHELLS
+from kube32_sim.cli import main
+from kube32_sim.cli.arguments import COMMANDS
+from kube32_sim.cli.arguments.completion import SHELLS
 from tests.support.waiting import PATIENCE
 
 ASK = """
@@ -20,7 +20,7 @@ printf '%s\\n' "${COMPREPLY[@]}"
 
 
 def script(shell: str, capsys: pytest.CaptureFixture[str]) -> str:
-    assert cli.run(["completion", shell]) == 0
+    assert main.run(["completion", shell]) == 0
     return capsys.readouterr().out
 
 
@@ -56,6 +56,6 @@ def test_every_shell_gets_all_commands(shell: str, capsys: pytest.CaptureFixture
 
 def test_an_unknown_shell_is_named(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit) as caught:
-        cli.run(["completion", "fihs"])
+        main.run(["completion", "fihs"])
     assert caught.value.code == 2
     assert 'did you mean "fish"?' in capsys.readouterr().err

@@ -11,14 +11,14 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from kube32_sim.api.endpoint_slices import compute_slices
-from kube32_sim.api.endpoints import compute_endpoints
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apis.discovery.endpoint_slices import compute_slices
+from kube32_sim.apis.discovery.endpoints import compute_endpoints
+from kube32_sim.apiserver.registry import computed_endpoints
 from kube32_sim.client import NAMESPACES, PODS, SERVICES, WatchEvent
-from kube32_sim.clock import VirtualClock
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from kube32_sim.registry import computed
 from tests.support.objects import ENDPOINTS, SLICES, pod, service
 from tests.support.seeds import seeds
 
@@ -365,9 +365,11 @@ class Counting:
     def __init__(self, cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
         self.calls: Counter[str] = Counter()
         for name in ("entries_of", "endpoints_of", "slices_of"):
-            monkeypatch.setattr(computed, name, self._counted(name, getattr(computed, name)))
-        monkeypatch.setattr(computed.Selecting, "hear", self._counted("hear", computed.Selecting.hear))
-        cluster.store.subscribe(self._wrote, [("", "endpoints"), computed.SLICES])
+            monkeypatch.setattr(computed_endpoints, name, self._counted(name, getattr(computed_endpoints, name)))
+        monkeypatch.setattr(
+            computed_endpoints.Selecting, "hear", self._counted("hear", computed_endpoints.Selecting.hear)
+        )
+        cluster.store.subscribe(self._wrote, [("", "endpoints"), computed_endpoints.SLICES])
 
     def _counted(self, name: str, real: Any) -> Any:
         def call(*arguments: Any) -> Any:

@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kube32_sim.api import steering
-from kube32_sim.arguments import build_parser
+from kube32_sim.apis.sim import annotations as steering
+from kube32_sim.cli.arguments import build_parser
 from kube32_sim.client import NODES, PODS
-from kube32_sim.kubelet.boards import HARDWARE, KIB, NodeType, boards, machines
 from kube32_sim.kubelet.node_object import amounts, node_labels
+from kube32_sim.kubelet.node_types import HARDWARE, KIB, NodeType, boards, machines
 from kube32_sim.options import LOOPS
 from tests.support.documents import blocks, commands, timeless
 from tests.support.http import Http
@@ -28,7 +28,7 @@ from tests.support.servers import CLONE
 from tests.support.waiting import until
 
 if TYPE_CHECKING:
-    from kube32_sim.cluster import Cluster
+    from kube32_sim.cluster.cluster import Cluster
 
 DOCUMENTS = sorted([*CLONE.glob("*.md"), *(CLONE / "docs").glob("*.md"), *(CLONE / "benchmarks").glob("*.md")])
 REFERENCE = (CLONE / "docs/reference.md").read_text(encoding="utf-8")

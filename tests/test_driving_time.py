@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
+from kube32_sim.apimachinery.util.clock import END, EPOCH, ClockNotVirtualError, rfc3339
 from kube32_sim.client import NODES, PODS
-from kube32_sim.clock import END, EPOCH, ClockNotVirtualError, rfc3339
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import pod
 from tests.support.waiting import PATIENCE
 

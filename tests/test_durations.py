@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.durations import format_duration, parse_duration
+from kube32_sim.apimachinery.util.durations import format_duration, parse_duration
 
 
 @pytest.mark.parametrize(

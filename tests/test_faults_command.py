@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kube32_sim import cli
+from kube32_sim.cli import main
 from tests.support.faults import SCENARIO, rule, scenario
 from tests.support.http import Http
 from tests.support.servers import Server, running_server
@@ -41,7 +41,7 @@ def faults(server: Server, capsys: pytest.CaptureFixture[str]) -> Callable[..., 
 
     def run(*arguments: str) -> Said:
         try:
-            code = cli.run(["faults", *arguments, "--server", server.url])
+            code = main.run(["faults", *arguments, "--server", server.url])
         except SystemExit as stop:
             code = int(stop.code or 0)
         return code, *capsys.readouterr()
@@ -144,14 +144,14 @@ def test_a_file_that_is_not_there(faults: Callable[..., Said], tmp_path: Path) -
 
 
 def test_a_server_that_is_not_there(capsys: pytest.CaptureFixture[str]) -> None:
-    assert cli.run(["faults", "clear", "--server", "http://127.0.0.1:9"]) == 1
+    assert main.run(["faults", "clear", "--server", "http://127.0.0.1:9"]) == 1
     assert capsys.readouterr().err.startswith("kube32-sim: cannot reach the simulator: ")
 
 
 def test_serve_refuses_a_file_that_cannot_be(file: Path, capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
     file.write_text(json.dumps(scenario(rule(effect={"status": 302}))))
     with pytest.raises(SystemExit) as stop:
-        cli.run(["serve", "--port", "0", "--kubeconfig", str(tmp_path / "k"), "--nodes", "0", "--faults", str(file)])
+        main.run(["serve", "--port", "0", "--kubeconfig", str(tmp_path / "k"), "--nodes", "0", "--faults", str(file)])
     assert stop.value.code == 2
     assert "--faults" in (told := capsys.readouterr().err.splitlines()[-1])
     assert "spec.rules[0].effect.status: Unsupported value: 302" in told
@@ -161,7 +161,7 @@ def test_what_is_wrong_with_a_file_is_told_in_a_line(tmp_path: Path, capsys: pyt
     file = tmp_path / "half.json"
     file.write_text('{"kind":"Pod"\n', encoding="utf-8")
     with pytest.raises(SystemExit):
-        cli.run(["faults", "set", str(file)])
+        main.run(["faults", "set", str(file)])
     usage, told = capsys.readouterr().err.splitlines()
     assert usage.startswith("usage: ")
     assert "unexpected end of JSON input" in told
@@ -171,5 +171,5 @@ def test_without_a_standard_input_there_is_nothing_to_set(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr("sys.stdin", None)
-    assert cli.run(["faults", "set", "-"]) == 1
+    assert main.run(["faults", "set", "-"]) == 1
     assert "standard input is closed" in capsys.readouterr().err

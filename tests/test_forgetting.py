@@ -6,13 +6,13 @@ from dataclasses import replace
 
 import pytest
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.resources import MOST_GONE
-from kube32_sim.clock import EPOCH, VirtualClock
-from kube32_sim.runtime.recorder import TTL, Recorder
+from kube32_sim.apimachinery.resources import MOST_GONE
+from kube32_sim.apimachinery.util.clock import EPOCH, VirtualClock
+from kube32_sim.apimachinery.util.timer_queue import CALLED_OFF, TimerQueue
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.client.runtime.recorder import TTL, Recorder
 from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.memory import MemoryStore
-from kube32_sim.timetable import CALLED_OFF, TimerQueue
 from tests.runtime.test_recorder import Kept, emit
 
 MAPS = ("", "configmaps")

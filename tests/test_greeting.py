@@ -9,14 +9,15 @@ from typing import Any
 import pytest
 from cryptography import x509
 
-from kube32_sim import greeting, interfaces
-from kube32_sim.arguments import PROGRAM
+from kube32_sim.apimachinery.util import interfaces
+from kube32_sim.apimachinery.util.hosts import address_of, bracketed
+from kube32_sim.apiserver.server import tls
+from kube32_sim.cli import banner
+from kube32_sim.cli.arguments import PROGRAM
 from kube32_sim.client import NODES
-from kube32_sim.cluster import Cluster
-from kube32_sim.hosts import address_of, bracketed
-from kube32_sim.http_client import HttpClient
+from kube32_sim.client.http import HttpClient
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from kube32_sim.server import tls
 
 KUBECONFIG = Path("/k")
 
@@ -24,12 +25,12 @@ KUBECONFIG = Path("/k")
 @pytest.fixture(autouse=True)
 def machine(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv(PROGRAM, raising=False)
-    monkeypatch.setattr(greeting, "own_addresses", lambda: ["192.0.2.7", "2001:db8::7"])
+    monkeypatch.setattr(banner, "own_addresses", lambda: ["192.0.2.7", "2001:db8::7"])
 
 
 def greeted(**options: Any) -> list[str]:
     made = ServeOptions(**options)
-    return greeting.greeting(made, f"http{'s' * made.tls}://{bracketed(made.host)}:1", 1, KUBECONFIG)
+    return banner.greeting(made, f"http{'s' * made.tls}://{bracketed(made.host)}:1", 1, KUBECONFIG)
 
 
 def test_on_this_machine_only() -> None:
@@ -71,7 +72,7 @@ def test_the_page_is_where_this_machine_reaches_it() -> None:
 def test_what_somebody_elses_certificate_is_good_for_he_knows(monkeypatch: pytest.MonkeyPatch) -> None:
     files = {"tls_cert": Path("c"), "tls_key": Path("k")}
     assert greeted(host="0.0.0.0", **files)[3] == "Others reach it by what its certificate is good for, on port 1"
-    monkeypatch.setattr(greeting, "own_addresses", list)
+    monkeypatch.setattr(banner, "own_addresses", list)
     line = greeted(host="0.0.0.0", token_file=Path("t"))[3]
     assert line == "Others reach it at  an address of this machine, port 1"
 
@@ -99,7 +100,7 @@ async def test_a_server_on_every_address_is_known_by_each(monkeypatch: pytest.Mo
 
 
 def authority_names(hosts: Any, now: float, authority: Any) -> bytes:
-    from kube32_sim.server.authority import server_certificate
+    from kube32_sim.apiserver.server.certificate_authority import server_certificate
 
     return server_certificate(hosts, now, authority)[0]
 

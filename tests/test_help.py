@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from kube32_sim.arguments import build_parser
+from kube32_sim.cli.arguments import build_parser
 
 
 def walk(parser: argparse.ArgumentParser) -> Iterator[argparse.ArgumentParser]:

@@ -11,11 +11,11 @@ import pytest_asyncio
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS, Resource, UnreachableError, WatchEvent
-from kube32_sim.cluster import Cluster
-from kube32_sim.http_client import HttpClient, path_of
-from kube32_sim.kubeconfig import Access
+from kube32_sim.client.http import HttpClient, path_of
+from kube32_sim.client.kubeconfig import Access
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
@@ -240,7 +240,7 @@ async def test_tls_with_the_authority_of_the_kubeconfig() -> None:
 
 
 def test_a_client_certificate_is_loaded_and_its_file_is_gone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    from kube32_sim.exec_credentials import load_client_certificate
+    from kube32_sim.client.exec_credentials import load_client_certificate
 
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
     with pytest.raises(ssl.SSLError):

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kube32_sim.kubeconfig import (
+from kube32_sim.client.kubeconfig import (
     Access,
     KubeconfigError,
     find_access,

@@ -12,13 +12,14 @@ from typing import Any
 
 import pytest
 
-from kube32_sim import Cluster, cli
-from kube32_sim.api.errors import ApiError
+from kube32_sim import Cluster
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.cli import main
 from kube32_sim.client import UnreachableError
-from kube32_sim.clock import rfc3339
-from kube32_sim.exec_credentials import ExecPlugin, ExecPluginError
-from kube32_sim.http_client import HttpClient
-from kube32_sim.kubeconfig import Access, find_access, kubeconfig_document, read_access, write_kubeconfig
+from kube32_sim.client.exec_credentials import ExecPlugin, ExecPluginError
+from kube32_sim.client.http import HttpClient
+from kube32_sim.client.kubeconfig import Access, find_access, kubeconfig_document, read_access, write_kubeconfig
 from tests.server.test_access_certificates import WHOAMI, Maker
 
 API_VERSION = "client.authentication.k8s.io/v1beta1"
@@ -137,7 +138,7 @@ def test_plugin_errors_end_the_command_with_a_message(
     plugin: FakePlugin, capsys: pytest.CaptureFixture[str], config: Any, status: Any, message: str
 ) -> None:
     plugin.set_status(**status)
-    assert cli.run(["top", "--kubeconfig", str(plugin.write_config(**config))]) == 1
+    assert main.run(["top", "--kubeconfig", str(plugin.write_config(**config))]) == 1
     assert message in capsys.readouterr().err
 
 
@@ -151,7 +152,9 @@ def test_plugin_failure_on_a_terminal_is_reported(plugin: FakePlugin, monkeypatc
 def test_plugin_does_not_consume_piped_input(plugin: FakePlugin) -> None:
     plugin.set_status(token="t")
     config = plugin.write_config(command="sh", args=["-c", 'cat >/dev/null; cat "$DIR/response"'])
-    code = f"from kube32_sim.kubeconfig import find_access; find_access(kubeconfig={str(config)!r}); print(input())"
+    code = (
+        f"from kube32_sim.client.kubeconfig import find_access; find_access(kubeconfig={str(config)!r}); print(input())"
+    )
     assert subprocess.check_output([sys.executable, "-c", code], input=b"manifest\n") == b"manifest\n"
 
 
@@ -197,5 +200,5 @@ def test_every_command_rejects_an_unknown_context(
 ) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("KUBECONFIG", str(write_kubeconfig(tmp_path / "config", Access("http://current"))))
-    assert cli.run([*command.split(), "--context", "missing"]) != 0
+    assert main.run([*command.split(), "--context", "missing"]) != 0
     assert "has no context 'missing'" in capsys.readouterr().err

@@ -7,9 +7,9 @@ import re
 
 import pytest
 
-from kube32_sim import cli
-from kube32_sim.arguments import build_parser
-from kube32_sim.cluster import Cluster
+from kube32_sim.cli import main
+from kube32_sim.cli.arguments import build_parser
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import DEFAULT_LIMITS, Limits, flag, taken
 from kube32_sim.storage.interface import CompactedError
 from tests.support.objects import MAPS
@@ -33,7 +33,7 @@ def test_the_command_line_has_the_same_defaults() -> None:
 
 def test_what_cannot_be_is_told(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit):
-        cli.run(["serve", "--max-watches", "0"])
+        main.run(["serve", "--max-watches", "0"])
     assert 'invalid value "0" for --max-watches: must be at least 1' in capsys.readouterr().err
 
 

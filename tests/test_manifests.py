@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 import yaml
 
-from kube32_sim.kubelet.boards import profiles
 from kube32_sim.kubelet.node_object import amounts, node_labels
+from kube32_sim.kubelet.node_types import profiles
 from tests.support.kubectl import Kubectl
 from tests.support.servers import CLONE, running_server
 from tests.support.waiting import until

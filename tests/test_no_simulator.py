@@ -9,7 +9,7 @@ from threading import Thread
 
 import pytest
 
-from kube32_sim import cli
+from kube32_sim.cli import main
 
 COMMANDS = [
     "why pod/x",
@@ -54,7 +54,7 @@ def server() -> Iterator[ThreadingHTTPServer]:
 
 def said(command: str, server: ThreadingHTTPServer, file: Path, capsys: pytest.CaptureFixture[str]) -> str:
     words = [str(file) if word == "FILE" else word for word in command.split()]
-    assert cli.run([*words, "--server", f"http://127.0.0.1:{server.server_port}"]) == 1
+    assert main.run([*words, "--server", f"http://127.0.0.1:{server.server_port}"]) == 1
     assert not file.exists()
     (line,) = capsys.readouterr().err.splitlines()
     return line

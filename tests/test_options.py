@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.kubelet.addresses import node_ip, node_number, pod_cidr
-from kube32_sim.kubelet.boards import profiles
+from kube32_sim.kubelet.node_types import profiles
 from kube32_sim.options import BOARDS, LINUX, LOOPS, MOST_BOARDS, MOST_LINUX, OptionError, ServeOptions, selected_loops
 
 

@@ -13,11 +13,11 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api import quantity
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Resource
-from kube32_sim.clock import VirtualClock
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.objects import ENDPOINTS, MAPS, config_map, pod, pod_spec, service
 from tests.support.seeds import seeds

@@ -13,7 +13,7 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
 import run
-from kube32_sim.arguments import COMMANDS, PROGRAM
+from kube32_sim.cli.arguments import COMMANDS, PROGRAM
 from kube32_sim.options import KUBECONFIG
 
 CLONE = Path(run.__file__).parent

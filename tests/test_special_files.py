@@ -12,11 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim import special_files
-from kube32_sim.kubeconfig import Access, KubeconfigError, write_kubeconfig
+from kube32_sim.apimachinery.util import special_files
+from kube32_sim.apiserver.authentication.authenticator import TokenFileError, read_tokens
+from kube32_sim.client.kubeconfig import Access, KubeconfigError, write_kubeconfig
+from kube32_sim.features.snapshot.files import is_stream, writing
 from kube32_sim.options import CommandError
-from kube32_sim.server.authentication import TokenFileError, read_tokens
-from kube32_sim.snapshot.files import is_stream, writing
 
 ACCESS = Access("http://127.0.0.1:1")
 TOKENS = b'root,admin,1,"system:masters"\n'
@@ -81,7 +81,7 @@ def test_a_pipe_that_nobody_reads_is_told(fifo: Path) -> None:
 
 SAVE = """
 import sys
-from kube32_sim.snapshot.files import writing
+from kube32_sim.features.snapshot.files import writing
 with writing(sys.argv[1]) as writer:
     writer.write({"a": 1})
 """

@@ -1,4 +1,5 @@
-"""Nothing but `clock.py` looks at the time, and nothing but `ids.py` rolls dice; exceptions are listed with a reason.
+"""Nothing but `apimachinery/util/clock.py` looks at the time, and nothing but `apimachinery/util/ids.py` rolls dice;
+exceptions are listed with a reason.
 
 Ruff bans the usual names; this test knows all of them, methods of event loops too, and who may hold a `RealClock`.
 """
@@ -27,51 +28,53 @@ FUNCTIONS = (
     "datetime.datetime.today",
     "datetime.date.today",
     "cryptography.x509.random_serial_number",
-    "kube32_sim.clock.RealClock",
+    "kube32_sim.apimachinery.util.clock.RealClock",
 )
 METHODS = ("call_later", "time")
 """Of event loops."""
 
 ALLOWED = {
-    "kube32_sim/recording/tape.py": {"kube32_sim.clock.RealClock"},
-    "kube32_sim/replaying/taking.py": {"kube32_sim.clock.RealClock"},
-    "kube32_sim/replaying/playing.py": {"kube32_sim.clock.RealClock"},
-    "kube32_sim/commands/record.py": {"kube32_sim.clock.RealClock"},
-    "kube32_sim/commands/replay.py": {"kube32_sim.clock.RealClock"},
-    "kube32_sim/scenarios/running.py": {"kube32_sim.clock.RealClock"},
-    "kube32_sim/metrics/meters.py": {"kube32_sim.clock.RealClock"},
-    "kube32_sim/metrics/page.py": {"kube32_sim.clock.RealClock", "os.times"},
-    "kube32_sim/clock.py": {"time.time", "time.monotonic", "asyncio.sleep", "call_later"},
-    "kube32_sim/ids.py": {"random.Random", "uuid.UUID"},
+    "kube32_sim/features/replay/buffer.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/features/replay/client.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/features/replay/player.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/cli/commands/record.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/cli/commands/replay.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/testing/scenarios/runner.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/apimachinery/util/metrics.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/apiserver/metrics/collector.py": {"kube32_sim.apimachinery.util.clock.RealClock", "os.times"},
+    "kube32_sim/apimachinery/util/clock.py": {"time.time", "time.monotonic", "asyncio.sleep", "call_later"},
+    "kube32_sim/apimachinery/util/ids.py": {"random.Random", "uuid.UUID"},
     # what must not be guessed
-    "kube32_sim/kept.py": {"secrets.token_urlsafe"},
-    "kube32_sim/registry/tokens.py": {"secrets.token_bytes"},
-    "kube32_sim/server/authority.py": {"cryptography.x509.random_serial_number"},
+    "kube32_sim/cluster/credentials.py": {"secrets.token_urlsafe"},
+    "kube32_sim/apiserver/registry/tokens.py": {"secrets.token_bytes"},
+    "kube32_sim/apiserver/server/certificate_authority.py": {"cryptography.x509.random_serial_number"},
     # people and programs outside, who live in real time
-    "kube32_sim/blocking/waiting.py": {"kube32_sim.clock.RealClock"},
-    "kube32_sim/ground.py": {"kube32_sim.clock.RealClock"},
-    "kube32_sim/server/client_certificates.py": {"kube32_sim.clock.RealClock"},
-    "kube32_sim/server/documents.py": {"kube32_sim.clock.RealClock"},
-    "kube32_sim/server/streaming.py": {"kube32_sim.clock.RealClock", "asyncio.timeout"},
-    "kube32_sim/server/faults.py": {"kube32_sim.clock.RealClock"},
-    "kube32_sim/server/refusals.py": {"kube32_sim.clock.RealClock"},
-    "kube32_sim/server/tls_site.py": {"asyncio.timeout"},
-    "kube32_sim/server/inflight.py": {"call_later", "time", "asyncio.timeout"},
-    "kube32_sim/server/connections.py": {"call_later", "time"},
-    "kube32_sim/exec_credentials.py": {"kube32_sim.clock.RealClock"},  # Credentials expire in real time.
-    "kube32_sim/http_client.py": {"asyncio.timeout"},
-    "kube32_sim/kubelet/process.py": {"kube32_sim.clock.RealClock", "asyncio.timeout"},
-    "kube32_sim/runtime/leader_election.py": {"asyncio.timeout"},
+    "kube32_sim/cluster/sync/wait.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/cluster/dependencies.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/apiserver/authentication/client_certificates.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/apiserver/endpoints/non_resource.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/apiserver/endpoints/watch.py": {"kube32_sim.apimachinery.util.clock.RealClock", "asyncio.timeout"},
+    "kube32_sim/features/faults/middleware.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/apiserver/filters/rejections.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/apiserver/server/tls_site.py": {"asyncio.timeout"},
+    "kube32_sim/apiserver/filters/inflight.py": {"call_later", "time", "asyncio.timeout"},
+    "kube32_sim/apiserver/server/connections.py": {"call_later", "time"},
+    "kube32_sim/client/exec_credentials.py": {
+        "kube32_sim.apimachinery.util.clock.RealClock"
+    },  # Credentials expire in real time.
+    "kube32_sim/client/http.py": {"asyncio.timeout"},
+    "kube32_sim/kubelet/process.py": {"kube32_sim.apimachinery.util.clock.RealClock", "asyncio.timeout"},
+    "kube32_sim/client/runtime/leader_election.py": {"asyncio.timeout"},
     "kube32_sim/storage/etcd/guards.py": {"asyncio.timeout"},
-    "kube32_sim/storage/etcd/following.py": {"time", "asyncio.timeout"},
-    "kube32_sim/storage/etcd/waiting.py": {"kube32_sim.clock.RealClock"},
-    "kube32_sim/storage/sqlite/journal.py": {"kube32_sim.clock.RealClock"},
-    "kube32_sim/importing/snapshots.py": {"kube32_sim.clock.RealClock"},
-    "kube32_sim/preview/answering.py": {"kube32_sim.clock.RealClock"},
-    "kube32_sim/commands/clock.py": {"kube32_sim.clock.RealClock"},
-    "kube32_sim/snapshot/saving.py": {"kube32_sim.clock.RealClock"},
-    "kube32_sim/top/following.py": {"kube32_sim.clock.RealClock"},
-    "kube32_sim/top/live.py": {"kube32_sim.clock.RealClock", "asyncio.timeout"},
+    "kube32_sim/storage/etcd/watcher.py": {"time", "asyncio.timeout"},
+    "kube32_sim/storage/etcd/timeouts.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/storage/sqlite/journal.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/features/snapshot/importer/resource.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/features/preview/resource.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/cli/commands/clock.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/features/snapshot/save.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/cli/top/watch.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/cli/top/screen.py": {"kube32_sim.apimachinery.util.clock.RealClock", "asyncio.timeout"},
 }
 """What each file uses of them."""
 

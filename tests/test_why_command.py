@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kube32_sim import cli
-from kube32_sim.commands.why import MOST_NODES, _waiting
+from kube32_sim.cli import main
+from kube32_sim.cli.commands.why import MOST_NODES, _waiting
 from tests.support.servers import Server, running_server
 
 Said = tuple[int, str, str]
@@ -36,7 +36,7 @@ def why(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp
 
     def run(*arguments: str) -> Said:
         try:
-            code = cli.run(["why", *arguments])
+            code = main.run(["why", *arguments])
         except SystemExit as stop:
             code = int(stop.code or 0)
         return code, *capsys.readouterr()

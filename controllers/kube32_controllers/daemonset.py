@@ -1,7 +1,7 @@
 """DaemonSets: one pod on every node that the template's nodeSelector matches.  Pure.
 
 A pod is made for its node: a `kubernetes.io/hostname` node selector leads the scheduler there, whether the node is
-cordoned, not ready or neither (the pod waits then).  `pod_control.py` knows pods.
+cordoned, not ready or neither (the pod waits then).  `util/pod_control.py` knows pods.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from kube32_controllers.pod_control import (
+from kube32_controllers.util.pod_control import (
     BURST,
     available,
     available_at,
@@ -26,12 +26,12 @@ from kube32_controllers.pod_control import (
     terminating_namespace,
     told_delete,
 )
-from kube32_controllers.pod_control import int_or_percent as scaled
-from kube32_sim.api.jsontypes import JsonObject
-from kube32_sim.api.pod_state import finished, ready, terminating
-from kube32_sim.causes import Cause, Ref, ref
+from kube32_controllers.util.pod_control import int_or_percent as scaled
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, Ref, ref
+from kube32_sim.apis.core.pod.state import finished, ready, terminating
 from kube32_sim.client import DAEMONSETS, NODES, PODS, Resource
-from kube32_sim.runtime.actions import Action, Controller, Emit, Lister, Patch, ReconcileResult, reference
+from kube32_sim.client.runtime.controller import Action, Controller, Emit, Lister, Patch, ReconcileResult, reference
 
 COMPONENT = "daemonset-controller"
 HASH_LABEL = "controller-revision-hash"

@@ -18,14 +18,23 @@ from dataclasses import dataclass, field
 from itertools import islice
 from typing import Any, Protocol
 
-from kube32_controllers.pod_control import BURST
-from kube32_controllers.source import AllTypes
-from kube32_sim.api.jsontypes import JsonObject
-from kube32_sim.api.resources import ResourceTable, ResourceType
-from kube32_sim.causes import Cause, Ref
+from kube32_controllers.util.pod_control import BURST
+from kube32_controllers.util.source import AllTypes
+from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, Ref
 from kube32_sim.client import Resource
-from kube32_sim.runtime.actions import Action, Delete, Emit, Lister, Patch, ReconcileResult, SweepingLoop, reference
-from kube32_sim.runtime.view import Store
+from kube32_sim.client.runtime.controller import (
+    Action,
+    Delete,
+    Emit,
+    Lister,
+    Patch,
+    ReconcileResult,
+    SweepingLoop,
+    reference,
+)
+from kube32_sim.client.runtime.lister import Store
 from kube32_sim.storage.interface import Stored
 
 COMPONENT = "garbage-collector-controller"

@@ -8,16 +8,16 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from kube32_controllers.kestrel_cache import KestrelCache
-from kube32_controllers.kestrel_pods import KestrelRecord, read_pod
-from kube32_controllers.pod_conditions import disruption_target, with_condition
 from kube32_controllers.scheduler import COMPONENT, Scheduler, failed_event, refuse_actions, unschedulable
-from kube32_controllers.scheduler_cache import Decision, PodRecord
-from kube32_sim.api.jsontypes import JsonObject
-from kube32_sim.api.pod_state import finished, terminating
-from kube32_sim.causes import Cause, ref
+from kube32_controllers.util.pod_conditions import disruption_target, with_condition
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, ref
+from kube32_sim.apis.core.pod.state import finished, terminating
 from kube32_sim.client import PODS
-from kube32_sim.runtime.actions import Action, Delete, Emit, Lister, Update, reference
+from kube32_sim.client.runtime.controller import Action, Delete, Emit, Lister, Update, reference
+from kube32_sim.scheduler.cache import Decision, PodRecord
+from kube32_sim.scheduler.kestrel_cache import KestrelCache
+from kube32_sim.scheduler.kestrel_pods import KestrelRecord, read_pod
 
 PREEMPTING = f"{COMPONENT}: preempting to accommodate a higher priority pod"
 

@@ -11,14 +11,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from kube32_controllers.pod_conditions import disruption_target, with_condition
-from kube32_controllers.pod_control import created
-from kube32_sim.api.jsontypes import JsonObject
-from kube32_sim.api.pod_state import finished, terminating
-from kube32_sim.causes import Cause, Ref
+from kube32_controllers.util.pod_conditions import disruption_target, with_condition
+from kube32_controllers.util.pod_control import created
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, Ref
+from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apis.core.pod.state import finished, terminating
 from kube32_sim.client import NODES, PODS, Resource
-from kube32_sim.clock import rfc3339
-from kube32_sim.runtime.actions import Action, Controller, Delete, Lister, Patch, ReconcileResult
+from kube32_sim.client.runtime.controller import Action, Controller, Delete, Lister, Patch, ReconcileResult
 
 COMPONENT = "pod-garbage-collector"
 CHECK_PERIOD = 20.0

@@ -1,8 +1,8 @@
 """The scheduler: binds pods inside their create request, and tries again those that fitted nowhere.
 
-`Scheduler` is both halves over one picture of the cluster (`scheduler_cache`): the registry asks `bind_on_create`, and
+`Scheduler` is both halves over one picture of the cluster (`scheduler.cache`): the registry asks `bind_on_create`, and
 as a loop it retries the unbound pods, in the order of their creation.  Which node is best is Kestrel's to say, by the
-profile `kube32`; `scheduler_figures` puts pods and nodes into its terms.
+profile `kube32`; `scheduler.resources` puts pods and nodes into its terms.
 """
 
 from __future__ import annotations
@@ -11,14 +11,12 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, Protocol
 
-from kube32_controllers.pod_conditions import with_condition
-from kube32_controllers.scheduler_cache import Decision, PodRecord, SchedulerCache, scheduled_condition, waits_for_node
-from kube32_controllers.scheduler_figures import pod_request
-from kube32_sim.api.jsontypes import JsonObject
-from kube32_sim.causes import Cause, Placement, placed
+from kube32_controllers.util.pod_conditions import with_condition
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, Placement, placed
+from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.client import NODES, PODS, Resource
-from kube32_sim.clock import rfc3339
-from kube32_sim.runtime.actions import (
+from kube32_sim.client.runtime.controller import (
     Action,
     Create,
     Emit,
@@ -29,6 +27,8 @@ from kube32_sim.runtime.actions import (
     Update,
     reference,
 )
+from kube32_sim.scheduler.cache import Decision, PodRecord, SchedulerCache, scheduled_condition, waits_for_node
+from kube32_sim.scheduler.resources import pod_request
 
 COMPONENT = "default-scheduler"
 EAGER_TRIES, PATIENT_PERIOD = 30, 10.0

@@ -1,6 +1,7 @@
 """Claims, volumes and classes that are being deleted go once nothing uses them: their finalizers are taken away then.
 
-Admission gives each its finalizer (`api/admission/storage.py`); without this loop none could ever be deleted.
+Admission gives each its finalizer (`apiserver/admission/plugins/storage.py`); without this loop none could ever be
+deleted.
 
     PersistentVolumeClaim     in use while a pod that has a node names it
     PersistentVolume          in use while it is Bound
@@ -13,10 +14,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from kube32_sim.api.jsontypes import JsonObject
-from kube32_sim.api.pod_state import terminating
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import terminating
 from kube32_sim.client import PODS, Resource
-from kube32_sim.runtime.actions import Controller, Lister, Patch, ReconcileResult
+from kube32_sim.client.runtime.controller import Controller, Lister, Patch, ReconcileResult
 
 CLAIMS = Resource("", "v1", "persistentvolumeclaims")
 VOLUMES = Resource("", "v1", "persistentvolumes")

@@ -15,7 +15,7 @@ import pytest
 from kubernetes import client, config
 
 from kube32_sim import Cluster
-from kube32_sim.kubeconfig import write_kubeconfig
+from kube32_sim.client import write_kubeconfig
 
 POD = {"metadata": {"name": "led"}, "spec": {"containers": [{"name": "led", "image": "blinky:1.4"}]}}
 

@@ -1,7 +1,7 @@
 """Kestrel, the scheduling core: exact, incremental, over integers; knows no Kubernetes, no I/O, no clock.
 
 `run(operations)` replays operations against an empty cluster.  Who keeps a picture of a cluster of his own, as the
-simulator's scheduler does, takes `profiles`, `models`, `nodes`, `choosing` and `filters`; `cluster` adds what happens
+simulator's scheduler does, takes `policies`, `models`, `nodes`, `selection` and `filters`; `cluster` adds what happens
 to pods: affinity, preemption, a log.
 """
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from kube32_sim.kestrel.affinity import AffinityIndex, Relations
 from kube32_sim.kestrel.models import Node, PodSpec
 from kube32_sim.kestrel.nodes import NodeTable
-from kube32_sim.kestrel.profiles import SchedulingPolicy
+from kube32_sim.kestrel.policies import SchedulingPolicy
 
 
 @dataclass(slots=True, eq=False)

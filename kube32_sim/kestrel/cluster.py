@@ -1,6 +1,6 @@
 """The state of a replay: nodes, bound and pending pods, the event log; filter, score, bind, evict, requeue, retry.
 
-`bindings` keeps what follows from where pods are, `choosing` and `preemption` decide; here it happens.
+`bindings` keeps what follows from where pods are, `selection` and `preemption` decide; here it happens.
 """
 
 from __future__ import annotations
@@ -10,10 +10,10 @@ from typing import NamedTuple
 
 from kube32_sim.kestrel.affinity import barrier
 from kube32_sim.kestrel.bindings import Bindings, Pod, dearest_first, eviction_order
-from kube32_sim.kestrel.choosing import Chooser
 from kube32_sim.kestrel.models import Node, PodSpec
+from kube32_sim.kestrel.policies import KESTREL, SchedulingPolicy
 from kube32_sim.kestrel.preemption import Preemption
-from kube32_sim.kestrel.profiles import KESTREL, SchedulingPolicy
+from kube32_sim.kestrel.selection import Chooser
 
 
 class Outcome(NamedTuple):

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from kube32_sim.kestrel.models import Labels, Node, Request, Taint, Toleration
-from kube32_sim.kestrel.profiles import SchedulingPolicy
+from kube32_sim.kestrel.policies import SchedulingPolicy
 from kube32_sim.kestrel.score import mean, percent
 
 WRONG_NAME = "node(s) didn't match the requested node name"

@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 
 from kube32_sim.kestrel.models import Amounts, Node
-from kube32_sim.kestrel.profiles import SchedulingPolicy
+from kube32_sim.kestrel.policies import SchedulingPolicy
 
 KEPT = 1024
 """Changes that the journal keeps at least, beside some for each node, half of them for sure."""

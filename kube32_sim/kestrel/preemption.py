@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING
 
 from kube32_sim.kestrel.affinity import Barrier, Relations, affinity_ok, barrier, swayed_by
 from kube32_sim.kestrel.bindings import Bindings, Pod
-from kube32_sim.kestrel.choosing import Chooser
 from kube32_sim.kestrel.filters import static_ok
 from kube32_sim.kestrel.models import Amounts, Cost, Node, Request
+from kube32_sim.kestrel.selection import Chooser
 
 if TYPE_CHECKING:
     from kube32_sim.kestrel.candidates import Candidates

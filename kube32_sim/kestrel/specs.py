@@ -17,17 +17,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from kube32_sim.kestrel.models import (
-    TOPOLOGIES,
-    Amounts,
-    Labels,
-    Node,
-    PodSpec,
-    Taint,
-    Term,
-    Toleration,
-    fit,
-)
+from kube32_sim.kestrel.models import TOPOLOGIES, Amounts, Labels, Node, PodSpec, Taint, Term, Toleration, fit
 
 EFFECTS = ("NoSchedule", "NoExecute")
 PREEMPTION = ("PreemptLowerPriority", "Never")

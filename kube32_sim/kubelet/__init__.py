@@ -1,1 +1,4 @@
-"""Simulated ESP32 boards: their figures, what pods do on them, and the agent that speaks for each to the API server."""
+"""Simulated nodes: node types, node status and the pod lifecycle.
+
+May import `client`, `scheduler` and the layers below them, but not `apiserver` or the controllers.
+"""

@@ -13,7 +13,7 @@ from __future__ import annotations
 import zlib
 from collections.abc import Container
 
-from kube32_sim.kubelet.boards import boards, machines
+from kube32_sim.kubelet.node_types import boards, machines
 
 BLOCKS = 32768
 """How many /24s there are in 10.128.0.0/9."""

@@ -8,11 +8,11 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Mapping
 
-from kube32_sim.api import quantity
-from kube32_sim.api.jsontypes import JsonObject
-from kube32_sim.clock import parse_time, rfc3339, rfc3339_micro
+from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import parse_time, rfc3339, rfc3339_micro
 from kube32_sim.kubelet import addresses
-from kube32_sim.kubelet.boards import HARDWARE, PSRAM, NodeType, profiles
+from kube32_sim.kubelet.node_types import HARDWARE, PSRAM, NodeType, profiles
 from kube32_sim.version import GIT_VERSION, PROVIDER, VERSION
 
 LEASE_NAMESPACE = "kube-node-lease"

@@ -11,10 +11,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from kube32_sim.api.jsontypes import JsonObject
-from kube32_sim.clock import parse_time, rfc3339
-from kube32_sim.kubelet.behaviour import PodBehavior, behaviour_of
-from kube32_sim.kubelet.pod_life import (
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
+from kube32_sim.kubelet.behavior import PodBehavior, behaviour_of
+from kube32_sim.kubelet.pod_lifecycle import (
     BACK_OFF,
     MAX_BACK_OFF,
     ContainerState,

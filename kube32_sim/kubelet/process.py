@@ -7,15 +7,15 @@ import logging
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
 
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.jsontypes import JsonObject
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import Clock, RealClock, VirtualClock, yield_to_loop
+from kube32_sim.apimachinery.util.ids import Ids
 from kube32_sim.client import CLOCKS, Client, UnreachableError
-from kube32_sim.clock import Clock, RealClock, VirtualClock, yield_to_loop
-from kube32_sim.ids import Ids
-from kube32_sim.kubeconfig import Access
-from kube32_sim.kubelet.agent import RENEWALS, HeartbeatConfig, Kubelet
-from kube32_sim.kubelet.boards import NodeType, profiles
-from kube32_sim.kubelet.played import profile_of
+from kube32_sim.client.kubeconfig import Access
+from kube32_sim.kubelet.imported_nodes import profile_of
+from kube32_sim.kubelet.kubelet import RENEWALS, HeartbeatConfig, Kubelet
+from kube32_sim.kubelet.node_types import NodeType, profiles
 
 START_EVERY = 0.003
 """Seconds between two boards of a process, so that a thousand do not all register in one moment."""
@@ -154,8 +154,8 @@ def _connect(servers: Sequence[Access], clock: Clock, pace: HeartbeatConfig) -> 
 
     So there is still time for a renewal at the next server when the one in use has become silent.
     """
-    from kube32_sim.http_client import HttpClient
-    from kube32_sim.kubelet.servers import FailoverClient
+    from kube32_sim.client.failover import FailoverClient
+    from kube32_sim.client.http import HttpClient
 
     if len(servers) == 1:
         return HttpClient(servers[0], tells=True, program=PROGRAM)

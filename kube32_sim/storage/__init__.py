@@ -1,1 +1,4 @@
-"""Stores: where objects and their history live."""
+"""The store interface, watch fan-out, and the memory, SQLite and etcd backends.
+
+May import `apimachinery` and `version`.
+"""

@@ -3,7 +3,8 @@
 A store that several processes share keeps beside its objects the term of the present leader: any text that is another
 one each time (say, the holder's identity and a number that rises).  Who takes the lead writes its Lease `taking` the
 term: Lease and term are stored in one transaction, or neither is.  What a leader writes, it writes `leading` under its
-term: such a write is stored only if that term is still the present one in that moment; otherwise it raises `LeadershipLostError`.
+term: such a write is stored only if that term is still the present one in that moment; otherwise it raises
+`LeadershipLostError`.
 
 Both hold for everything awaited within them, and for tasks started within them, which copy the context.  Stores that
 belong to one process do not look.

@@ -17,11 +17,11 @@ from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.jsontypes import JsonObject
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 
 if TYPE_CHECKING:
-    from kube32_sim.api.resources import ResourceType
+    from kube32_sim.apimachinery.resources import ResourceType
     from kube32_sim.storage.objects import EncodedObject, Event, Heartbeat, StoredObject
 
 Storage = tuple[str, str]
@@ -223,7 +223,8 @@ class Store(Protocol):
         """The same, of an object that is encoded already.  Its values are those of the type's selectable fields."""
 
     async def update(self, storage: Storage, key: str, change: Updater, *, always: bool = False) -> Change:
-        """Raises KeyNotFoundError, and what `change` raises.  always: a write that changes nothing is a new revision too."""
+        """Raises KeyNotFoundError, and what `change` raises.  always: a write that changes nothing is a new revision
+        too."""
 
     async def delete(self, storage: Storage, key: str, check: Callable[[StoredObject], None]) -> Change:
         """Raises KeyNotFoundError, and what `check` raises."""

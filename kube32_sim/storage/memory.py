@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING, Any
 import orjson
 from sortedcontainers import SortedDict
 
-from kube32_sim.api.jsontypes import JsonObject
-from kube32_sim.api.meta import field_reader
-from kube32_sim.api.resources import ResourceTable, ResourceType
-from kube32_sim.clock import Clock
+from kube32_sim.apimachinery.meta import field_reader
+from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.storage.interface import (
     Change,
     CompactedError,

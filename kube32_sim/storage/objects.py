@@ -17,7 +17,7 @@ from typing import Any, Literal, NamedTuple
 
 import orjson
 
-from kube32_sim.api.jsontypes import JsonObject
+from kube32_sim.apimachinery.types import JsonObject
 
 _HEAD = b'{"metadata":{"resourceVersion":"%d",'
 _BARE_HEAD = b'{"metadata":{'

@@ -1,9 +1,9 @@
-"""For tests: the plugin for pytest (fixtures `kube32`, `kube32_session`, `kube32_factory`), and what tests import.
+"""The pytest plugin and YAML scenarios.
 
-    from kube32_sim.testing import Kube32, matching
+`Kube32` is the type of the fixtures, and `matching` compares selected fields of an object. Both load on first use,
+because pytest imports this package in every project of the environment.
 
-`Kube32` is the type of the fixtures, for annotations; `matching` compares objects by the fields that are named.
-Importing this module imports no simulator yet: pytest does so in every project beside which it is installed.
+May import every package except `cli`.
 """
 
 from __future__ import annotations
@@ -11,15 +11,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from kube32_sim.blocking import BlockingCluster as Kube32
-    from kube32_sim.blocking import matching
+    from kube32_sim.cluster.sync import BlockingCluster as Kube32
+    from kube32_sim.cluster.sync import matching
 
 __all__ = ["Kube32", "matching"]
 
 
 def __getattr__(name: str) -> Any:
     if name in __all__:
-        from kube32_sim import blocking
+        from kube32_sim.cluster import sync
 
-        return blocking.BlockingCluster if name == "Kube32" else blocking.matching
+        return sync.BlockingCluster if name == "Kube32" else sync.matching
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -11,7 +11,7 @@ from difflib import get_close_matches
 from pathlib import Path
 from typing import Any
 
-from kube32_sim.durations import parse_duration
+from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.options import OptionError, ServeOptions
 
 OWN = {

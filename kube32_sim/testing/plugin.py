@@ -19,7 +19,7 @@ import pytest
 from kube32_sim.testing.clients import lead_to
 
 if TYPE_CHECKING:
-    from kube32_sim.blocking import BlockingCluster
+    from kube32_sim.cluster.sync import BlockingCluster
 
 NAME = "kube32"
 SCENARIOS = (".scenario.yaml", ".scenario.yml")
@@ -69,7 +69,7 @@ def _markers(request: pytest.FixtureRequest) -> list[Mapping[str, Any]]:
 
 
 def _started(request: pytest.FixtureRequest, markers: list[Mapping[str, Any]], kubeconfig: Path) -> BlockingCluster:
-    from kube32_sim.cluster import Cluster
+    from kube32_sim.cluster.cluster import Cluster
     from kube32_sim.options import OptionError
     from kube32_sim.testing.options import options_of
 
@@ -83,7 +83,7 @@ def _started(request: pytest.FixtureRequest, markers: list[Mapping[str, Any]], k
 @pytest.fixture(scope="session")
 def _kube32_loop() -> Iterator[None]:
     """One thread for the clusters of all tests."""
-    from kube32_sim.blocking import lease, release
+    from kube32_sim.cluster.sync import lease, release
 
     lease()
     yield
@@ -107,7 +107,7 @@ def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Col
     """Scenarios (docs/scenarios.md) are tests."""
     if not file_path.name.endswith(SCENARIOS):
         return None
-    from kube32_sim.testing.scenarios import ScenarioFile
+    from kube32_sim.testing.scenarios.collector import ScenarioFile
 
     return ScenarioFile.from_parent(parent, path=file_path)
 
@@ -150,7 +150,7 @@ def kube32_factory(
 
 def pytest_assertrepr_compare(op: str, left: object, right: object) -> list[str] | None:
     """Where an object differs from `matching(...)`."""
-    module = sys.modules.get("kube32_sim.blocking.matching")
+    module = sys.modules.get("kube32_sim.cluster.sync.matching")
     if module is None or op != "==":
         return None
     sides = (left, right) if isinstance(right, module.Matching) else (right, left)

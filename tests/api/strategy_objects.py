@@ -6,12 +6,12 @@ import copy
 from collections.abc import Sequence
 from typing import Any
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.decode import decode_value
-from kube32_sim.api.errors import FieldError
-from kube32_sim.api.resources import ResourceType
-from kube32_sim.api.strategies.base import Context
-from kube32_sim.api.validation.meta import validate_metadata, validate_metadata_update
+from kube32_sim.apimachinery.errors import FieldError
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.serializer.decode import decode_value
+from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.validation.meta import validate_metadata, validate_metadata_update
+from kube32_sim.apis.builtin import builtin_table
 
 JsonObject = dict[str, Any]
 

@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 from strategy_objects import NOW, TABLE
 
-from kube32_sim.api import admission
-from kube32_sim.api.admission import AdmissionConfig
-from kube32_sim.api.admission.pod_security_checks import violations
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.strategies.base import Context
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apiserver.admission import plugins
+from kube32_sim.apiserver.admission.plugins import AdmissionConfig
+from kube32_sim.apiserver.admission.plugins.pod_security_checks import violations
 
 JsonObject = dict[str, Any]
 Objects = dict[tuple[str, str], list[JsonObject]]
@@ -51,14 +51,14 @@ def pod(**spec: Any) -> JsonObject:
 
 
 def mutated(obj: JsonObject, where: Context, config: AdmissionConfig | None = None) -> list[str]:
-    return list(admission.mutate("create", obj, None, where, config or AdmissionConfig()))
+    return list(plugins.mutate("create", obj, None, where, config or AdmissionConfig()))
 
 
 def refusal(obj: JsonObject, where: Context, config: AdmissionConfig | None = None) -> ApiError:
     """Why a create is refused, by mutation or after it."""
     try:
         mutated(obj, where, config)
-        admission.validate("create", obj, None, where, config or AdmissionConfig())
+        plugins.validate("create", obj, None, where, config or AdmissionConfig())
     except ApiError as error:
         return error
     pytest.fail("the create was accepted")
@@ -87,15 +87,15 @@ def test_nothing_new_in_a_namespace_that_ends() -> None:
             }
         ],
     }
-    admission.mutate("update", {"metadata": {}}, {"metadata": {}}, context("configmaps", ending), AdmissionConfig())
+    plugins.mutate("update", {"metadata": {}}, {"metadata": {}}, context("configmaps", ending), AdmissionConfig())
 
 
 @pytest.mark.parametrize("name", ["default", "kube-system", "kube-public"])
 def test_some_namespaces_stay(name: str) -> None:
     where = context("namespaces", name=name)
     with pytest.raises(ApiError, match="this namespace may not be deleted"):
-        admission.validate("delete", {}, {}, where, AdmissionConfig())
-    admission.validate("delete", {}, {}, context("namespaces", name="kube-node-lease"), AdmissionConfig())
+        plugins.validate("delete", {}, {}, where, AdmissionConfig())
+    plugins.validate("delete", {}, {}, context("namespaces", name="kube-node-lease"), AdmissionConfig())
 
 
 NOT_READY, UNREACHABLE = "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"
@@ -386,13 +386,13 @@ def test_quotas() -> None:
         'pods "p" is forbidden: exceeded quota: q, requested: requests.cpu=500m, used: requests.cpu=600m, '
         "limited: requests.cpu=1"
     )
-    admission.validate("create", asking("400m"), None, context("pods", full), AdmissionConfig())
-    admission.validate("create", asking("2"), None, context("pods", full), AdmissionConfig(resource_quota=False))
+    plugins.validate("create", asking("400m"), None, context("pods", full), AdmissionConfig())
+    plugins.validate("create", asking("2"), None, context("pods", full), AdmissionConfig(resource_quota=False))
 
 
 def test_ended_pods_leave_room() -> None:
     ended = asking("1", status={"phase": "Succeeded"})
-    admission.validate("create", asking("1"), None, context("pods", quota({"cpu": "1"}, ended)), AdmissionConfig())
+    plugins.validate("create", asking("1"), None, context("pods", quota({"cpu": "1"}, ended)), AdmissionConfig())
 
 
 def test_quotas_count_objects() -> None:
@@ -409,7 +409,7 @@ def test_scoped_quotas() -> None:
     best = {**pod(), "status": {"qosClass": "BestEffort"}}
     assert "exceeded quota" in refusal(best, context("pods", scoped)).message
     burstable = {**pod(), "status": {"qosClass": "Burstable"}}
-    admission.validate("create", burstable, None, context("pods", scoped), AdmissionConfig())
+    plugins.validate("create", burstable, None, context("pods", scoped), AdmissionConfig())
 
 
 @pytest.mark.parametrize("name", ["system-cluster-critical", "system-node-critical"])
@@ -417,4 +417,4 @@ def test_the_system_s_priority_classes_stay(name: str) -> None:
     where = context("priorityclasses", group="scheduling.k8s.io", name=name)
     message = f'priorityclasses.scheduling.k8s.io "{name}" is forbidden: this is a system priority class and cannot be'
     with pytest.raises(ApiError, match=message):
-        admission.validate("delete", {}, {}, where, AdmissionConfig())
+        plugins.validate("delete", {}, {}, where, AdmissionConfig())

@@ -5,9 +5,9 @@ from __future__ import annotations
 import orjson
 import pytest
 
-from kube32_sim.api import jsontext
-from kube32_sim.api.bodies import decode_body, expected
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.serializer import jsontext
+from kube32_sim.apiserver.endpoints.bodies import decode_body, expected
 
 
 def nested(depth: int) -> bytes:

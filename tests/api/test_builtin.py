@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api import own
-from kube32_sim.api.builtin import builtin_table, deprecation, plural_of
-from kube32_sim.api.meta import at, field_reader, field_text, object_key
-from kube32_sim.api.resources import ResourceType
-from kube32_sim.api.schema import all_definitions, key_for, kinds
+from kube32_sim.apimachinery.meta import at, field_reader, field_text, object_key
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.schema import all_definitions, key_for, kinds
+from kube32_sim.apis import sim
+from kube32_sim.apis.builtin import builtin_table, deprecation, plural_of
 
 TABLE = builtin_table()
 
@@ -36,7 +36,7 @@ def test_every_stable_kind_of_the_definitions_is_served() -> None:
         and not kind[2].endswith("List")
         and kind[2] not in NOT_SERVED
     }
-    assert stable == {(r.group, r.version, r.kind) for r in TABLE if r.group != own.GROUP}
+    assert stable == {(r.group, r.version, r.kind) for r in TABLE if r.group != sim.GROUP}
 
 
 def test_every_row_has_its_definition() -> None:

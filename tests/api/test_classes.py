@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.classes import DEFAULT_STORAGE, OLD_STORAGE_CLASS, is_default, storage_class_of
+from kube32_sim.apis.default_classes import DEFAULT_STORAGE, OLD_STORAGE_CLASS, is_default, storage_class_of
 
 
 @pytest.mark.parametrize(

@@ -7,8 +7,8 @@ from typing import Any
 import orjson
 import pytest
 
-from kube32_sim.api.columns import _BY_KIND, columns_for
-from kube32_sim.api.tables import render, row_template
+from kube32_sim.apimachinery.tables import render, row_template
+from kube32_sim.apis.printers import _BY_KIND, columns_for
 
 JsonObject = dict[str, Any]
 NOW = 1_767_225_600.0  # 2026-01-01T00:00:00Z

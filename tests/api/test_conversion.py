@@ -10,9 +10,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.conversion import from_view, to_view
-from kube32_sim.api.resources import ResourceType
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.conversion import from_view, to_view
 
 TABLE = builtin_table()
 PREFIX = "autoscaling.alpha.kubernetes.io/"

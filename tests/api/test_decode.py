@@ -9,11 +9,19 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kube32_sim.api import schema
-from kube32_sim.api.decode import DecodeError, InexactNumberError, decode, decode_value, empty, fast, leaves
-from kube32_sim.api.decode.diagnose import Diagnosis
-from kube32_sim.api.decode.types import Type
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery import schema
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.serializer.decode import (
+    DecodeError,
+    InexactNumberError,
+    decode,
+    decode_value,
+    empty,
+    fast,
+    leaves,
+)
+from kube32_sim.apimachinery.serializer.decode.diagnose import Diagnosis
+from kube32_sim.apimachinery.serializer.decode.types import Type
 
 CORE = "io.k8s.api.core.v1."
 POD, NODE, SERVICE, CONFIG_MAP, SECRET = (CORE + kind for kind in ("Pod", "Node", "Service", "ConfigMap", "Secret"))

@@ -9,10 +9,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kube32_sim.api import jsontext, protobuf
-from kube32_sim.api.bodies import decode_body, decode_plain, expected
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.resources import ResourceType
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.serializer import jsontext, protobuf
+from kube32_sim.apiserver.endpoints.bodies import decode_body, decode_plain, expected
 
 CONFIG_MAP = expected("", "v1", "ConfigMap")
 POD = expected("", "v1", "Pod")

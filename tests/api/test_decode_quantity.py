@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.api import quantity
-from kube32_sim.api.quantity import FORMAT_WRONG, NUMERIC_WRONG, SUFFIX_WRONG, QuantityError
+from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.quantity import FORMAT_WRONG, NUMERIC_WRONG, SUFFIX_WRONG, QuantityError
 
 
 @pytest.mark.parametrize(

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.api import gotime
-from kube32_sim.api.gotime import TimeError
+from kube32_sim.apimachinery import gotime
+from kube32_sim.apimachinery.gotime import TimeError
 
 
 @pytest.mark.parametrize(

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api import yamltext
-from kube32_sim.api.strictness import MOST_FAULTS
-from kube32_sim.api.yamltext import MOST_LEVELS, MOST_NODES, YamlError, loads
+from kube32_sim.apimachinery.serializer import yamltext
+from kube32_sim.apimachinery.serializer.field_validation import MOST_FAULTS
+from kube32_sim.apimachinery.serializer.yamltext import MOST_LEVELS, MOST_NODES, YamlError, loads
 
 
 @pytest.mark.parametrize(

@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.discovery import Discovery, groups_in_order, version_document
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.media import PLAIN, Accepted
-from kube32_sim.api.paths import parse
-from kube32_sim.api.resources import ResourceTable, ResourceType, Subresource
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.paths import parse
+from kube32_sim.apimachinery.resources import ResourceTable, ResourceType, Subresource
+from kube32_sim.apimachinery.serializer.negotiation import PLAIN, Accepted
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apiserver.endpoints.discovery import Discovery, groups_in_order, version_document
 
 AGGREGATED = Accepted("discovery", "v2")
 CUSTOM_VERBS = ("delete", "deletecollection", "get", "list", "patch", "create", "update", "watch")

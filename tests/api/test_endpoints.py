@@ -5,8 +5,8 @@ import re
 
 import pytest
 
-from kube32_sim.api.endpoint_slices import compute_slices
-from kube32_sim.api.endpoints import compute_endpoints
+from kube32_sim.apis.discovery.endpoint_slices import compute_slices
+from kube32_sim.apis.discovery.endpoints import compute_endpoints
 
 
 def make_service(**spec):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube32_sim.api.errors import (
+from kube32_sim.apimachinery.errors import (
     MOST_FAILURE_TEXT,
     MOST_FAILURES,
     FieldError,

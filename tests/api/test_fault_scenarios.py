@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.fault_scenarios import STATUSES, VERBS, Request, Rule, decoded, read
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.features.faults.scenario import STATUSES, VERBS, Request, Rule, decoded, read
 from tests.support.faults import rule
 
 JsonObject = dict[str, Any]

@@ -8,11 +8,12 @@ import pytest
 from strategy_objects import NOW, TABLE
 from test_admission import Stored
 
-from kube32_sim.api import admission, idle
-from kube32_sim.api.admission import AdmissionConfig
-from kube32_sim.api.resources import ResourceType
-from kube32_sim.api.strategies.base import Context
-from kube32_sim.assembling import admission_config
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apis import unreconciled_kinds
+from kube32_sim.apiserver.admission import plugins
+from kube32_sim.apiserver.admission.plugins import AdmissionConfig
+from kube32_sim.cluster.wiring import admission_config
 from kube32_sim.options import ServeOptions
 
 WARNING = AdmissionConfig(idle_warnings=True)
@@ -24,18 +25,18 @@ def told(
     row = TABLE.by_storage((group, plural))
     obj = {"metadata": {"name": "p", **metadata}, "spec": {"template": {"spec": {"containers": []}}}}
     old = obj if verb == "update" else None
-    return list(admission.mutate(verb, obj, old, context(row), config))
+    return list(plugins.mutate(verb, obj, old, context(row), config))
 
 
 def context(row: ResourceType, subresource: str = "") -> Context:
     return Context(row, "ns" if row.namespaced else "", "p", NOW, Stored({}), False, "admin", subresource)
 
 
-@pytest.mark.parametrize("storage", idle.IDLE, ids="/".join)
+@pytest.mark.parametrize("storage", unreconciled_kinds.IDLE, ids="/".join)
 def test_the_warning_names_the_kind(storage: tuple[str, str]) -> None:
     group, plural = storage
     (text,) = told(plural, group)
-    kinds, _ = idle.IDLE[storage]
+    kinds, _ = unreconciled_kinds.IDLE[storage]
     assert kinds.lower() == plural
     assert kinds.startswith(TABLE.by_storage(storage).kind[:-1])
     assert text.startswith(f"kube32-sim stores {kinds} but ")

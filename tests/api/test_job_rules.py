@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from strategy_objects import changed, context_of, created, decoded, row_of, texts
 
-from kube32_sim.api.validation.workloads_job_status import validate_job_status
+from kube32_sim.apis.batch.status_validation import validate_job_status
 
 JsonObject = dict[str, Any]
 

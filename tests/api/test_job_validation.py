@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.validation.workloads_batch import job_fixed, validate_job_spec
+from kube32_sim.apis.batch.validation import job_fixed, validate_job_spec
 
 JsonObject = dict[str, Any]
 

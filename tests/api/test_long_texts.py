@@ -6,10 +6,10 @@ from base64 import b64encode
 
 from pod_objects import refused
 
-from kube32_sim.api.policies.expressions import Scope
-from kube32_sim.api.validation.config_data import secret_warnings
-from kube32_sim.api.validation.pod_disks import BAD_INITIATOR
-from kube32_sim.api.validation.pod_env import validate_env
+from kube32_sim.apis.admissionregistration.expressions import Scope
+from kube32_sim.apis.core.config_validation import secret_warnings
+from kube32_sim.apis.core.pod.validation.env import validate_env
+from kube32_sim.apis.core.pod.validation.volume_sources import BAD_INITIATOR
 
 
 def test_names_of_initiators_without_an_end() -> None:

@@ -9,9 +9,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.api import media
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.serializer import negotiation
+from kube32_sim.apis.builtin import builtin_table
 
 TABLE_FORM = "application/json;as=Table;v=v1;g=meta.k8s.io"
 PARTIAL = "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io"
@@ -60,7 +60,7 @@ OLD_AGGREGATED = AGGREGATED.replace("v=v2;", "v=v2beta1;")
     ],
 )
 def test_forms(accept: str, form: str, version: str, content_type: str) -> None:
-    accepted = media.negotiate(accept, collection=True)
+    accepted = negotiation.negotiate(accept, collection=True)
     assert (accepted.form, accepted.version, accepted.content_type) == (form, version, content_type)
     assert accepted.encoding == content_type.rpartition("/")[2].replace("vnd.kubernetes.", "")
 
@@ -95,73 +95,73 @@ ONLY = "only the following media types are accepted: "
 )
 def test_what_is_not_acceptable(accept: str, collection: bool, watch: bool, message: str) -> None:
     with pytest.raises(ApiError) as caught:
-        media.negotiate(accept, collection=collection, watch=watch)
+        negotiation.negotiate(accept, collection=collection, watch=watch)
     assert (caught.value.code, caught.value.message) == (406, message)
 
 
 def test_custom_types_have_no_protobuf_but_of_their_metadata() -> None:
     row = replace(builtin_table().by_kind("", "v1", "Pod"), names_in_list=True)
     with pytest.raises(ApiError, match="only the following media types are accepted") as caught:
-        media.negotiate(PROTOBUF, row)
+        negotiation.negotiate(PROTOBUF, row)
     assert caught.value.code == 406
-    assert media.negotiate(f"{PROTOBUF},application/json", row) is media.PLAIN
-    assert media.negotiate(PROTOBUF_PARTIAL, row).encoding == "protobuf"
+    assert negotiation.negotiate(f"{PROTOBUF},application/json", row) is negotiation.PLAIN
+    assert negotiation.negotiate(PROTOBUF_PARTIAL, row).encoding == "protobuf"
 
 
 def test_types_of_our_own_have_no_protobuf() -> None:
     row = builtin_table().by_kind("sim.kube32.io", "v1alpha1", "Clock")
     assert row is not None
     with pytest.raises(ApiError):
-        media.negotiate(PROTOBUF, row)
+        negotiation.negotiate(PROTOBUF, row)
 
 
 def test_every_type_of_kubernetes_has_protobuf() -> None:
     rows = [row for row in builtin_table() if row.group != "sim.kube32.io"]
-    assert [row.kind for row in rows if not media.has_protobuf(row)] == []
+    assert [row.kind for row in rows if not negotiation.has_protobuf(row)] == []
 
 
 def test_errors_go_as_the_answer_would_have() -> None:
-    assert media.error_form("application/yaml").encoding == "yaml"
-    assert media.error_form(PROTOBUF).encoding == "protobuf"
+    assert negotiation.error_form("application/yaml").encoding == "yaml"
+    assert negotiation.error_form(PROTOBUF).encoding == "protobuf"
     for accept in ("", "text/html", "application/json,application/yaml", f"{PROTOBUF},*/*", TABLE_FORM):
-        assert media.error_form(accept) is media.PLAIN, accept
+        assert negotiation.error_form(accept) is negotiation.PLAIN, accept
 
 
 def test_discovery_forms() -> None:
     both = f"{AGGREGATED},{OLD_AGGREGATED},application/json"
-    accepted = media.negotiate_discovery(both, aggregated=True)
+    accepted = negotiation.negotiate_discovery(both, aggregated=True)
     assert (accepted.form, accepted.version, accepted.content_type) == ("discovery", "v2", AGGREGATED)
-    old = media.negotiate_discovery(f"{OLD_AGGREGATED},application/json", aggregated=True)
-    assert old == media.PLAIN
-    assert media.negotiate_discovery(both, aggregated=False) == media.PLAIN
-    assert media.negotiate_discovery("", aggregated=True) == media.PLAIN
+    old = negotiation.negotiate_discovery(f"{OLD_AGGREGATED},application/json", aggregated=True)
+    assert old == negotiation.PLAIN
+    assert negotiation.negotiate_discovery(both, aggregated=False) == negotiation.PLAIN
+    assert negotiation.negotiate_discovery("", aggregated=True) == negotiation.PLAIN
     with pytest.raises(ApiError):
-        media.negotiate_discovery("text/html", aggregated=True)
+        negotiation.negotiate_discovery("text/html", aggregated=True)
 
 
 def test_metadata_forms_fit_what_is_answered() -> None:
     row = builtin_table().by_path("", "v1", "pods")
     assert row is not None
-    one, many = media.negotiate(PARTIAL), media.negotiate(PARTIAL.replace("Metadata", "MetadataList"))
-    media.check_form(one, row, is_list=False)
-    media.check_form(many, row, is_list=True)
+    one, many = negotiation.negotiate(PARTIAL), negotiation.negotiate(PARTIAL.replace("Metadata", "MetadataList"))
+    negotiation.check_form(one, row, is_list=False)
+    negotiation.check_form(many, row, is_list=True)
     with pytest.raises(ApiError, match=r"requested object is a list \(\*core\.PodList\)"):
-        media.check_form(one, row, is_list=True)
+        negotiation.check_form(one, row, is_list=True)
     with pytest.raises(ApiError, match=r"requested object is not a list \(\*core\.Pod\)"):
-        media.check_form(many, row, is_list=False)
+        negotiation.check_form(many, row, is_list=False)
 
 
 def test_bodies() -> None:
-    assert media.body_media("") == "json"
-    assert media.body_media("application/json; charset=utf-8") == "json"
-    assert media.body_media("application/yaml") == "yaml"
-    assert media.body_media("application/vnd.kubernetes.protobuf") == "protobuf"
+    assert negotiation.body_media("") == "json"
+    assert negotiation.body_media("application/json; charset=utf-8") == "json"
+    assert negotiation.body_media("application/yaml") == "yaml"
+    assert negotiation.body_media("application/vnd.kubernetes.protobuf") == "protobuf"
     for content_type in ("text/plain", "application/xml", "application/cbor"):
         with pytest.raises(ApiError, match="the body of the request was in an unknown format") as caught:
-            media.body_media(content_type)
+            negotiation.body_media(content_type)
         assert caught.value.code == 415
     with pytest.raises(ApiError):
-        media.body_media("application/vnd.kubernetes.protobuf", protobuf=False)
+        negotiation.body_media("application/vnd.kubernetes.protobuf", protobuf=False)
 
 
 @pytest.mark.parametrize(
@@ -180,7 +180,7 @@ def test_bodies() -> None:
 )
 def test_media_types_of_bodies(content_type: str, media_type: str) -> None:
     try:
-        assert media.body_media(content_type) == media_type
+        assert negotiation.body_media(content_type) == media_type
     except ApiError as error:
         assert (error.code, media_type) == (415, "")  # noqa: PT017
 
@@ -188,5 +188,5 @@ def test_media_types_of_bodies(content_type: str, media_type: str) -> None:
 @given(st.text(alphabet="aplicton/json*yml;=q.,10 vgs"))
 def test_any_accept_header_is_understood_or_refused(accept: str) -> None:
     with contextlib.suppress(ApiError):
-        media.negotiate(accept, collection=True)
-    media.error_form(accept)
+        negotiation.negotiate(accept, collection=True)
+    negotiation.error_form(accept)

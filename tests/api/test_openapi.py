@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.openapi import OpenAPI, OpenAPIResponse
-from kube32_sim.api.paths import parse, parse_query
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.paths import parse, parse_query
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apiserver.endpoints.openapi import OpenAPI, OpenAPIResponse
 
 OPENAPI = OpenAPI(builtin_table())
 

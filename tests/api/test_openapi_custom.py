@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.openapi import OpenAPI
-from kube32_sim.api.openapi.custom import definitions_of, published
-from kube32_sim.api.openapi.schemas import Flavour
-from kube32_sim.api.paths import parse, parse_query
-from kube32_sim.api.resources import ResourceTable, ResourceType, Subresource
+from kube32_sim.apimachinery.paths import parse, parse_query
+from kube32_sim.apimachinery.resources import ResourceTable, ResourceType, Subresource
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apiserver.endpoints.openapi import OpenAPI
+from kube32_sim.apiserver.endpoints.openapi.custom import definitions_of, published
+from kube32_sim.apiserver.endpoints.openapi.schemas import Flavour
 
 META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 PRESERVES = "x-kubernetes-preserve-unknown-fields"

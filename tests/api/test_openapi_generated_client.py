@@ -15,10 +15,10 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.openapi import OpenAPI
-from kube32_sim.api.own import GROUP
-from kube32_sim.api.paths import parse
+from kube32_sim.apimachinery.paths import parse
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.sim import GROUP
+from kube32_sim.apiserver.endpoints.openapi import OpenAPI
 
 ALPHA = {"ignoreStoreReadErrorWithClusterBreakingPotential", "shardSelector"}
 """Parameters of features that are off unless asked for: they do nothing here and are not told of."""

@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.openapi import OpenAPI, enums
-from kube32_sim.api.paths import parse, resolve
-from kube32_sim.api.schema import all_definitions, json_type
+from kube32_sim.apimachinery.paths import parse, resolve
+from kube32_sim.apimachinery.schema import all_definitions, json_type
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apiserver.endpoints.openapi import OpenAPI, enums
 
 TABLE = builtin_table()
 OPENAPI = OpenAPI(TABLE)

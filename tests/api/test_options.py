@@ -10,10 +10,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.api import options
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.paths import Query, parse_query
+from kube32_sim.apimachinery import options
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.paths import Query, parse_query
+from kube32_sim.apis.builtin import builtin_table
 
 TABLE = builtin_table()
 ROW = TABLE.by_path("", "v1", "configmaps")

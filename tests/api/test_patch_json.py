@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.patch import PatchNotApplicableError, apply_json_patch
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.patch import PatchNotApplicableError, apply_json_patch
 
 OBJECT = {
     "data": {"one": "1", "two": "2"},

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.patch import apply_merge_patch
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.patch import apply_merge_patch
 
 
 @pytest.mark.parametrize(

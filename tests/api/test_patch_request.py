@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.bodies import expected, patcher
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.patch.gomap import go_text
-from kube32_sim.api.resources import ResourceType
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.patch.gomap import go_text
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apiserver.endpoints.bodies import expected, patcher
 
 DEPLOYMENT = expected("apps", "v1", "Deployment")
 CONFIG_MAP = expected("", "v1", "ConfigMap")

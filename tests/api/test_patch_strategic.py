@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.patch import apply_strategic
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.patch import apply_strategic
 
 POD = "io.k8s.api.core.v1.Pod"
 DEPLOYMENT = "io.k8s.api.apps.v1.Deployment"

@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.paths import RequestInfo, not_found_is_plain, parse, parse_query, path_of, resolve
-from kube32_sim.api.resources import ResourceType
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.paths import RequestInfo, not_found_is_plain, parse, parse_query, path_of, resolve
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apis.builtin import builtin_table
 
 TABLE = builtin_table()
 

@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 from test_admission import Objects, context, mutated, pod, refusal
 
-from kube32_sim.api import admission
-from kube32_sim.api.admission import AdmissionConfig
-from kube32_sim.api.admission.pod_security_checks import violated, violations
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apiserver.admission import plugins
+from kube32_sim.apiserver.admission.plugins import AdmissionConfig
+from kube32_sim.apiserver.admission.plugins.pod_security_checks import violated, violations
 
 JsonObject = dict[str, Any]
 
@@ -31,7 +31,7 @@ def test_a_runtime_class_adds_to_a_pod() -> None:
     assert spec["overhead"] == {"cpu": "100m"}
     assert spec["nodeSelector"] == {"x": "y", "a": "b"}
     assert spec["tolerations"][-1] == {"key": "k", "operator": "Exists"}
-    admission.validate("create", obj, None, context("pods", CLASSES), AdmissionConfig())
+    plugins.validate("create", obj, None, context("pods", CLASSES), AdmissionConfig())
 
 
 @pytest.mark.parametrize(
@@ -69,7 +69,7 @@ def enforcing(level: str, *pods: JsonObject) -> Objects:
 def updated(new: JsonObject, old: JsonObject, subresource: str = "") -> str:
     where = context("pods", enforcing("baseline"), subresource=subresource)
     try:
-        admission.validate("update", new, old, where, AdmissionConfig())
+        plugins.validate("update", new, old, where, AdmissionConfig())
     except ApiError as error:
         return error.message
     return ""
@@ -102,8 +102,8 @@ def test_labels_of_namespaces_are_levels_and_versions() -> None:
         'value: "1.2": must be "latest" or "v1.x"]',
     )
     same = namespace(enforce="odd")
-    admission.validate("update", same, same, where, AdmissionConfig())
-    admission.validate("create", namespace(enforce="baseline", enforce_version="v1.30"), None, where, AdmissionConfig())
+    plugins.validate("update", same, same, where, AdmissionConfig())
+    plugins.validate("create", namespace(enforce="baseline", enforce_version="v1.30"), None, where, AdmissionConfig())
 
 
 def test_who_raises_a_level_is_told_of_the_pods_below_it() -> None:
@@ -113,7 +113,7 @@ def test_who_raises_a_level_is_told_of_the_pods_below_it() -> None:
     where = context("namespaces", {("", "pods"): pods}, name="ns")
 
     def told(new: JsonObject, old: JsonObject) -> list[str]:
-        return list(admission.mutate("update", new, old, where, AdmissionConfig()))
+        return list(plugins.mutate("update", new, old, where, AdmissionConfig()))
 
     assert told(namespace(enforce="baseline"), namespace()) == [
         'existing pods in namespace "ns" violate the new PodSecurity enforce level "baseline:latest"',
@@ -180,7 +180,7 @@ def test_what_is_enforced_is_warned_of_too() -> None:
 
     def told(**labels: str) -> list[str]:
         where = context("deployments", {("", "namespaces"): [namespace(**labels)]}, "apps")
-        return list(admission.mutate("create", workload, None, where, AdmissionConfig()))
+        return list(plugins.mutate("create", workload, None, where, AdmissionConfig()))
 
     text = "host namespaces (hostPID=true)"
     assert told(enforce="baseline") == [f'would violate PodSecurity "baseline:latest": {text}']

@@ -10,9 +10,9 @@ import pytest
 from pod_objects import after, pod
 from strategy_objects import changed, context_of, created, row_of, texts
 
-from kube32_sim.api.strategies.pods import PodStrategy
-from kube32_sim.api.validation.pod_status import pod_status_warnings
-from kube32_sim.api.validation.pod_warnings import overlapping_paths, pod_template_warnings
+from kube32_sim.apis.core.pod.strategy import PodStrategy
+from kube32_sim.apis.core.pod.validation.status import pod_status_warnings
+from kube32_sim.apis.core.pod.validation.warnings import overlapping_paths, pod_template_warnings
 
 JsonObject = dict[str, Any]
 

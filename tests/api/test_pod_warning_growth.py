@@ -6,22 +6,22 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.validation import pod_warnings
-from kube32_sim.server.answers import LONGEST_WARNING, MOST_WARNED, answer
+from kube32_sim.apis.core.pod.validation import warnings
+from kube32_sim.apiserver.endpoints.responses import LONGEST_WARNING, MOST_WARNED, answer
 
 
 def test_ports_are_compared_with_a_few_others(monkeypatch: pytest.MonkeyPatch) -> None:
     compared = 0
-    real = pod_warnings._overlap
+    real = warnings._overlap
 
     def counted(port: dict[str, Any], other: dict[str, Any]) -> str:
         nonlocal compared
         compared += 1
         return real(port, other)
 
-    monkeypatch.setattr(pod_warnings, "_overlap", counted)
+    monkeypatch.setattr(warnings, "_overlap", counted)
     ports = [{"containerPort": 1, "protocol": "TCP", "hostPort": n + 1} for n in range(500)]
-    assert pod_warnings._port_warnings([({"ports": ports}, "spec.containers[0]")]) == []
+    assert warnings._port_warnings([({"ports": ports}, "spec.containers[0]")]) == []
     assert compared <= 500 * 16
 
 
@@ -38,7 +38,7 @@ def test_duplicates_are_looked_up() -> None:
             return str.__eq__(self, other)
 
     secrets = [{"name": Counted(f"s{n}")} for n in range(500)]
-    assert pod_warnings._duplicate_warnings({"imagePullSecrets": secrets}, "spec") == []
+    assert warnings._duplicate_warnings({"imagePullSecrets": secrets}, "spec") == []
     assert compared < 5000
 
 

@@ -13,11 +13,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kube32_sim.api import schema
-from kube32_sim.api.decode import decode_value
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.protobuf import decode, encode
-from kube32_sim.api.protobuf.messages import Field, _table, fields_of, message_for
+from kube32_sim.apimachinery import schema
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.serializer.decode import decode_value
+from kube32_sim.apimachinery.serializer.protobuf import decode, encode
+from kube32_sim.apimachinery.serializer.protobuf.messages import Field, _table, fields_of, message_for
 
 JsonObject = dict[str, Any]
 BODIES = orjson.loads((Path(__file__).parent / "protobuf_bodies.json").read_bytes())
@@ -399,7 +399,8 @@ def test_any_bytes_are_refused_or_read(kind: tuple[str, str], raw: bytes) -> Non
 
 
 def test_the_runtime_is_not_loaded_before_it_is_needed() -> None:
-    code = "import sys, kube32_sim.api.protobuf; sys.exit(any(name.startswith('google') for name in sys.modules))"
+    code = "import sys, kube32_sim.apimachinery.serializer.protobuf; "
+    code += "sys.exit(any(name.startswith('google') for name in sys.modules))"
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0
 
 

@@ -8,15 +8,15 @@ from typing import Any
 import pytest
 from strategy_objects import NOW, TABLE, UID
 
-from kube32_sim.api.account_tokens import claims_of
-from kube32_sim.api.authorization import ALWAYS_ALLOW
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.resources import ResourceType
-from kube32_sim.api.reviews import Known, ReviewContext, check_token_request, review, token_request
-from kube32_sim.api.scale import apply_scale, scale_of
-from kube32_sim.api.users import User
-from kube32_sim.clock import parse_time
-from kube32_sim.ids import Ids
+from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.users import User
+from kube32_sim.apimachinery.util.clock import parse_time
+from kube32_sim.apimachinery.util.ids import Ids
+from kube32_sim.apis.autoscaling.scale import apply_scale, scale_of
+from kube32_sim.apis.core.service_account_tokens import claims_of
+from kube32_sim.apiserver.registry.reviews import Known, ReviewContext, check_token_request, review, token_request
 
 JsonObject = dict[str, Any]
 

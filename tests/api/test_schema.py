@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from kube32_sim.api import schema
+from kube32_sim.apimachinery import schema
 
 POD_SPEC = "io.k8s.api.core.v1.PodSpec"
 

@@ -8,16 +8,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.field_selectors import parse_fields, select_fields
-from kube32_sim.api.selectors import (
-    EVERYTHING,
-    NOTHING,
-    label_selector,
-    label_set,
-    parse_labels,
-)
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.field_selectors import parse_fields, select_fields
+from kube32_sim.apimachinery.selectors import EVERYTHING, NOTHING, label_selector, label_set, parse_labels
+from kube32_sim.apis.builtin import builtin_table
 
 TABLE = builtin_table()
 OBJECTS = {

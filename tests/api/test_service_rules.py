@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 from strategy_objects import changed, created, texts
 
-from kube32_sim.api.allocation import Allocators
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.service_allocation import allocate
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apiserver.registry.allocation import Allocators
+from kube32_sim.apiserver.registry.service_allocation import allocate
 
 JsonObject = dict[str, Any]
 BALANCER = "may only be used when `type` is 'LoadBalancer'"

@@ -8,11 +8,12 @@ import pytest
 from strategy_objects import NOW, TABLE
 from test_admission import Stored
 
-from kube32_sim.api import admission, steering
-from kube32_sim.api.admission import AdmissionConfig
-from kube32_sim.api.admission.pod_security import TEMPLATES
-from kube32_sim.api.strategies.base import Context
-from kube32_sim.assembling import admission_config
+from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apis.sim import annotations as steering
+from kube32_sim.apiserver.admission import plugins
+from kube32_sim.apiserver.admission.plugins import AdmissionConfig
+from kube32_sim.apiserver.admission.plugins.pod_security import TEMPLATES
+from kube32_sim.cluster.wiring import admission_config
 from kube32_sim.options import LOOPS, ServeOptions
 
 JsonObject = dict[str, Any]
@@ -33,7 +34,7 @@ def told(
 ) -> list[str]:
     row = TABLE.by_storage(storage)
     context = Context(row, "ns" if row.namespaced else "", "p", NOW, Stored({}))
-    return list(admission.remarks(obj, old, context, config))
+    return list(plugins.remarks(obj, old, context, config))
 
 
 def pod(**annotations: str) -> JsonObject:

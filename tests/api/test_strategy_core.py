@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 from strategy_objects import TABLE, changed, context_of, created, row_of, texts
 
-from kube32_sim.api.strategies import strategy_for
-from kube32_sim.api.strategies.base import Strategy
-from kube32_sim.api.strategies.core import NamespaceStrategy
-from kube32_sim.api.strategies.pods import PodStrategy
+from kube32_sim.apimachinery.strategy import Strategy
+from kube32_sim.apis.core.pod.strategy import PodStrategy
+from kube32_sim.apis.core.strategy import NamespaceStrategy
+from kube32_sim.apis.strategies import strategy_for
 
 JsonObject = dict[str, Any]
 

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 from strategy_objects import NOW, changed, created
 
-from kube32_sim.api.strategies.pod_defaults import default_pod_template, pull_policy
-from kube32_sim.api.strategies.pod_qos import qos_class
-from kube32_sim.api.strategies.pods import PodStrategy
+from kube32_sim.apis.core.pod.defaults import default_pod_template, pull_policy
+from kube32_sim.apis.core.pod.qos import qos_class
+from kube32_sim.apis.core.pod.strategy import PodStrategy
 
 JsonObject = dict[str, Any]
 

@@ -5,9 +5,8 @@ from __future__ import annotations
 import orjson
 import pytest
 
-from kube32_sim.api.columns import columns_for
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.tables import (
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.tables import (
     Age,
     ColumnDefinition,
     Columns,
@@ -20,6 +19,7 @@ from kube32_sim.api.tables import (
     table_list,
     table_object,
 )
+from kube32_sim.apis.printers import columns_for
 
 NOW = 1_767_225_600.0  # 2026-01-01T00:00:00Z
 DAY = 86400

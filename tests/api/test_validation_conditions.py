@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.api.validation.conditions import validate_conditions
+from kube32_sim.apimachinery.validation.conditions import validate_conditions
 
 GOOD = {"type": "Ready", "status": "True", "reason": "Good", "lastTransitionTime": "2026-01-01T00:00:00Z"}
 

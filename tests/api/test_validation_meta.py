@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 from strategy_objects import TABLE
 
-from kube32_sim.api.resources import ResourceType
-from kube32_sim.api.validation import names
-from kube32_sim.api.validation.meta import (
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.validation import names
+from kube32_sim.apimachinery.validation.meta import (
     validate_metadata,
     validate_metadata_update,
     validate_template_metadata,

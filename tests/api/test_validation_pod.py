@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 from strategy_objects import changed, created, texts
 
-from kube32_sim.api.strategies.pod_defaults import default_pod_template
-from kube32_sim.api.validation.pod import validate_pod_template
-from kube32_sim.api.validation.pod_warnings import pod_template_warnings
+from kube32_sim.apis.core.pod.defaults import default_pod_template
+from kube32_sim.apis.core.pod.validation.spec import validate_pod_template
+from kube32_sim.apis.core.pod.validation.warnings import pod_template_warnings
 
 JsonObject = dict[str, Any]
 

@@ -8,12 +8,13 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api import admission, schema
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.decode import decode
-from kube32_sim.api.errors import ApiError, FieldError
-from kube32_sim.api.strategies.base import Context
-from kube32_sim.api.validation.meta import validate_metadata, validate_metadata_update
+from kube32_sim.apimachinery import schema
+from kube32_sim.apimachinery.errors import ApiError, FieldError
+from kube32_sim.apimachinery.serializer.decode import decode
+from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.validation.meta import validate_metadata, validate_metadata_update
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apiserver.admission import plugins
 
 JsonObject = dict[str, Any]
 
@@ -114,18 +115,18 @@ def made(key: str, kind: str, seed: int) -> JsonObject:
 
 
 def create(obj: JsonObject, context: Context) -> str:
-    strategy, config = context.row.strategy, admission.AdmissionConfig(service_accounts=True)
+    strategy, config = context.row.strategy, plugins.AdmissionConfig(service_accounts=True)
     strategy.default(obj)
-    admitted = asked(admission.mutate, obj, context, config)
+    admitted = asked(plugins.mutate, obj, context, config)
     strategy.prepare_create(obj, context)
     failures = validate_metadata(obj["metadata"], context.row) + strategy.validate(obj, context)
     assert all(isinstance(failure, FieldError) for failure in failures)
     assert all(isinstance(text, str) for text in strategy.warnings(obj, None, context))
-    admitted = asked(admission.validate, obj, context, config) and admitted
+    admitted = asked(plugins.validate, obj, context, config) and admitted
     return "accepted" if admitted and not failures else "refused"
 
 
-def asked(step: Callable[..., object], obj: JsonObject, context: Context, config: admission.AdmissionConfig) -> bool:
+def asked(step: Callable[..., object], obj: JsonObject, context: Context, config: plugins.AdmissionConfig) -> bool:
     try:
         step("create", obj, None, context, config)
     except ApiError as error:

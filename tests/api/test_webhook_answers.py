@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as some
 
-from kube32_sim.api.webhooks import review
-from kube32_sim.api.webhooks.compiled import VERSIONS, webhooks_of
+from kube32_sim.apiserver.admission.webhook import review
+from kube32_sim.apiserver.admission.webhook.compiled import VERSIONS, webhooks_of
 
 JSON = some.recursive(
     some.none() | some.booleans() | some.integers(-5, 700) | some.text(max_size=4),

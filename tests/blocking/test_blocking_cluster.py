@@ -17,12 +17,12 @@ from typing import Any
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.api.errors import ApiError
-from kube32_sim.blocking import BlockingCluster, lease, release
-from kube32_sim.blocking.loop import NAME
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import PODS
-from kube32_sim.http_client import HttpClient
-from kube32_sim.kubeconfig import read_access
+from kube32_sim.client.http import HttpClient
+from kube32_sim.client.kubeconfig import read_access
+from kube32_sim.cluster.sync import BlockingCluster, lease, release
+from kube32_sim.cluster.sync.event_loop import NAME
 from kube32_sim.options import OptionError, ServeOptions
 from tests.support.definitions import definition
 from tests.support.servers import command_environment

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.blocking.matching import MOST, differences, matching, told
+from kube32_sim.cluster.sync.matching import MOST, differences, matching, told
 
 POD = {
     "metadata": {"name": "web", "labels": {"app.kubernetes.io/name": "web"}},

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.blocking.conditions import read_condition
-from kube32_sim.blocking.references import read_reference
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.client.references import read_reference
+from kube32_sim.cluster.sync.conditions import read_condition
 
 WEB: dict[str, Any] = {
     "metadata": {"name": "web", "generation": 2},

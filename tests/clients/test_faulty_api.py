@@ -14,7 +14,7 @@ import pytest
 from kubernetes import client, config
 from kubernetes.informer import ADDED, DELETED, SharedInformer
 
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.faults import SCENARIO, rule, scenario
 from tests.support.http import Http
 from tests.support.kubectl import Kubectl

@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.api.errors import ApiError
-from kube32_sim.cli import run
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.cli.main import run
 from kube32_sim.client import DEPLOYMENTS, PODS, Resource
 from tests.snapshot.loads import load_files
 

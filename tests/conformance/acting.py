@@ -1,4 +1,5 @@
-"""What acts on each type that is served, for docs/compatibility.md; the types that nothing acts on are `api/idle.py`'s.
+"""What acts on each type that is served, for docs/compatibility.md; the types that nothing acts on are
+`apis/unreconciled_kinds.py`'s.
 
 `test_compatibility.py` sees to it that every type is in one of the tables, and none in two.
 """

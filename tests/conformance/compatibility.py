@@ -14,10 +14,10 @@ import tomllib
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.idle import IDLE
-from kube32_sim.api.resources import ResourceType
-from kube32_sim.registry.computed import COMPUTED
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.unreconciled_kinds import IDLE
+from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED
 from tests.conformance.acting import ACTED_ON, ANSWERED, DATA, SILENT, Key
 from tests.conformance.judging import KNOWN_GAPS, Score, scores
 from tests.conformance.kubectl_player import RELEASE

@@ -6,8 +6,8 @@ from collections import Counter
 
 import pytest
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.idle import IDLE
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.unreconciled_kinds import IDLE
 from tests.conformance.acting import ACTED_ON, ANSWERED, DATA, SILENT
 from tests.conformance.compatibility import PAGE, key_of, page
 from tests.conformance.refusals import REFUSALS

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.conformance.kubectl_player import RELEASE, load_commands, play_commands
 from tests.conformance.player import load_cases, play

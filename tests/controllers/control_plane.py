@@ -2,26 +2,26 @@
 
 from contextlib import asynccontextmanager
 
+from kube32_controllers.node_lifecycle.taint_eviction import UNBIND
 from kube32_controllers.scheduler import Scheduler, creation_events
-from kube32_controllers.taint_eviction import UNBIND
 
-from kube32_sim.api.admission import AdmissionConfig
-from kube32_sim.api.allocation import Allocators
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.bootstrap import SYSTEM_NAMESPACES
+from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apimachinery.util.ids import Ids
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apiserver.admission.plugins import AdmissionConfig
+from kube32_sim.apiserver.bootstrap import SYSTEM_NAMESPACES
+from kube32_sim.apiserver.loopback import LocalClient
+from kube32_sim.apiserver.registry.allocation import Allocators
+from kube32_sim.apiserver.registry.hooks import WriteHooks
+from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.apiserver.registry.subresources import unbind
 from kube32_sim.client import NAMESPACES
-from kube32_sim.clock import VirtualClock
-from kube32_sim.ids import Ids
-from kube32_sim.local_client import LocalClient
-from kube32_sim.registry.hooks import WriteHooks
-from kube32_sim.registry.journal import Journal
-from kube32_sim.registry.registry import Registry
-from kube32_sim.registry.subresources import unbind
-from kube32_sim.runtime.loop import Runner
-from kube32_sim.runtime.recorder import Recorder
-from kube32_sim.runtime.view import StoreLister
+from kube32_sim.client.runtime.lister import StoreLister
+from kube32_sim.client.runtime.recorder import Recorder
+from kube32_sim.client.runtime.runner import Runner
+from kube32_sim.features.why.journal import Journal
 from kube32_sim.storage.memory import MemoryStore
-from kube32_sim.storage.watching import WatchBroadcaster
+from kube32_sim.storage.watch import WatchBroadcaster
 
 
 class Client(LocalClient):

@@ -3,17 +3,17 @@
 import pytest
 from control_plane import control_plane
 from kube32_controllers.daemonset import plan_daemonset
-from kube32_controllers.deployment_controller import DeploymentController, plan_deployment
-from kube32_controllers.job import JobController, plan_job
-from kube32_controllers.job_indexes import indexes_of, parse_indexes
-from kube32_controllers.pod_control import BURST, MANY_WAITING, PATIENCE, plan_leftover, room
+from kube32_controllers.deployment.controller import DeploymentController, plan_deployment
+from kube32_controllers.job.controller import JobController, plan_job
+from kube32_controllers.job.indexes import indexes_of, parse_indexes
+from kube32_controllers.util.pod_control import BURST, MANY_WAITING, PATIENCE, plan_leftover, room
 from test_daemonset import make_daemonset
 from test_job import job_pod, make_job
 from workload_objects import NOW, FakeView, deployment_pod, make_deployment, make_node, make_pod
 
+from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.client import DEPLOYMENTS, EVENTS, PODS
-from kube32_sim.clock import rfc3339
-from kube32_sim.runtime.actions import Create, Delete, Emit, Patch
+from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
 
 MOST = 2**31 - 1
 

@@ -2,21 +2,21 @@
 
 import pytest
 from kube32_controllers.daemonset import plan_daemonset
-from kube32_controllers.deployment_controller import DeploymentController, plan_deployment
-from kube32_controllers.job import plan_job
-from kube32_controllers.namespace_controller import Content, plan_namespace
-from kube32_controllers.node_lifecycle_controller import Observed, reconcile
+from kube32_controllers.deployment.controller import DeploymentController, plan_deployment
+from kube32_controllers.job.controller import plan_job
+from kube32_controllers.namespace import Content, plan_namespace
+from kube32_controllers.node_lifecycle.controller import Observed, reconcile
+from kube32_controllers.node_lifecycle.taint_eviction import evict_actions
 from kube32_controllers.pod_garbage_collector import plan_finished, plan_orphans, plan_unscheduled
 from kube32_controllers.scheduler import bind_actions, refuse_actions
-from kube32_controllers.taint_eviction import evict_actions
 from scheduling_objects import node
 from scheduling_objects import pod as lone_pod
 from workload_objects import NOW, deployment_pod, make_deployment, make_node, make_pod
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.causes import Cause, Placement, Ref
+from kube32_sim.apimachinery.util.causes import Cause, Placement, Ref
+from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.client import PODS
-from kube32_sim.runtime.actions import Create, Delete, Patch, Update
+from kube32_sim.client.runtime.controller import Create, Delete, Patch, Update
 
 WEB = Ref("Deployment", "default", "web", "uid-web", 5)
 
@@ -97,7 +97,7 @@ def test_a_daemon_pod_is_for_a_node():
 
 
 def daemon_pod(owner, image, **how):
-    from kube32_controllers.pod_control import template_hash
+    from kube32_controllers.util.pod_control import template_hash
     from workload_objects import template
 
     labels = {"controller-revision-hash": template_hash(template(image))}

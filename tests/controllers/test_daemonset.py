@@ -2,12 +2,12 @@
 
 import pytest
 from kube32_controllers.daemonset import DaemonSetController, plan_daemonset
-from kube32_controllers.pod_control import template_hash
+from kube32_controllers.util.pod_control import template_hash
 from workload_objects import NOW, FakeView, make_node, make_pod, template
 
+from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.client import DAEMONSETS, NODES, PODS
-from kube32_sim.clock import rfc3339
-from kube32_sim.runtime.actions import Create, Delete, Emit, Patch
+from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
 
 
 def make_daemonset(*, image="app:1", update="RollingUpdate", max_unavailable=1, **spec):

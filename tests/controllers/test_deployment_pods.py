@@ -4,13 +4,13 @@ import re
 
 import pytest
 from kube32_controllers.daemonset import DaemonSetController
-from kube32_controllers.deployment_controller import DeploymentController, plan_deployment
-from kube32_controllers.job import JobController
-from kube32_controllers.pod_control import template_hash
+from kube32_controllers.deployment.controller import DeploymentController, plan_deployment
+from kube32_controllers.job.controller import JobController
+from kube32_controllers.util.pod_control import template_hash
 from workload_objects import NOW, FakeView, deployment_pod, make_deployment, make_pod, settle, template
 
 from kube32_sim.client import DEPLOYMENTS, NAMESPACES, PODS
-from kube32_sim.runtime.actions import Create, Delete, Emit, Patch
+from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
 
 
 def of(plan, kind):

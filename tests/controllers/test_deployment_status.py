@@ -1,11 +1,11 @@
 """Status and conditions of a Deployment: what `kubectl rollout status` and `kubectl wait` go by."""
 
 import pytest
-from kube32_controllers.deployment_controller import plan_deployment
+from kube32_controllers.deployment.controller import plan_deployment
 from workload_objects import NOW, deployment_pod, make_deployment
 
-from kube32_sim.clock import rfc3339
-from kube32_sim.runtime.actions import Patch
+from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.client.runtime.controller import Patch
 
 
 def step(deployment, pods, now=NOW):

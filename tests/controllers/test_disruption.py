@@ -1,22 +1,16 @@
 """PodDisruptionBudgets: what their status says, and that evictions go by it."""
 
 import pytest
-from kube32_controllers.disruption_controller import (
-    BUDGETS,
-    REPLICA_SETS,
-    DisruptionController,
-    Scale,
-    plan_budget,
-)
+from kube32_controllers.disruption import BUDGETS, REPLICA_SETS, DisruptionController, Scale, plan_budget
 from workload_objects import NOW, FakeView, make_deployment, make_pod
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.client import DEPLOYMENTS, EVENTS, JOBS, PODS
-from kube32_sim.clock import rfc3339
-from kube32_sim.cluster import Cluster
+from kube32_sim.client.runtime.controller import Emit, Update
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from kube32_sim.runtime.actions import Emit, Update
 
 OWNER = make_deployment(4)
 ZEROS = {"currentHealthy": 0, "desiredHealthy": 0, "expectedPods": 0, "disruptionsAllowed": 0}

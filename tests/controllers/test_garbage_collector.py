@@ -3,13 +3,13 @@
 import pytest
 from control_plane import control_plane
 from kube32_controllers.garbage_collector import MANY, GarbageCollector
-from kube32_controllers.pod_control import BURST
+from kube32_controllers.util.pod_control import BURST
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.resources import ResourceType
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.client import Resource
-from kube32_sim.clock import VirtualClock
-from kube32_sim.runtime.actions import Delete, Emit, Patch
+from kube32_sim.client.runtime.controller import Delete, Emit, Patch
 from kube32_sim.storage.memory import MemoryStore
 
 MAPS = Resource("", "v1", "configmaps")

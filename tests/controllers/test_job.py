@@ -1,14 +1,14 @@
 """Jobs: which pods are started, how they count, how it ends (seed: "Job"; conditions as Kubernetes 1.36 has them)."""
 
 import pytest
-from kube32_controllers.job import JobController, plan_job
-from kube32_controllers.job_indexes import format_indexes, indexes_of, parse_indexes
-from kube32_controllers.job_pods import INDEX, TRACKING
+from kube32_controllers.job.controller import JobController, plan_job
+from kube32_controllers.job.indexes import format_indexes, indexes_of, parse_indexes
+from kube32_controllers.job.pods import INDEX, TRACKING
 from workload_objects import NOW, FakeView, make_pod, template
 
+from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.client import JOBS, PODS
-from kube32_sim.clock import rfc3339
-from kube32_sim.runtime.actions import Create, Delete, Emit, Patch
+from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
 
 
 def make_job(**spec):

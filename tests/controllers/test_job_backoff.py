@@ -1,12 +1,12 @@
 """How long a Job waits before it replaces pods that fail again and again."""
 
 import pytest
-from kube32_controllers.job_backoff import AT_ONCE, WHOLE_JOB, resting
+from kube32_controllers.job.backoff import AT_ONCE, WHOLE_JOB, resting
 from test_job import job_pod, make_job, of, step
 from workload_objects import NOW
 
-from kube32_sim.clock import rfc3339
-from kube32_sim.runtime.actions import Create
+from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.client.runtime.controller import Create
 
 
 def ended(job, phase, ago, **how):

@@ -1,11 +1,11 @@
 """podFailurePolicy, backoffLimitPerIndex and successPolicy of a Job."""
 
 import pytest
-from kube32_controllers.job_pods import INDEX
-from kube32_controllers.job_policies import FAILURES, matched_rule
+from kube32_controllers.job.pods import INDEX
+from kube32_controllers.job.policies import FAILURES, matched_rule
 from test_job import conditions, job_pod, make_job, of, step
 
-from kube32_sim.runtime.actions import Create, Delete
+from kube32_sim.client.runtime.controller import Create, Delete
 
 
 def failed(job, code=1, **how):

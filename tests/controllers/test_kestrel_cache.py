@@ -7,9 +7,9 @@ from itertools import count
 from typing import Any
 
 import pytest
-from kube32_controllers.kestrel_cache import KestrelCache
-from kube32_controllers.kestrel_pods import read_pod
 
+from kube32_sim.scheduler.kestrel_cache import KestrelCache
+from kube32_sim.scheduler.kestrel_pods import read_pod
 from tests.kestrel.sequences import FLAVOURS, Writer
 from tests.preview.translated import node_object, pod_object
 from tests.support.seeds import seeds

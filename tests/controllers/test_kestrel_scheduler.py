@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from kube32_sim import Cluster
+from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import EVENTS, NODES, PODS, Resource
-from kube32_sim.registry.asked import WriteRequest
 
 CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
 ZONE, HOSTNAME = "topology.kubernetes.io/zone", "kubernetes.io/hostname"

@@ -1,14 +1,14 @@
 """Namespaces that are being deleted, and the `default` ServiceAccount of those that are not."""
 
-from kube32_controllers import namespace_controller
-from kube32_controllers.namespace_controller import Content, plan_namespace
-from kube32_controllers.serviceaccount_controller import SERVICE_ACCOUNTS, ServiceAccountController
+from kube32_controllers import namespace as namespace_controller
+from kube32_controllers.namespace import Content, plan_namespace
+from kube32_controllers.serviceaccount import SERVICE_ACCOUNTS, ServiceAccountController
 from workload_objects import NOW, FakeView
 
-from kube32_sim.api.builtin import builtin_table
+from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.client import NAMESPACES, PODS
-from kube32_sim.cluster import Cluster
-from kube32_sim.runtime.actions import Create, Delete, Patch, Update
+from kube32_sim.client.runtime.controller import Create, Delete, Patch, Update
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import MAPS
 
 TABLE = builtin_table()

@@ -4,13 +4,13 @@ from math import inf
 
 import pytest
 from control_plane import control_plane
-from kube32_controllers.node_lifecycle_controller import NodeLifecycle, Observed, Timeouts, reconcile
-from kube32_controllers.taint_eviction import UNREACHABLE, evicted, leaves_at, tolerated_seconds
+from kube32_controllers.node_lifecycle.controller import NodeLifecycle, Observed, Timeouts, reconcile
+from kube32_controllers.node_lifecycle.taint_eviction import UNREACHABLE, evicted, leaves_at, tolerated_seconds
 from scheduling_objects import node, pod
 
+from kube32_sim.apimachinery.util.clock import EPOCH, rfc3339, rfc3339_micro
 from kube32_sim.client import LEASES, NODES, PODS
-from kube32_sim.clock import EPOCH, rfc3339, rfc3339_micro
-from kube32_sim.runtime.actions import Delete, Emit, Patch, ReconcileResult, Update
+from kube32_sim.client.runtime.controller import Delete, Emit, Patch, ReconcileResult, Update
 
 NOW = EPOCH + 100
 NO_SCHEDULE = {"key": UNREACHABLE, "effect": "NoSchedule"}

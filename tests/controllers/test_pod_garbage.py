@@ -4,7 +4,7 @@ from kube32_controllers.pod_garbage_collector import PodGarbageCollector, plan_f
 from workload_objects import NOW, FakeView, make_deployment, make_node, make_pod
 
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS
-from kube32_sim.runtime.actions import Delete, Patch
+from kube32_sim.client.runtime.controller import Delete, Patch
 
 
 def pod(**how):

@@ -3,13 +3,13 @@
 from types import SimpleNamespace
 
 import pytest
-from kube32_controllers.resource_quota_controller import QUOTAS, ResourceQuotaController, plan_quota
+from kube32_controllers.resource_quota import QUOTAS, ResourceQuotaController, plan_quota
 
-from kube32_sim.api.builtin import builtin_table
+from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.client import DEPLOYMENTS, PODS, SERVICES, Resource
-from kube32_sim.cluster import Cluster
+from kube32_sim.client.runtime.controller import ReconcileResult
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from kube32_sim.runtime.actions import ReconcileResult
 from kube32_sim.storage.memory import MemoryStore
 
 CLAIMS = ("", "persistentvolumeclaims")

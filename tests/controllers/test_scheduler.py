@@ -2,18 +2,12 @@
 
 import pytest
 from control_plane import control_plane
-from kube32_controllers.pod_conditions import with_condition
-from kube32_controllers.scheduler import (
-    Scheduler,
-    bind_actions,
-    refuse_actions,
-    retry_period,
-    unschedulable,
-)
+from kube32_controllers.scheduler import Scheduler, bind_actions, refuse_actions, retry_period, unschedulable
+from kube32_controllers.util.pod_conditions import with_condition
 from scheduling_objects import node, pod
 
 from kube32_sim.client import EVENTS, NODES, PODS
-from kube32_sim.runtime.actions import Create, Emit, Patch, Update
+from kube32_sim.client.runtime.controller import Create, Emit, Patch, Update
 
 ROOM = {"memory": "100Ki", "esp32.io/gpio": "10"}
 NOW = "2026-01-01T00:00:10Z"

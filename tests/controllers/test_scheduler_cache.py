@@ -4,14 +4,14 @@ import random
 from collections import Counter
 
 import pytest
-from kube32_controllers.scheduler_cache import Decision, SchedulerCache
-from kube32_controllers.scheduler_figures import node_resources, pod_request
 from scheduling_objects import container, node, pod
 
-from kube32_sim.kestrel import choosing, ranking
+from kube32_sim.kestrel import ranking, selection
 from kube32_sim.kestrel.filters import evaluate, no_fit
-from kube32_sim.kestrel.profiles import KUBE32
+from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.kestrel.score import rank
+from kube32_sim.scheduler.cache import Decision, SchedulerCache
+from kube32_sim.scheduler.resources import node_resources, pod_request
 from tests.support.seeds import seeds
 
 ROOM = {"memory": "100Ki", "esp32.io/gpio": "10"}
@@ -103,9 +103,9 @@ WAYS = {"one by one": (99, 10**9), "ranked": (0, 10**9), "all at once": (0, 0)}
 @pytest.mark.parametrize("seed", seeds(range(25)))
 def test_decisions_agree_with_the_plain_rule_after_every_change(seed, way, monkeypatch):
     few, patience = WAYS[way]
-    monkeypatch.setattr(choosing, "FEW", few)
-    monkeypatch.setattr(choosing, "PATIENCE", patience)
-    monkeypatch.setattr(choosing, "numpy_loaded", lambda: False)
+    monkeypatch.setattr(selection, "FEW", few)
+    monkeypatch.setattr(selection, "PATIENCE", patience)
+    monkeypatch.setattr(selection, "numpy_loaded", lambda: False)
     cluster = Cluster(seed)
     for _ in range(120):
         cluster.rng.choice((cluster.change_node, cluster.change_pod))()
@@ -160,7 +160,7 @@ def test_heartbeats_are_no_news():
 def asked_of(cache, monkeypatch):
     """Names of the nodes that are asked one by one from now on."""
     asked = []
-    for module in (choosing, ranking):
+    for module in (selection, ranking):
         monkeypatch.setattr(module, "evaluate", lambda p, r, n: asked.append(n.name) or evaluate(p, r, n))
     return asked
 

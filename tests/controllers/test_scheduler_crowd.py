@@ -9,8 +9,8 @@ from kube32_controllers import scheduler
 from kube32_controllers.scheduler import REFUSALS, STRIDE, unschedulable
 from scheduling_objects import container, node, pod
 
+from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.client import EVENTS, NODES, PODS
-from kube32_sim.clock import yield_to_loop
 
 
 class Turns:

@@ -5,7 +5,7 @@ from kube32_controllers.volume_protection import CLAIMS, CLASSES, VOLUMES, Volum
 from workload_objects import NOW, FakeView
 
 from kube32_sim.client import PODS
-from kube32_sim.runtime.actions import Patch
+from kube32_sim.client.runtime.controller import Patch
 
 DELETED = "2026-01-01T00:00:00Z"
 

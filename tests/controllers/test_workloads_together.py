@@ -5,16 +5,16 @@ from contextlib import asynccontextmanager
 import pytest
 from control_plane import control_plane
 from kube32_controllers.daemonset import DaemonSetController
-from kube32_controllers.deployment_controller import DeploymentController
+from kube32_controllers.deployment.controller import DeploymentController
 from kube32_controllers.garbage_collector import GarbageCollector
-from kube32_controllers.job import JobController
-from kube32_controllers.namespace_controller import NamespaceController
-from kube32_controllers.serviceaccount_controller import SERVICE_ACCOUNTS, ServiceAccountController
+from kube32_controllers.job.controller import JobController
+from kube32_controllers.namespace import NamespaceController
+from kube32_controllers.serviceaccount import SERVICE_ACCOUNTS, ServiceAccountController
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, EVENTS, JOBS, NAMESPACES, NODES, PODS, Resource
-from kube32_sim.runtime.loop import Runner
+from kube32_sim.client.runtime.runner import Runner
 
 
 class World:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from itertools import count
 
-from kube32_controllers.pod_control import template_hash
+from kube32_controllers.util.pod_control import template_hash
 
-from kube32_sim.clock import rfc3339
+from kube32_sim.apimachinery.util.clock import rfc3339
 
 NOW = 1_767_225_600.0
 _numbers = count(1)

@@ -18,12 +18,12 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.clock import RealClock
+from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS, SERVICES, Client, UnreachableError
-from kube32_sim.clock import RealClock
-from kube32_sim.http_client import HttpClient
-from kube32_sim.kubeconfig import Access
+from kube32_sim.client.http import HttpClient
+from kube32_sim.client.kubeconfig import Access
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.objects import service
 from tests.support.scenario import template, workload

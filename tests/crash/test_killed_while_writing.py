@@ -16,8 +16,8 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.clock import RealClock
+from kube32_sim.apimachinery.util.clock import RealClock
+from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.crashing import Truth, Writer, everything, read, watch
 from tests.support.servers import doomed_server, put_away, running_server, start_command

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kube32_sim.cli import run as run_command
+from kube32_sim.cli.main import run as run_command
 from tests.support.documents import commands, run, timeless, user_environment
 from tests.support.servers import CLONE, Server, doomed_server, running_server
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.api.fault_scenarios import decoded, read
+from kube32_sim.features.faults.scenario import decoded, read
 from tests.support.documents import blocks, commands, run, timeless, user_environment
 from tests.support.servers import CLONE, Server
 

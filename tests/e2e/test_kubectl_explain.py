@@ -6,8 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.discovery import groups_in_order
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apiserver.endpoints.discovery import groups_in_order
 from tests.support.kubectl import Kubectl
 from tests.support.text import section
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube32_sim.api.steering import FAULT_FORMS
+from kube32_sim.apis.sim.annotations import FAULT_FORMS
 from tests.support.waiting import until
 
 SERVER = "sim.kube32.io/run-secs is unknown on a Pod; there are: sim.kube32.io/run-seconds, "

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.client import PODS
-from kube32_sim.cluster import Cluster
-from kube32_sim.explaining.notes import JournalIndex
-from kube32_sim.explaining.story import causes_of
-from kube32_sim.registry.journal import CREATED
-from kube32_sim.registry.journal import PODS as POD_STORAGE
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.features.why.causal_chain import causes_of
+from kube32_sim.features.why.journal import CREATED
+from kube32_sim.features.why.journal import PODS as POD_STORAGE
+from kube32_sim.features.why.journal_index import JournalIndex
 from tests.support.churn import Round
 
 

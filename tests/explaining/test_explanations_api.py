@@ -9,7 +9,7 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.client import DEPLOYMENTS, PODS, Resource
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.etcd import Etcd
 from tests.support.objects import pod
 from tests.support.restarting import Outliving

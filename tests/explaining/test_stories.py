@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, Client
-from kube32_sim.cluster import Cluster
-from kube32_sim.explaining.notes import JournalIndex
-from kube32_sim.explaining.story import Link, causes_of
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.features.why.causal_chain import Link, causes_of
+from kube32_sim.features.why.journal_index import JournalIndex
 from tests.support.objects import pod
 from tests.support.scenario import FAULT, FINISHES, template, workload
 

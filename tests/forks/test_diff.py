@@ -11,14 +11,14 @@ import orjson
 import pytest
 import yaml
 
-from kube32_sim import cli
+from kube32_sim.cli import main
 from kube32_sim.client import CLOCKS, DAEMONSETS, DEPLOYMENTS, NODES, PODS
-from kube32_sim.cluster import Cluster
-from kube32_sim.comparing.comparison import Comparison, compare
-from kube32_sim.comparing.objects import MOST_FIELDS, differing
-from kube32_sim.comparing.states import State, is_kubeconfig, of_file, of_server
-from kube32_sim.comparing.telling import lines
-from kube32_sim.http_client import HttpClient
+from kube32_sim.client.http import HttpClient
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.features.diff.comparison import Comparison, compare
+from kube32_sim.features.diff.objects import MOST_FIELDS, differing
+from kube32_sim.features.diff.printer import lines
+from kube32_sim.features.diff.states import State, is_kubeconfig, of_file, of_server
 from tests.support.objects import MAPS, config_map, node, pod
 from tests.support.scenario import FAULT, template, workload
 
@@ -179,7 +179,7 @@ def diff(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tm
 
     def run(*arguments: str) -> Said:
         try:
-            code = cli.run(["diff", *arguments])
+            code = main.run(["diff", *arguments])
         except SystemExit as stop:
             code = int(stop.code or 0)
         return code, *capsys.readouterr()
@@ -266,7 +266,7 @@ def test_a_file_of_what_is_in_no_cluster_is_refused_in_a_line(
 ) -> None:
     file = tmp_path / "state.jsonl"
     file.write_text(json.dumps(obj) + "\n", encoding="utf-8")
-    assert cli.run(["diff", str(file), str(file)]) == 2
+    assert main.run(["diff", str(file), str(file)]) == 2
     (told,) = capsys.readouterr().err.splitlines()
     assert "state.jsonl, line 1: " in told
     assert why in told
@@ -276,5 +276,5 @@ def test_the_time_of_a_snapshot_that_is_none_is_named(tmp_path: Path, capsys: py
     file = tmp_path / "state.jsonl"
     header = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Snapshot", "spec": {"time": "noon"}}
     file.write_text(f"{json.dumps(header)}\n{json.dumps(placed('x'))}\n", encoding="utf-8")
-    assert cli.run(["diff", str(file), str(file)]) == 2
+    assert main.run(["diff", str(file), str(file)]) == 2
     assert "spec.time of the snapshot: 'noon' is no time" in capsys.readouterr().err

@@ -10,12 +10,12 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import FORKS, NODES, PODS, UnreachableError
-from kube32_sim.cluster import Cluster
-from kube32_sim.http_client import HttpClient
-from kube32_sim.kubeconfig import Access
-from kube32_sim.registry.forks import MOST
+from kube32_sim.client.http import HttpClient
+from kube32_sim.client.kubeconfig import Access
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.features.fork.resource import MOST
 from tests.support.objects import MAPS, config_map, pod
 from tests.support.waiting import eventually
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kube32_sim import cli
+from kube32_sim.cli import main
 from tests.support.kubectl import Kubectl
 from tests.support.servers import Server, admin_token_file, running_server
 
@@ -36,7 +36,7 @@ def fork(
 
     def run(*arguments: str) -> Said:
         try:
-            code = cli.run(["fork", *arguments])
+            code = main.run(["fork", *arguments])
         except SystemExit as stop:
             code = int(stop.code or 0)
         return code, *capsys.readouterr()
@@ -123,8 +123,8 @@ def test_a_token_file_goes_for_forks_too(
     options = ("--clock", "virtual", "--nodes", "0", "--token-file", str(admin_token_file(tmp_path)))
     with running_server(tmp_path, *options) as server:
         monkeypatch.setenv("KUBECONFIG", str(server.kubeconfig))
-        assert cli.run(["fork", "one"]) == 0
+        assert main.run(["fork", "one"]) == 0
         capsys.readouterr()
         monkeypatch.setenv("KUBECONFIG", str(tmp_path / ".kube/kube32-sim-one"))
-        assert cli.run(["clock", "show"]) == 0
+        assert main.run(["clock", "show"]) == 0
         assert capsys.readouterr().out.startswith("virtual clock")

@@ -11,12 +11,12 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apimachinery.util.ids import Ids
 from kube32_sim.client import DEPLOYMENTS, EVENTS, NAMESPACES, NODES, PODS
-from kube32_sim.clock import VirtualClock
-from kube32_sim.cluster import Cluster
-from kube32_sim.ids import Ids
-from kube32_sim.storage.branching import branched
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.storage.clone import branched
 from tests.support.definitions import CRDS, custom, definition, object_schema, served, version
 from tests.support.objects import MAPS, config_map, pod
 from tests.support.scenario import template, workload
@@ -223,7 +223,7 @@ def _row(cluster: Cluster) -> Any:
 
 
 def _everything() -> Any:
-    from kube32_sim.storage.watching import Selection
+    from kube32_sim.storage.watch import Selection
 
     return Selection()
 

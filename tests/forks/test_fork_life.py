@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.util.clock import RealClock, VirtualClock
+from kube32_sim.apimachinery.util.ids import Ids
 from kube32_sim.client import DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, Client
-from kube32_sim.clock import RealClock, VirtualClock
-from kube32_sim.cluster import Cluster
-from kube32_sim.http_client import HttpClient
-from kube32_sim.ids import Ids
+from kube32_sim.client.http import HttpClient
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.process import KubeletGroup
 from tests.support.etcd import Etcd, fresh_prefix
 from tests.support.objects import MAPS, config_map, node, pod

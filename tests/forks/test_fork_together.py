@@ -8,12 +8,12 @@ from typing import Any
 
 import orjson
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import CLOCKS, DEPLOYMENTS, FORKS, PODS, Resource
-from kube32_sim.cluster import Cluster
-from kube32_sim.http_client import HttpClient
-from kube32_sim.kubeconfig import Access
-from kube32_sim.registry.forks import MOST
+from kube32_sim.client.http import HttpClient
+from kube32_sim.client.kubeconfig import Access
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.features.fork.resource import MOST
 from tests.support.faults import SCENARIOS, rule, scenario
 from tests.support.scenario import template, workload
 from tests.support.waiting import eventually

@@ -5,13 +5,13 @@ from collections import Counter
 
 import pytest
 
-from kube32_sim.kestrel import choosing, columns, ranking
-from kube32_sim.kestrel.choosing import Chooser
+from kube32_sim.kestrel import columns, ranking, selection
 from kube32_sim.kestrel.filters import evaluate
 from kube32_sim.kestrel.models import Check, Node, Request, Taint, Toleration
 from kube32_sim.kestrel.nodes import NodeTable
-from kube32_sim.kestrel.profiles import KESTREL, KUBE32
+from kube32_sim.kestrel.policies import KESTREL, KUBE32
 from kube32_sim.kestrel.score import rank
+from kube32_sim.kestrel.selection import Chooser
 from tests.support.seeds import seeds
 
 ONE_BY_ONE, RANKED, ALL_AT_ONCE = (10**9, 10**9), (0, 10**9), (0, 0)
@@ -23,9 +23,9 @@ def go(monkeypatch):
     """Makes choosers go one way."""
 
     def go(way):
-        monkeypatch.setattr(choosing, "FEW", way[0])
-        monkeypatch.setattr(choosing, "PATIENCE", way[1])
-        monkeypatch.setattr(choosing, "numpy_loaded", lambda: False)
+        monkeypatch.setattr(selection, "FEW", way[0])
+        monkeypatch.setattr(selection, "PATIENCE", way[1])
+        monkeypatch.setattr(selection, "numpy_loaded", lambda: False)
 
     return go
 
@@ -117,10 +117,10 @@ def place(table, chooser, request):
 
 
 def test_numpy_is_loaded_when_it_pays_and_not_before(monkeypatch):
-    monkeypatch.setattr(choosing, "numpy_loaded", lambda: False)
+    monkeypatch.setattr(selection, "numpy_loaded", lambda: False)
     table = table_of(100)
     chooser = Chooser(table)
-    for number in range(choosing.PATIENCE // 100 - 1):
+    for number in range(selection.PATIENCE // 100 - 1):
         place(table, chooser, fit(number % 7 + 1, number % 5))
     assert chooser._columns is None
     for number in range(20):
@@ -132,7 +132,7 @@ def test_requests_that_differ_ask_nobody_one_by_one(monkeypatch, go):
     go(ALL_AT_ONCE)
     table = table_of(200)
     chooser, count = Chooser(table), [0]
-    for module in (choosing, ranking):
+    for module in (selection, ranking):
         monkeypatch.setattr(module, "evaluate", lambda *_: count.__setitem__(0, count[0] + 1))
     assert {place(table, chooser, fit(200, number)) for number in range(100)} == {f"n{i:04}" for i in range(100)}
     assert count == [0]
@@ -146,8 +146,8 @@ def test_the_number_of_rankings_is_bounded(go):
         for _ in range(4):
             chooser.choose(fit(0, number))
     ranked = [uses for uses in chooser._uses.values() if uses.ranking is not None]
-    assert 0 < len(ranked) <= choosing.RANKINGS
-    assert len(chooser._uses) <= choosing.REMEMBERED
+    assert 0 < len(ranked) <= selection.RANKINGS
+    assert len(chooser._uses) <= selection.REMEMBERED
 
 
 def test_a_ranking_left_behind_starts_anew(go):
@@ -157,7 +157,7 @@ def test_a_ranking_left_behind_starts_anew(go):
     for _ in range(5):
         assert place(table, chooser, fit(0, 0)) == "n0000"
     ranked = chooser._uses[fit(0, 0)].ranking
-    for _ in range(choosing.LAG + 1):
+    for _ in range(selection.LAG + 1):
         table.take(table.nodes["n0000"], (1, 0))
     assert chooser.choose(fit(0, 0))[1].name == "n0001"
     assert chooser._uses[fit(0, 0)].ranking is not ranked

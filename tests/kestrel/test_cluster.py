@@ -5,11 +5,11 @@ from dataclasses import replace
 
 import pytest
 
-from kube32_sim.kestrel import candidates, choosing, columns, preemption, run
+from kube32_sim.kestrel import candidates, columns, preemption, run, selection
 from kube32_sim.kestrel.cluster import Cluster
 from kube32_sim.kestrel.generator import node_params, nodes, pod_params, pods
 from kube32_sim.kestrel.models import Node, PodSpec, Term, fit
-from kube32_sim.kestrel.profiles import KESTREL
+from kube32_sim.kestrel.policies import KESTREL
 from tests.kestrel.reference import run as plain
 from tests.support.seeds import seeds
 
@@ -110,7 +110,7 @@ def judged(monkeypatch):
     """Names of the nodes that preemption judges exactly."""
     names = []
     by_size, among = preemption.Preemption._victims_by_size, preemption.Preemption._victims_among_friends
-    monkeypatch.setattr(choosing, "PATIENCE", 0)
+    monkeypatch.setattr(selection, "PATIENCE", 0)
     monkeypatch.setattr(
         preemption.Preemption,
         "_victims_by_size",
@@ -162,11 +162,11 @@ def test_bounds_that_are_reached_change_nothing(seed, monkeypatch):
     rng = random.Random(seed)
     for module, name, values in (
         (candidates, "CELLS", (20, 60, 2**22)),
-        (choosing, "FEW", (0, 3)),
-        (choosing, "PATIENCE", (0, 10**9)),
-        (choosing, "LAG", (0, 16)),
-        (choosing, "REMEMBERED", (2, 1024)),
-        (choosing, "ENTRIES", (10, 10**6)),
+        (selection, "FEW", (0, 3)),
+        (selection, "PATIENCE", (0, 10**9)),
+        (selection, "LAG", (0, 16)),
+        (selection, "REMEMBERED", (2, 1024)),
+        (selection, "ENTRIES", (10, 10**6)),
     ):
         monkeypatch.setattr(module, name, rng.choice(values))
     monkeypatch.setattr("kube32_sim.kestrel.nodes.KEPT", rng.choice((2, 10, 1024)))
@@ -188,8 +188,8 @@ def test_bounds_that_are_reached_change_nothing(seed, monkeypatch):
 @pytest.mark.parametrize("seed", seeds(range(25)))
 def test_nodes_may_come_at_any_time(seed, monkeypatch):
     rng = random.Random(seed)
-    monkeypatch.setattr(choosing, "FEW", 0)
-    monkeypatch.setattr(choosing, "PATIENCE", 0)
+    monkeypatch.setattr(selection, "FEW", 0)
+    monkeypatch.setattr(selection, "PATIENCE", 0)
     monkeypatch.setattr("kube32_sim.kestrel.columns.FEW", rng.choice((1, 8)))
     names = [f"n{number}" for number in range(60)]
     rng.shuffle(names)
@@ -220,7 +220,7 @@ def test_nodes_may_come_at_any_time(seed, monkeypatch):
 
 
 def test_a_node_more_makes_nothing_anew(monkeypatch):
-    monkeypatch.setattr(choosing, "PATIENCE", 0)
+    monkeypatch.setattr(selection, "PATIENCE", 0)
     cluster = full(40)
     assert cluster.submit("high", spec(10, 1)) is not None
     for kept in (columns.Columns, candidates.Candidates):

@@ -5,7 +5,7 @@ from dataclasses import replace
 from kube32_sim.kestrel import nodes
 from kube32_sim.kestrel.models import Node
 from kube32_sim.kestrel.nodes import NodeTable
-from kube32_sim.kestrel.profiles import KESTREL
+from kube32_sim.kestrel.policies import KESTREL
 
 
 def node(name, free=(5, 5), **labels):

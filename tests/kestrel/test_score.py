@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube32_sim.kestrel.profiles import KESTREL, KUBE32
+from kube32_sim.kestrel.policies import KESTREL, KUBE32
 from kube32_sim.kestrel.score import mean, percent, rank
 
 

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from kube32_sim.kubelet.pod_life import Advanced, PodState, advance, begin
+from kube32_sim.kubelet.pod_lifecycle import Advanced, PodState, advance, begin
 
 T0 = 1_767_225_600.0
 

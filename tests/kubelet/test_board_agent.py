@@ -5,11 +5,11 @@ from typing import Any
 
 import pytest_asyncio
 
+from kube32_sim.apimachinery.util.clock import VirtualClock, parse_time
 from kube32_sim.client import EVENTS, LEASES, NODES, PODS
-from kube32_sim.clock import VirtualClock, parse_time
-from kube32_sim.cluster import Cluster
-from kube32_sim.kubelet.agent import Kubelet
-from kube32_sim.kubelet.boards import profiles
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.kubelet.kubelet import Kubelet
+from kube32_sim.kubelet.node_types import profiles
 from kube32_sim.options import ServeOptions
 
 NODE = "bench-0"

@@ -9,7 +9,7 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.client import PODS
-from kube32_sim.kubelet.agent import STRIDE, Kubelet
+from kube32_sim.kubelet.kubelet import STRIDE, Kubelet
 
 SPEC = {"nodeName": "linux-0", "containers": [{"name": "c", "image": "i"}]}
 

@@ -10,8 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube32_sim.kubelet import addresses
-from kube32_sim.kubelet.boards import KIB, Chip, NodeType, boards
 from kube32_sim.kubelet.node_object import amounts, heartbeat, lease_object, node_object
+from kube32_sim.kubelet.node_types import KIB, Chip, NodeType, boards
 
 NAMES = sorted(boards())
 DATA: dict[str, dict[str, Any]] = tomllib.loads(

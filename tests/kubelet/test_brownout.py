@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.ids import Ids
 from kube32_sim.client import EVENTS, LEASES, NODES, PODS
-from kube32_sim.cluster import Cluster
-from kube32_sim.http_client import HttpClient
-from kube32_sim.ids import Ids
-from kube32_sim.kubelet.agent import BOOT_SECONDS, HeartbeatConfig, Kubelet
-from kube32_sim.kubelet.boards import profiles
+from kube32_sim.client.http import HttpClient
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.kubelet.kubelet import BOOT_SECONDS, HeartbeatConfig, Kubelet
+from kube32_sim.kubelet.node_types import profiles
 from tests.support.waiting import eventually
 
 FAULT = "sim.kube32.io/fault"

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.kubelet.boards import KIB, profiles
-from kube32_sim.kubelet.claims import Rejection, admit, free, pod_requests, usage
+from kube32_sim.kubelet.admission import Rejection, admit, free, pod_requests, usage
+from kube32_sim.kubelet.node_types import KIB, profiles
 
 S3 = profiles()["esp32-s3"]
 C3 = profiles()["esp32-c3"]

@@ -6,10 +6,10 @@ from collections.abc import Callable
 
 import pytest
 
+from kube32_sim.apimachinery.util.clock import VirtualClock, parse_time
+from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.client import LEASES, NODES
-from kube32_sim.clock import VirtualClock, parse_time
-from kube32_sim.cluster import Cluster
-from kube32_sim.local_client import LocalClient
+from kube32_sim.cluster.cluster import Cluster
 
 HOUR = 3600.0
 
@@ -36,7 +36,7 @@ class SetBack(VirtualClock):
 
 @pytest.fixture(params=["pulses", "no pulses"])
 def heartbeats(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kube32_sim.ground.VirtualClock", SetBack)
+    monkeypatch.setattr("kube32_sim.cluster.dependencies.VirtualClock", SetBack)
     if request.param == "no pulses":
         monkeypatch.setattr(LocalClient, "pulse", lambda *_: None)
 

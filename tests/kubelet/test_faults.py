@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS, Resource
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 
 WORKLOADS: list[tuple[Resource, str, dict[str, Any]]] = [
     (DEPLOYMENTS, "Deployment", {"replicas": 2, "selector": {"matchLabels": {"app": "x"}}}),

@@ -8,16 +8,16 @@ from typing import Any
 import pytest
 
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.features.preview.boards import cache_of
+from kube32_sim.features.preview.kestrel import KestrelPlacer
+from kube32_sim.features.preview.kube32 import Kube32Placer
+from kube32_sim.features.preview.placements import ClusterState, WantedPod
 from kube32_sim.kubelet import addresses
-from kube32_sim.kubelet.boards import boards, machines
-from kube32_sim.kubelet.claims import admit, free
+from kube32_sim.kubelet.admission import admit, free
 from kube32_sim.kubelet.node_object import node_object
+from kube32_sim.kubelet.node_types import boards, machines
 from kube32_sim.options import LINUX
-from kube32_sim.preview.boards import cache_of
-from kube32_sim.preview.kestrel import KestrelPlacer
-from kube32_sim.preview.kube32 import Kube32Placer
-from kube32_sim.preview.placements import ClusterState, WantedPod
 
 JsonObject = dict[str, Any]
 MACHINE = machines()[LINUX]

@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.kubelet.behaviour import INPUT_SECONDS
-from kube32_sim.kubelet.claims import Rejection
-from kube32_sim.kubelet.pod_life import (
+from kube32_sim.kubelet.admission import Rejection
+from kube32_sim.kubelet.behavior import INPUT_SECONDS
+from kube32_sim.kubelet.pod_lifecycle import (
     LOST,
     Advanced,
     ContainerState,

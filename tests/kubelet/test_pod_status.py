@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.clock import rfc3339
-from kube32_sim.kubelet.claims import Rejection
-from kube32_sim.kubelet.pod_life import Advanced, PodState, advance, begin, refuse
+from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.kubelet.admission import Rejection
+from kube32_sim.kubelet.pod_lifecycle import Advanced, PodState, advance, begin, refuse
 from kube32_sim.kubelet.pod_status import pod_status, resume, status_patch
 from tests.kubelet.pods import T0, deleted, live, pod
 

@@ -14,14 +14,14 @@ from typing import Any
 import aiohttp
 import pytest
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.clock import rfc3339, rfc3339_micro
+from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS
-from kube32_sim.clock import rfc3339, rfc3339_micro
-from kube32_sim.cluster import Cluster
-from kube32_sim.local_client import LocalClient
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.objects import StoredObject
-from kube32_sim.storage.watching import Selection
+from kube32_sim.storage.watch import Selection
 from tests.support.objects import node, pod, pod_spec
 from tests.support.seeds import seeds
 

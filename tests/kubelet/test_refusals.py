@@ -10,7 +10,7 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, EVENTS, JOBS, NODES, PODS, Resource
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 
 JsonObject = dict[str, Any]
 MakeCluster = Callable[..., Awaitable[Cluster]]

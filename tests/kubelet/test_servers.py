@@ -10,11 +10,11 @@ from typing import Any, cast
 
 import pytest
 
-from kube32_sim.api.errors import ApiError, conflict
+from kube32_sim.apimachinery.errors import ApiError, conflict
+from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.client import LEASES, PODS, UnreachableError, WatchEvent
-from kube32_sim.clock import VirtualClock
-from kube32_sim.http_client import HttpClient
-from kube32_sim.kubelet.servers import LONG_PATIENCE, PATIENCE, FailoverClient
+from kube32_sim.client.failover import LONG_PATIENCE, PATIENCE, FailoverClient
+from kube32_sim.client.http import HttpClient
 
 LEASE = {"metadata": {"name": "board", "resourceVersion": "5"}}
 AWAY = ApiError(503, "ServiceUnavailable", "etcd does not answer")

@@ -6,9 +6,9 @@ from itertools import pairwise
 
 import pytest
 
+from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.client import LEASES, NODES, PODS
-from kube32_sim.clock import parse_time
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 
 FAULT = "sim.kube32.io/fault"
 

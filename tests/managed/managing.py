@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.decode import decode_value
-from kube32_sim.api.managed.entries import decoded
-from kube32_sim.api.managed.fieldset import paths, text
-from kube32_sim.api.managed.manager import FieldManager, Writer
-from kube32_sim.api.resources import ResourceType
+from kube32_sim.apimachinery.managedfields.entries import decoded
+from kube32_sim.apimachinery.managedfields.fieldset import paths, text
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.serializer.decode import decode_value
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apiserver.registry.field_manager import FieldManager, Writer
 
 TABLE = builtin_table()
 FIELDS = FieldManager(TABLE)

@@ -6,8 +6,8 @@ import json
 
 import pytest
 
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.managed.manager import LAST_APPLIED, MOST_ANNOTATIONS, keep_times
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apiserver.registry.field_manager import LAST_APPLIED, MOST_ANNOTATIONS, keep_times
 from tests.managed.managing import T0, T1, T2, applied, bare, changed, config_map, new, owners, row_of, times
 
 
@@ -174,7 +174,7 @@ def hpa(version, **spec):
 
 
 def test_managers_of_two_versions_meet():
-    from kube32_sim.api import conversion
+    from kube32_sim.apis import conversion
 
     old = row_of("HorizontalPodAutoscaler", "autoscaling/v1")
     made = applied("HorizontalPodAutoscaler", None, hpa("v1", minReplicas=2), "one", T0, version="autoscaling/v1")

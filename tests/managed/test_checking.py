@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.api.managed import gotext
-from kube32_sim.api.managed.checking import faults
-from kube32_sim.api.managed.shapes import shape_of, shape_of_definition
+from kube32_sim.apimachinery.managedfields import gotext
+from kube32_sim.apimachinery.managedfields.shapes import shape_of, shape_of_definition
+from kube32_sim.apimachinery.managedfields.validation import faults
 
 POD = shape_of_definition("io.k8s.api.core.v1.PodSpec")
 SERVICE = shape_of_definition("io.k8s.api.core.v1.ServiceSpec")

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.api.managed.fieldset import (
+from kube32_sim.apimachinery.managedfields.fieldset import (
     difference,
     has,
     intersection,

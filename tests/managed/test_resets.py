@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.api.managed.fieldset import paths, text
-from kube32_sim.api.managed.resets import told
+from kube32_sim.apimachinery.managedfields.fieldset import paths, text
+from kube32_sim.apimachinery.managedfields.reset_fields import told
 from tests.managed.managing import TABLE, row_of
 
 META = {"f:annotations": {}, "f:deletionTimestamp": {}, "f:labels": {}, "f:ownerReferences": {}}

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.managed.manager import empty, shape_of_row
-from kube32_sim.api.managed.shapes import FREE, KEYED, LEAF, MAP, SET, custom_shape, shape_of
+from kube32_sim.apimachinery.managedfields.shapes import FREE, KEYED, LEAF, MAP, SET, custom_shape, shape_of
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apiserver.registry.field_manager import empty, shape_of_row
 
 TABLE = builtin_table()
 

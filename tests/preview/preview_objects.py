@@ -2,9 +2,9 @@
 
 import pytest
 
-from kube32_sim.preview.manifests import Manifest
-from kube32_sim.preview.placements import ClusterState, PreviewError
-from kube32_sim.preview.workloads import wanted_pods
+from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.placements import ClusterState, PreviewError
+from kube32_sim.features.preview.workloads import wanted_pods
 
 CONTAINER = {"name": "c", "image": "i"}
 HOSTNAME = "kubernetes.io/hostname"

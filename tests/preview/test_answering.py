@@ -14,12 +14,12 @@ import pytest_asyncio
 from worlds import ONLY_SCHEDULER, World, refusal
 
 from kube32_sim import Cluster, ServeOptions
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS, Resource
-from kube32_sim.preview.placing import make_placer, place_all
-from kube32_sim.preview.printing import document
-from kube32_sim.preview.state import read_cluster
-from kube32_sim.preview.workloads import wanted_pods
+from kube32_sim.features.preview.placers import make_placer, place_all
+from kube32_sim.features.preview.printer import document
+from kube32_sim.features.preview.state import read_cluster
+from kube32_sim.features.preview.workloads import wanted_pods
 from tests.support.rbac import binding, rule
 from tests.support.seeds import seeds
 from tests.support.wire import Answer, connected
@@ -82,7 +82,7 @@ def traces(cluster: Cluster) -> bytes:
 
 async def commanded(cluster: Cluster, pods: list[JsonObject], profile: str, limit: int = 0) -> JsonObject:
     """What the command answers at this state."""
-    from kube32_sim.preview.manifests import manifests_of
+    from kube32_sim.client.manifests import manifests_of
 
     values = [({"apiVersion": "v1", "kind": "Pod", **one}, f"spec.pods[{index}]") for index, one in enumerate(pods)]
     wanted, state = wanted_pods(
@@ -178,14 +178,14 @@ async def test_what_kestrel_remembers_follows_every_change(seed: int) -> None:
 
 
 async def test_what_kestrel_remembers_is_bounded(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    from kube32_sim.preview import answering, remembered
+    from kube32_sim.features.preview import resource, translation_cache
 
     made = []
     monkeypatch.setattr(
-        answering, "TranslationCache", lambda store: made.append(1) or remembered.TranslationCache(store)
+        resource, "TranslationCache", lambda store: made.append(1) or translation_cache.TranslationCache(store)
     )
     for kept, times in ((1, 2), (100, 1)):
-        monkeypatch.setattr(answering, "MOST_KEPT", kept)
+        monkeypatch.setattr(resource, "MOST_KEPT", kept)
         made.clear()
         for _ in range(2):
             tolerating = pod(tolerations=[{"operator": "Exists"}])
@@ -338,9 +338,9 @@ async def test_names_of_any_letters_are_quoted_and_do_no_harm(cluster: Cluster) 
 
 
 async def test_an_answer_is_bounded(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    from kube32_sim.preview import answering
+    from kube32_sim.features.preview import resource
 
-    monkeypatch.setattr(answering, "MOST_VERDICTS", 6)
+    monkeypatch.setattr(resource, "MOST_VERDICTS", 6)
     assert len((await preview(cluster, objects=[deployment(3)]))["placements"]) == 3
     assert "places 3 at most" in (await refused(cluster, objects=[deployment(4)]))["spec.objects[0]"]
 

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kube32_sim import cli
+from kube32_sim.cli import main
+from kube32_sim.features.preview import placers
 from kube32_sim.kestrel.operations import size
-from kube32_sim.preview import placing
 from tests.support.servers import CLONE, command_environment, running_server
 from tests.support.waiting import PATIENCE
 
@@ -45,7 +45,7 @@ REPLAY = [["add_node", "n", {"cpu": 5, "mem": 5, "zone": "z"}], ["submit", "p", 
 
 
 def preview(*arguments: str) -> int:
-    return cli.run(["preview", *arguments])
+    return main.run(["preview", *arguments])
 
 
 @pytest.fixture
@@ -198,7 +198,7 @@ def test_a_difference_is_exit_code_1(capsys: pytest.CaptureFixture[str], monkeyp
     async def differ(*_: object) -> list[str]:
         return ["default/web-0: previewed on n1, went to <none>"]
 
-    monkeypatch.setattr("kube32_sim.commands.verify.differences", differ)
+    monkeypatch.setattr("kube32_sim.cli.commands.verify.differences", differ)
     assert preview("-f", "app.yaml", "--nodes", "nodes.yaml", "--verify") == 1
     err = capsys.readouterr().err
     assert "differs: default/web-0: previewed on n1, went to <none>\n" in err
@@ -217,7 +217,7 @@ def test_files_that_are_not_there(files: Path, capsys: pytest.CaptureFixture[str
 def test_too_many_verdicts_are_refused_before_they_are_made(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(placing, "MOST_VERDICTS", 2)
+    monkeypatch.setattr(placers, "MOST_VERDICTS", 2)
     assert preview("-f", "app.yaml", "--nodes", "nodes.yaml", "-o", "json") == 1
     assert "-o json tells what each node says of each pod, too much for 3 pods on 1 nodes" in capsys.readouterr().err
     assert preview("-f", "app.yaml", "--nodes", "nodes.yaml") == 0
@@ -236,7 +236,7 @@ def test_the_best_nodes_alone(files: Path, capsys: pytest.CaptureFixture[str], m
     assert capsys.readouterr().out.count("  and 1 more node\n") == 3
     assert preview(*arguments, "-o", "yaml") == 0
     assert "*id" not in capsys.readouterr().out
-    monkeypatch.setattr(placing, "MOST_VERDICTS", 3)
+    monkeypatch.setattr(placers, "MOST_VERDICTS", 3)
     assert preview(*arguments, "-o", "wide", "--limit", "1") == 0
     assert preview(*arguments, "-o", "wide") == 1
     assert "use -o table, or --limit" in capsys.readouterr().err
@@ -325,7 +325,7 @@ def test_a_reader_that_goes_away_is_no_traceback(files: Path) -> None:
 
 def test_a_preview_imports_nothing_heavy() -> None:
     code = (
-        "import sys, kube32_sim.kestrel, kube32_sim.commands.preview\n"
+        "import sys, kube32_sim.kestrel, kube32_sim.cli.commands.preview\n"
         "heavy = {'numpy', 'aiohttp', 'asyncio', 'yaml', 'rich'} & set(sys.modules)\n"
         "sys.exit(', '.join(heavy) or None)"
     )

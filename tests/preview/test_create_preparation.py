@@ -7,13 +7,13 @@ from typing import Any
 import pytest
 
 from kube32_sim import Cluster
+from kube32_sim.cli.commands.verify import differences
 from kube32_sim.client import PODS, Resource
-from kube32_sim.commands.verify import differences
-from kube32_sim.preview.manifests import read_manifests
-from kube32_sim.preview.placements import ClusterState, PreviewError
-from kube32_sim.preview.placing import make_placer, place_all
-from kube32_sim.preview.state import read_cluster
-from kube32_sim.preview.workloads import wanted_pods
+from kube32_sim.client.manifests import read_manifests
+from kube32_sim.features.preview.placements import ClusterState, PreviewError
+from kube32_sim.features.preview.placers import make_placer, place_all
+from kube32_sim.features.preview.state import read_cluster
+from kube32_sim.features.preview.workloads import wanted_pods
 from tests.snapshot.loads import load_files
 
 TERM = {"topologyKey": "zone", "labelSelector": {"matchLabels": {"app": "web"}}, "matchLabelKeys": ["version"]}

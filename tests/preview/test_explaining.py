@@ -6,11 +6,11 @@ from collections import Counter
 
 import pytest
 
-from kube32_sim.api import quantity
-from kube32_sim.preview.changes import KINDS
-from kube32_sim.preview.explaining import applied, explanation, runs
-from kube32_sim.preview.placements import ClusterState, PreviewError, WantedPod
-from kube32_sim.preview.placing import make_placer
+from kube32_sim.apimachinery import quantity
+from kube32_sim.features.preview.explain import applied, explanation, runs
+from kube32_sim.features.preview.placements import ClusterState, PreviewError, WantedPod
+from kube32_sim.features.preview.placers import make_placer
+from kube32_sim.features.preview.pod_changes import KINDS
 from tests.preview.random_states import Draw
 
 PROFILES = ("kube32", "kestrel")

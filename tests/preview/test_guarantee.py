@@ -10,13 +10,13 @@ import pytest
 from worlds import ONLY_SCHEDULER, World, refusal
 
 from kube32_sim import Cluster, ServeOptions
+from kube32_sim.cli.commands.verify import differences
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS
-from kube32_sim.commands.verify import differences
-from kube32_sim.preview.kube32 import Kube32Placer
-from kube32_sim.preview.manifests import Manifest
-from kube32_sim.preview.placements import Placement
-from kube32_sim.preview.state import read_cluster
-from kube32_sim.preview.workloads import wanted_pods
+from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.kube32 import Kube32Placer
+from kube32_sim.features.preview.placements import Placement
+from kube32_sim.features.preview.state import read_cluster
+from kube32_sim.features.preview.workloads import wanted_pods
 from tests.support.seeds import seeds
 
 JsonObject = dict[str, Any]

@@ -5,11 +5,11 @@ from dataclasses import replace
 
 import pytest
 
+from kube32_sim.features.preview.kestrel import KestrelPlacer
+from kube32_sim.features.preview.placements import ClusterState, NodeResult, PreviewError, Victim, WantedPod
 from kube32_sim.kestrel import run
 from kube32_sim.kestrel.cluster import Cluster
 from kube32_sim.kestrel.specs import InvalidSpecError, parse_node, parse_pod
-from kube32_sim.preview.kestrel import KestrelPlacer
-from kube32_sim.preview.placements import ClusterState, NodeResult, PreviewError, Victim, WantedPod
 from tests.kestrel.sequences import sequence
 from tests.kestrel.shorthand import node, pod, term
 from tests.preview.translated import (

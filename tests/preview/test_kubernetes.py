@@ -2,11 +2,11 @@
 
 import pytest
 
+from kube32_sim.features.preview.kestrel import KestrelPlacer
+from kube32_sim.features.preview.placements import ClusterState, PreviewError, WantedPod
 from kube32_sim.kestrel.models import NODE, ZONE, Taint, Term, Toleration
-from kube32_sim.preview.kestrel import KestrelPlacer
-from kube32_sim.preview.placements import ClusterState, PreviewError, WantedPod
-from kube32_sim.translation.kubernetes import kestrel_node, translation
-from kube32_sim.translation.terms import NAMESPACE
+from kube32_sim.scheduler.translation.affinity import NAMESPACE
+from kube32_sim.scheduler.translation.kubernetes import kestrel_node, translation
 from tests.preview.translated import (
     REQUIRED,
     TOPOLOGY_KEYS,

@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 
 from kube32_sim import Cluster
+from kube32_sim.cli.commands.verify import differences
 from kube32_sim.client import NODES, PODS, Resource
-from kube32_sim.commands.verify import differences
-from kube32_sim.preview.kestrel import KestrelPlacer
-from kube32_sim.preview.placements import ClusterState, Placement, WantedPod
-from kube32_sim.preview.placing import place_all
+from kube32_sim.features.preview.kestrel import KestrelPlacer
+from kube32_sim.features.preview.placements import ClusterState, Placement, WantedPod
+from kube32_sim.features.preview.placers import place_all
 from tests.kestrel.sequences import FLAVOURS, Writer
 from tests.preview.translated import node_object, pod_object
 from tests.support.seeds import seeds

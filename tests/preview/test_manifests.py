@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from kube32_sim.preview.manifests import ManifestError, read_manifests
+from kube32_sim.client.manifests import ManifestError, read_manifests
 
 POD = "apiVersion: v1\nkind: Pod\nmetadata:\n  name: {}\n"
 

@@ -5,14 +5,15 @@ from typing import Any
 
 import pytest
 import yaml
-from kube32_controllers.kestrel_cache import KestrelCache
-from kube32_controllers.scheduler_cache import SchedulerCache
 
-from kube32_sim import Cluster, cli
-from kube32_sim.api.node_state import reports_free
+from kube32_sim import Cluster
+from kube32_sim.apis.core.node_state import reports_free
+from kube32_sim.cli import main
+from kube32_sim.cli.top.cache import ClusterCache
 from kube32_sim.client import NODES, PODS, Resource
-from kube32_sim.kubelet.resuming import running_nodes
-from kube32_sim.top.picture import ClusterCache
+from kube32_sim.kubelet.resume import running_nodes
+from kube32_sim.scheduler.cache import SchedulerCache
+from kube32_sim.scheduler.kestrel_cache import KestrelCache
 from tests.snapshot.loads import load_files
 
 PREVIEWS = Resource("sim.kube32.io", "v1alpha1", "schedulingpreviews")
@@ -87,7 +88,7 @@ def test_preview_of_a_file_subtracts_running_pods(
 ) -> None:
     nodes = write(tmp_path / "nodes.yaml", make_node(), RESIDENT, make_node("other"), make_pod("peer", "10Gi", "other"))
     manifest = write(tmp_path / "pod.yaml", make_pod(name, memory))
-    assert cli.run(["preview", "-f", manifest, "--nodes", nodes, "--profile", profile, *options]) == 0
+    assert main.run(["preview", "-f", manifest, "--nodes", nodes, "--profile", profile, *options]) == 0
     assert expected in capsys.readouterr().out
 
 
@@ -167,5 +168,5 @@ def test_preview_counts_sidecars_pod_level_resources_and_overhead(
     resident["spec"] |= spec
     nodes = write(tmp_path / "nodes.yaml", make_node(), resident)
     manifest = write(tmp_path / "pod.yaml", make_pod("new", "1Gi"))
-    assert cli.run(["preview", "-f", manifest, "--nodes", nodes, "--how-many"]) == 0
+    assert main.run(["preview", "-f", manifest, "--nodes", nodes, "--how-many"]) == 0
     assert f"pod/new    {15 - used_gib}\n" in capsys.readouterr().out

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 import yaml
 
-from kube32_sim.preview.placements import NodeResult, Placement, Victim, WantedPod
-from kube32_sim.preview.printing import OUTPUTS, render
+from kube32_sim.features.preview.placements import NodeResult, Placement, Victim, WantedPod
+from kube32_sim.features.preview.printer import OUTPUTS, render
 
 SCORED = ("memory", "esp32.io/gpio")
 TAINT = NodeResult("s3", "node(s) had untolerated taint(s)", detail="board=s3:NoSchedule")

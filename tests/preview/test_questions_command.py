@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from kube32_sim import cli
+from kube32_sim.cli import main
 from tests.support.servers import running_server
 
 JsonObject = dict[str, Any]
@@ -62,7 +62,7 @@ def write(path: Path, *objects: JsonObject) -> None:
 
 
 def preview(*arguments: str) -> int:
-    return cli.run(["preview", *arguments, "--nodes", "nodes.yaml"])
+    return main.run(["preview", *arguments, "--nodes", "nodes.yaml"])
 
 
 def answered(capsys: pytest.CaptureFixture[str], *arguments: str) -> JsonObject:
@@ -186,10 +186,10 @@ def test_on_a_running_simulator(tmp_path: Path, capsys: pytest.CaptureFixture[st
         http = server.http()
         http.post("/api/v1/namespaces/default/pods", pod("big", "300Ki"))
         where = ("--kubeconfig", str(server.kubeconfig))
-        assert cli.run(["preview", "--explain", "pod/big", *where]) == 0
+        assert main.run(["preview", "--explain", "pod/big", *where]) == 0
         change = capsys.readouterr().out.splitlines()[3]
         assert change.split()[:5] == ["76Ki", "less", "memory", "300Ki", "224Ki"]
-        assert cli.run(["preview", "-f", str(tmp_path / "web.yaml"), "--how-many", "--survive", "node", *where]) == 0
+        assert main.run(["preview", "-f", str(tmp_path / "web.yaml"), "--how-many", "--survive", "node", *where]) == 0
         lines = [line.split() for line in capsys.readouterr().out.splitlines()]
         assert lines[:2] == [["TEMPLATE", "MORE", "SURVIVE"], ["Deployment/web", "4", "2"]]
         http.close()
@@ -314,6 +314,6 @@ def test_a_wanted_daemonset_goes_with_its_nodes(profile: str, files: Path, capsy
 )
 def test_options_that_do_not_go_together(arguments: str, message: str, capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit) as stop:
-        cli.run(["preview", *arguments.split()])
+        main.run(["preview", *arguments.split()])
     assert stop.value.code == 2
     assert message in capsys.readouterr().err

@@ -8,9 +8,9 @@ import yaml
 
 from kube32_sim import Cluster, ServeOptions
 from kube32_sim.client import NODES, PODS
-from kube32_sim.http_client import HttpClient
-from kube32_sim.preview.placements import PreviewError
-from kube32_sim.preview.state import read_cluster, read_file
+from kube32_sim.client.http import HttpClient
+from kube32_sim.features.preview.placements import PreviewError
+from kube32_sim.features.preview.state import read_cluster, read_file
 from tests.support import objects
 
 JsonObject = dict[str, Any]

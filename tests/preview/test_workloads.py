@@ -22,8 +22,8 @@ from preview_objects import (
 )
 
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS, Resource
-from kube32_sim.preview.manifests import Manifest
-from kube32_sim.preview.workloads import wanted_pods
+from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.preview.workloads import wanted_pods
 
 LIMIT_RANGES = Resource("", "v1", "limitranges")
 PRIORITY_CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")

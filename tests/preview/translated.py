@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.preview.kestrel import KestrelPlacer
-from kube32_sim.preview.placements import ClusterState, Placement, PreviewError, WantedPod
+from kube32_sim.features.preview.kestrel import KestrelPlacer
+from kube32_sim.features.preview.placements import ClusterState, Placement, PreviewError, WantedPod
 
 JsonObject = dict[str, Any]
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from kube32_sim import Cluster, ServeOptions
 from kube32_sim.client import NODES, PODS, Resource
-from kube32_sim.preview.manifests import Manifest
+from kube32_sim.client.manifests import Manifest
 
 JsonObject = dict[str, Any]
 LIMIT_RANGES = Resource("", "v1", "limitranges")

@@ -12,8 +12,8 @@ from typing import Any
 from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 
-from kube32_sim.api import schema
-from kube32_sim.api.patch.strategic import fields
+from kube32_sim.apimachinery import schema
+from kube32_sim.apimachinery.patch.strategic import fields
 
 JsonObject = dict[str, Any]
 

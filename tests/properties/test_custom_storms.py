@@ -13,9 +13,9 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import NAMESPACES, Resource
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.storage.objects import Event
 from tests.support.definitions import ANYTHING, CRDS, GROUP, custom, definition, object_schema, served, version
 from tests.support.rbac import rule

@@ -10,8 +10,8 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.patch import apply_json_patch
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.patch import apply_json_patch
 from tests.properties.making import documents, names, trying, values
 
 JsonObject = dict[str, Any]

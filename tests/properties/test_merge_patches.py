@@ -7,7 +7,7 @@ from typing import Any
 
 from hypothesis import assume, given
 
-from kube32_sim.api.patch import apply_merge_patch
+from kube32_sim.apimachinery.patch import apply_merge_patch
 from tests.properties.making import documents, patches, trying
 
 JsonObject = dict[str, Any]

@@ -7,9 +7,9 @@ from typing import Any
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kube32_sim.api.authorization import Attributes
-from kube32_sim.api.rbac.policy import RbacAuthorizer
-from kube32_sim.api.users import User
+from kube32_sim.apimachinery.authorization import Attributes
+from kube32_sim.apimachinery.users import User
+from kube32_sim.apis.rbac.authorizer import RbacAuthorizer
 from tests.support.rbac import PlainPolicy, binding
 
 JsonObject = dict[str, Any]

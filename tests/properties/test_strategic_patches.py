@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.api.patch import apply_merge_patch, apply_strategic
-from kube32_sim.api.patch.strategic import Meta, fields
+from kube32_sim.apimachinery.patch import apply_merge_patch, apply_strategic
+from kube32_sim.apimachinery.patch.strategic import Meta, fields
 from tests.properties.making import objects, trying
 from tests.properties.test_merge_patches import difference
 

@@ -8,10 +8,10 @@ from typing import Any
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from kube32_sim.api.structural import StructuralSchema
-from kube32_sim.api.structural.checking import Checker
-from kube32_sim.api.structural.explaining import explain
-from kube32_sim.api.structural.values import copied, same
+from kube32_sim.apis.apiextensions.structural import StructuralSchema
+from kube32_sim.apis.apiextensions.structural.fast_validation import Checker
+from kube32_sim.apis.apiextensions.structural.validation import explain
+from kube32_sim.apis.apiextensions.structural.values import copied, same
 from tests.properties.making import trying
 
 JsonObject = dict[str, Any]

@@ -10,10 +10,10 @@ from typing import Any, NamedTuple
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import NODES, Client, Resource, WatchEvent
-from kube32_sim.cluster import Cluster
-from kube32_sim.http_client import HttpClient
+from kube32_sim.client.http import HttpClient
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.properties.making import trying
 from tests.support.objects import MAPS

@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.policies import validating
-from kube32_sim.api.resources import ResourceType
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apiserver.admission.policy import validating
+from kube32_sim.apiserver.registry import policies
 from kube32_sim.client import Resource
-from kube32_sim.cluster import Cluster
-from kube32_sim.registry import policies
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import MAPS, config_map
 from tests.support.policies import binding, policy
 

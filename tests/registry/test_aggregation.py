@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.client import Resource
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.rbac import rule
 

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import NAMESPACES, Resource
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.definitions import CRDS, custom, definition, object_schema, served, version
 from tests.support.objects import MAPS, config_map
 

@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.options import DeleteOptions
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.options import DeleteOptions
+from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES, PODS, Client
-from kube32_sim.cluster import Cluster
-from kube32_sim.registry.asked import WriteRequest
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import MAPS, config_map, node, pod
 
 JsonObject = dict[str, Any]

@@ -8,11 +8,11 @@ from collections.abc import AsyncIterator, Sequence
 import pytest
 import pytest_asyncio
 
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.users import User
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.users import User
+from kube32_sim.apiserver.registry.binding import SCHEDULER
 from kube32_sim.client import NODES, PODS, Resource
-from kube32_sim.cluster import Cluster
-from kube32_sim.registry.binding import SCHEDULER
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.etcd import Etcd, fresh_prefix
 from tests.support.waiting import eventually
 

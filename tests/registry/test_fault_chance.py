@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kube32_sim.api.fault_scenarios import Request, read
-from kube32_sim.clock import VirtualClock
-from kube32_sim.registry.fault_scenarios import MOST_TOLD, ActiveScenario
+from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.features.faults.resource import MOST_TOLD, ActiveScenario
+from kube32_sim.features.faults.scenario import Request, read
 from tests.support.faults import rule
 
 JsonObject = dict[str, Any]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.client import NAMESPACES, Resource
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import MAPS, config_map
 
 POLICIES = Resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicies")

@@ -6,10 +6,10 @@ import random
 
 import pytest
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.selectors import parse_labels
-from kube32_sim.clock import VirtualClock
-from kube32_sim.registry.reading import list_page, select
+from kube32_sim.apimachinery.selectors import parse_labels
+from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apiserver.registry.lists import list_page, select
 from kube32_sim.storage.memory import MemoryStore
 
 MAPS = ("", "configmaps")

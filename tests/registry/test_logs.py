@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.options import LogOptions
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.options import LogOptions
+from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apiserver.registry import logs
+from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES, PODS
-from kube32_sim.clock import VirtualClock
-from kube32_sim.cluster import Cluster
-from kube32_sim.registry import logs
-from kube32_sim.registry.asked import WriteRequest
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import node, pod
 
 JsonObject = dict[str, Any]

@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import PODS, SERVICES, Resource
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from kube32_sim.registry.asked import WriteRequest
 
 JsonObject = dict[str, Any]
 QUOTAS = Resource("", "v1", "resourcequotas")

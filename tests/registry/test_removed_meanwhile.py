@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.clock import VirtualClock
-from kube32_sim.registry.lookup import removed
+from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apiserver.registry.lookup import removed
 from kube32_sim.storage.memory import MemoryStore
 
 MAPS = ("", "configmaps")

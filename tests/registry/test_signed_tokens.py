@@ -10,9 +10,9 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import padding, rsa
 from cryptography.hazmat.primitives.hashes import SHA256
 
-from kube32_sim.api import account_tokens
-from kube32_sim.api.users import User
-from kube32_sim.registry.tokens import LEEWAY, Tokens
+from kube32_sim.apimachinery.users import User
+from kube32_sim.apis.core import service_account_tokens
+from kube32_sim.apiserver.registry.tokens import LEEWAY, Tokens
 
 JsonObject = dict[str, Any]
 ACCOUNT = {"metadata": {"name": "sa", "namespace": "ns", "uid": "u1"}}
@@ -24,7 +24,7 @@ def claims(**details: JsonObject) -> JsonObject:
     return {
         "aud": ["https://kubernetes.default.svc"],
         "exp": NOW + 100,
-        "iss": account_tokens.ISSUER,
+        "iss": service_account_tokens.ISSUER,
         "jti": "j",
         "sub": "system:serviceaccount:ns:sa",
         "kubernetes.io": whose,
@@ -55,15 +55,15 @@ def decoded(part: str) -> bytes:
 
 
 def test_who_has_the_key_set_can_verify_a_token() -> None:
-    token = account_tokens.signed(claims())
+    token = service_account_tokens.signed(claims())
     head, body, signature = token.split(".")
-    (key,) = account_tokens.key_set()["keys"]
+    (key,) = service_account_tokens.key_set()["keys"]
     assert orjson.loads(decoded(head)) == {"alg": "RS256", "kid": key["kid"]}
     assert (key["kty"], key["alg"], key["use"]) == ("RSA", "RS256", "sig")
     modulus, exponent = (int.from_bytes(decoded(key[name]), "big") for name in ("n", "e"))
     public = rsa.RSAPublicNumbers(exponent, modulus).public_key()
     public.verify(decoded(signature), f"{head}.{body}".encode(), padding.PKCS1v15(), SHA256())
-    assert account_tokens.claims_of(token) == claims()
+    assert service_account_tokens.claims_of(token) == claims()
 
 
 def forged(head: JsonObject, body: JsonObject, signature: str = "") -> str:
@@ -74,16 +74,16 @@ def forged(head: JsonObject, body: JsonObject, signature: str = "") -> str:
 @pytest.mark.parametrize("payload", [claims(), {**claims(), "exp": 1, "nbf": NOW * 2, "iat": NOW * 2, "aud": ["é"]}])
 def test_token_format_is_stable_and_verification_ignores_real_time(payload: JsonObject) -> None:
     """Tokens outlive upgrades, so build one without PyJWT, as earlier releases did."""
-    key = account_tokens.OF_THIS_PROCESS
+    key = service_account_tokens.OF_THIS_PROCESS
     header = {"alg": "RS256", "kid": key.id}
     signature = key.private.sign(forged(header, payload).removesuffix(".").encode(), padding.PKCS1v15(), SHA256())
     token = forged(header, payload, base64.urlsafe_b64encode(signature).rstrip(b"=").decode())
-    assert account_tokens.claims_of(token) == payload
-    assert account_tokens.signed(payload) == token
+    assert service_account_tokens.claims_of(token) == payload
+    assert service_account_tokens.signed(payload) == token
 
 
 def test_what_nobody_here_has_signed_is_nobody_s() -> None:
-    good = account_tokens.signed(claims())
+    good = service_account_tokens.signed(claims())
     head, _, signature = good.split(".")
     key = orjson.loads(decoded(head))["kid"]
     for token in (
@@ -109,7 +109,7 @@ def test_what_nobody_here_has_signed_is_nobody_s() -> None:
 @pytest.mark.parametrize("token", ["", "x", "a.b.c", "..", "é.ü.ß", "e30.e30.e30", "W10.W10.W10", "a.b", "\udc80.a.b"])
 def test_what_is_no_token_of_ours_is_unknown(token: str) -> None:
     assert tokens().known(token) is None
-    assert account_tokens.claims_of(token) is None
+    assert service_account_tokens.claims_of(token) is None
 
 
 def test_static_tokens_are_for_the_api_server() -> None:
@@ -140,7 +140,7 @@ GONE = {"metadata": {**POD["metadata"], "deletionTimestamp": "2027-01-15T07:58:0
 def test_what_a_token_is_bound_to_has_to_be_there(
     details: JsonObject, objects: dict[str, JsonObject], good: bool
 ) -> None:
-    known = tokens(**objects).known(account_tokens.signed(claims(**details)))
+    known = tokens(**objects).known(service_account_tokens.signed(claims(**details)))
     assert known is not None
     assert (known.user is not None) is good
     if not good:
@@ -148,7 +148,7 @@ def test_what_a_token_is_bound_to_has_to_be_there(
 
 
 def test_what_is_being_deleted_keeps_its_tokens_for_a_moment() -> None:
-    token = account_tokens.signed({**claims(pod={"name": "p", "uid": "p1"}), "exp": NOW * 2})
+    token = service_account_tokens.signed({**claims(pod={"name": "p", "uid": "p1"}), "exp": NOW * 2})
     began = NOW - 120
     for now, good in ((began + LEEWAY, True), (began + LEEWAY + 1, False)):
         known = tokens(now, pods__ns__p=GONE).known(token)
@@ -158,7 +158,7 @@ def test_what_is_being_deleted_keeps_its_tokens_for_a_moment() -> None:
 
 def test_a_user_s_extra_tells_the_pod_and_its_node() -> None:
     details = {"pod": {"name": "p", "uid": "p1"}, "node": {"name": "n", "uid": "n1"}}
-    assert account_tokens.account_user(claims(**details)).extra == {
+    assert service_account_tokens.account_user(claims(**details)).extra == {
         "authentication.kubernetes.io/credential-id": ["JTI=j"],
         "authentication.kubernetes.io/pod-name": ["p"],
         "authentication.kubernetes.io/pod-uid": ["p1"],
@@ -168,7 +168,7 @@ def test_a_user_s_extra_tells_the_pod_and_its_node() -> None:
 
 
 def test_why_a_token_is_nobody_s() -> None:
-    expired = tokens(NOW + 100).known(account_tokens.signed(claims()))
+    expired = tokens(NOW + 100).known(service_account_tokens.signed(claims()))
     assert expired is not None
     assert expired.failure == "service account token has expired"
     for account, failure in (
@@ -176,6 +176,6 @@ def test_why_a_token_is_nobody_s() -> None:
         ({"metadata": {**ACCOUNT["metadata"], "uid": "u2"}}, "service account UID (u2) does not match claim (u1)"),
         ({"metadata": {**ACCOUNT["metadata"], **GONE["metadata"]}}, "service account ns/sa has been deleted"),
     ):
-        known = tokens(serviceaccounts__ns__sa=account).known(account_tokens.signed(claims()))  # type: ignore[arg-type]
+        known = tokens(serviceaccounts__ns__sa=account).known(service_account_tokens.signed(claims()))  # type: ignore[arg-type]
         assert known is not None
         assert known.failure == failure

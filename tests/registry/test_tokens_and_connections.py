@@ -7,15 +7,15 @@ from typing import Any
 import orjson
 import pytest
 
-from kube32_sim.api.account_tokens import claims_of
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.users import User
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.users import User
+from kube32_sim.apis.core.service_account_tokens import claims_of
+from kube32_sim.apiserver.endpoints import reviews
+from kube32_sim.apiserver.registry import connections, subresources
+from kube32_sim.apiserver.registry.interfaces import WriteRequest
+from kube32_sim.apiserver.registry.tokens import Tokens
 from kube32_sim.client import NODES, PODS, SERVICES, Resource
-from kube32_sim.cluster import Cluster
-from kube32_sim.registry import connections, subresources
-from kube32_sim.registry.asked import WriteRequest
-from kube32_sim.registry.tokens import Tokens
-from kube32_sim.server import virtual
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import node, pod
 
 JsonObject = dict[str, Any]
@@ -183,12 +183,12 @@ async def test_the_old_collection_binds_the_pod_that_the_binding_names(cluster: 
     user, tokens = User("system:admin"), Tokens(None, cluster.clock.now, cluster.registry.lookup)
     body = {"metadata": {"name": "p"}, "target": {"kind": "Node", "name": "n1"}}
     posted = asked(cluster, "bindings", "", "")
-    assert (await virtual.answer(cluster.registry, posted, orjson.loads(orjson.dumps(body)), user, tokens))[
+    assert (await reviews.answer(cluster.registry, posted, orjson.loads(orjson.dumps(body)), user, tokens))[
         "code"
     ] == 201
     assert (await cluster.client.get(PODS, "default", "p"))["spec"]["nodeName"] == "n1"
     with pytest.raises(ApiError, match="already assigned"):
-        await virtual.answer(cluster.registry, posted, body, user, tokens)
+        await reviews.answer(cluster.registry, posted, body, user, tokens)
 
 
 async def test_a_local_review_is_of_the_namespace_of_its_path(cluster: Cluster) -> None:
@@ -196,11 +196,11 @@ async def test_a_local_review_is_of_the_namespace_of_its_path(cluster: Cluster) 
     assert row is not None
     tokens = Tokens(None, cluster.clock.now, cluster.registry.lookup)
     spec = {"user": "u", "resourceAttributes": {"verb": "get", "resource": "pods", "namespace": "default"}}
-    answer = await virtual.answer(
+    answer = await reviews.answer(
         cluster.registry, WriteRequest(row, "default"), {"spec": spec}, User("system:admin"), tokens
     )
     assert answer["metadata"] == {"namespace": "default"}
     assert not answer["status"]["allowed"]
     body = {"metadata": {"namespace": "other"}, "spec": spec}
     with pytest.raises(ApiError, match="does not match the namespace sent on the request"):
-        await virtual.answer(cluster.registry, WriteRequest(row, "default"), body, User("system:admin"), tokens)
+        await reviews.answer(cluster.registry, WriteRequest(row, "default"), body, User("system:admin"), tokens)

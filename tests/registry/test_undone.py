@@ -12,10 +12,10 @@ from typing import Any
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.api.jsontypes import JsonObject
-from kube32_sim.api.steering import FAULT
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client import DEPLOYMENTS, EXPLANATIONS, NODES, PODS, SERVICES, Resource
-from kube32_sim.leading import LocalKubelets
+from kube32_sim.cluster.leadership import LocalKubelets
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.scenario import template, workload

@@ -9,14 +9,14 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api import admission
-from kube32_sim.api.errors import MOST_FAILURE_TEXT, ApiError
-from kube32_sim.api.options import DeleteOptions
+from kube32_sim.apimachinery.errors import MOST_FAILURE_TEXT, ApiError
+from kube32_sim.apimachinery.options import DeleteOptions
+from kube32_sim.apiserver.admission import plugins
+from kube32_sim.apiserver.registry import steps as steps_module
+from kube32_sim.apiserver.registry import subresources
+from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES, Resource
-from kube32_sim.cluster import Cluster
-from kube32_sim.registry import steps as steps_module
-from kube32_sim.registry import subresources
-from kube32_sim.registry.asked import WriteRequest
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import BUDGETS, MAPS, config_map, node, pod, service
 
 JsonObject = dict[str, Any]
@@ -53,7 +53,7 @@ async def test_the_order_of_a_write(cluster: Cluster, monkeypatch: pytest.Monkey
     for name in ("default", "prepare_create", "validate", "warnings", "prepare_update", "validate_update"):
         monkeypatch.setattr(strategy, name, told(name, getattr(strategy, name)))
     for name in ("mutate", "validate"):
-        monkeypatch.setattr(admission, name, told(f"admission.{name}", getattr(admission, name)))
+        monkeypatch.setattr(plugins, name, told(f"admission.{name}", getattr(plugins, name)))
     for name in ("validate_metadata", "validate_metadata_update"):
         monkeypatch.setattr(steps_module, name, told(name, getattr(steps_module, name)))
     hooks = cluster.registry._hooks

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.recording.audit import Entry, InvalidAuditEntryError, from_json, to_json
+from kube32_sim.features.replay.audit import Entry, InvalidAuditEntryError, from_json, to_json
 
 REAL = {
     "kind": "Event",

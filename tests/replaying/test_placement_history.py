@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.recording.history import BOUND, EVICTED, GONE, WAITS, Placements, Step, compare, from_json
+from kube32_sim.features.replay.history import BOUND, EVICTED, GONE, WAITS, Placements, Step, compare, from_json
 
 
 class Kept(Placements):

@@ -11,17 +11,16 @@ from typing import Any
 import orjson
 import pytest
 
-from kube32_sim import cli
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.cli import main
 from kube32_sim.client import NODES, PODS, Resource
-from kube32_sim.cluster import Cluster
-from kube32_sim.http_client import HttpClient
-from kube32_sim.recording import tape
-from kube32_sim.recording.history import BOUND, EVICTED, compare
-from kube32_sim.replaying import files
-from kube32_sim.replaying.playing import ReplayResult, options_of, play
-from kube32_sim.replaying.taking import RecordingClient
-from kube32_sim.snapshot.files import content
+from kube32_sim.client.http import HttpClient
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.features.replay import buffer, files
+from kube32_sim.features.replay.client import RecordingClient
+from kube32_sim.features.replay.history import BOUND, EVICTED, compare
+from kube32_sim.features.replay.player import ReplayResult, options_of, play
+from kube32_sim.features.snapshot.files import content
 from tests.support.objects import config_map, pod, pod_spec
 
 MAPS = Resource("", "v1", "configmaps")
@@ -242,7 +241,7 @@ async def test_who_does_not_ask_records_no_more(
     virtual_cluster: Cluster, client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await ask(client, "one")
-    monkeypatch.setattr(tape, "PATIENCE", -1.0)
+    monkeypatch.setattr(buffer, "PATIENCE", -1.0)
     await ask(client, "two", end=True)
     assert not virtual_cluster._tape.on
     with pytest.raises(ApiError, match="nobody records under this name") as caught:
@@ -252,7 +251,7 @@ async def test_who_does_not_ask_records_no_more(
 
 async def test_who_is_too_far_behind_is_told_what_was_lost(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     await ask(client, "one")
-    monkeypatch.setattr(tape, "MOST_BYTES", 3000)
+    monkeypatch.setattr(buffer, "MOST_BYTES", 3000)
     for number in range(20):
         await client.create(MAPS, "default", config_map(f"map-{number}"))
     status = await ask(client, "one")
@@ -267,7 +266,7 @@ async def test_a_recording_without_a_name_is_refused(client: Client) -> None:
 
 
 async def test_there_are_only_so_many_recordings(client: Client) -> None:
-    for number in range(tape.MOST_RECORDINGS):
+    for number in range(buffer.MOST_RECORDINGS):
         await ask(client, f"recording-{number}")
     with pytest.raises(ApiError, match="end one of them") as caught:
         await ask(client, "one-more")
@@ -314,7 +313,7 @@ def write(path: Path, *lines: object) -> str:
 def test_what_cannot_be_read_is_told_by_its_line(
     lines: Sequence[object], why: str, path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert cli.run(["replay", write(path, *lines)]) == 1
+    assert main.run(["replay", write(path, *lines)]) == 1
     told = capsys.readouterr().err
     assert why in told
     assert "Traceback" not in told
@@ -334,7 +333,7 @@ def test_wrong_options_are_named(arguments: str, why: str, path: Path, capsys: p
     own = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Recording", "spec": recording}
     file = write(path, own, {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "a"}})
     with pytest.raises(SystemExit) as caught:
-        cli.run(["replay", file, *arguments.split()])
+        main.run(["replay", file, *arguments.split()])
     assert caught.value.code == 2
     assert why in capsys.readouterr().err
 
@@ -346,7 +345,7 @@ Replay = Callable[..., tuple[int, str]]
 def replay(capsys: pytest.CaptureFixture[str]) -> Replay:
     def run(*arguments: str) -> tuple[int, str]:
         capsys.readouterr()
-        code = cli.run(["replay", *arguments])
+        code = main.run(["replay", *arguments])
         return code, capsys.readouterr().out
 
     return run

@@ -11,10 +11,10 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.client import PODS, Resource
-from kube32_sim.cluster import Cluster
-from kube32_sim.http_client import HttpClient
-from kube32_sim.recording import tape
-from kube32_sim.replaying.taking import RecordingClient
+from kube32_sim.client.http import HttpClient
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.features.replay import buffer
+from kube32_sim.features.replay.client import RecordingClient
 from tests.support.faults import SCENARIO, rule, scenario
 from tests.support.objects import config_map, pod
 from tests.support.waiting import eventually
@@ -152,7 +152,7 @@ async def test_a_dry_run_begins_and_ends_nothing(cluster: Cluster, wire: Wire) -
 
 
 async def test_an_answer_has_no_more_bytes_than_are_good_for_it(wire: Wire, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(tape, "PAGE_BYTES", 1500)
+    monkeypatch.setattr(buffer, "PAGE_BYTES", 1500)
     await post(wire)
     for name in "abc":
         await wire("POST", MAPS_PATH, {"metadata": {"name": name}, "data": {"a": "x" * 1000}})
@@ -167,7 +167,7 @@ async def test_an_answer_has_no_more_bytes_than_are_good_for_it(wire: Wire, monk
 async def test_a_recording_that_nobody_asks_for_ends_by_itself(
     cluster: Cluster, wire: Wire, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(tape, "PATIENCE", 0.05)
+    monkeypatch.setattr(buffer, "PATIENCE", 0.05)
     await post(wire)
     await cluster.client.create(PODS, "default", pod("a"))
     await eventually(lambda: not cluster._tape.on, "nobody records")

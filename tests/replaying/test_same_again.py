@@ -9,14 +9,14 @@ from typing import Any
 import orjson
 import pytest
 
-from kube32_sim import cli
-from kube32_sim.api import protobuf
+from kube32_sim.apimachinery.serializer import protobuf
+from kube32_sim.cli import main
 from kube32_sim.client import NODES, PODS
-from kube32_sim.cluster import Cluster
-from kube32_sim.recording.history import GONE, compare
-from kube32_sim.replaying import files
-from kube32_sim.replaying.playing import options_of, play
-from kube32_sim.snapshot.files import content
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.features.replay import files
+from kube32_sim.features.replay.history import GONE, compare
+from kube32_sim.features.replay.player import options_of, play
+from kube32_sim.features.snapshot.files import content
 from tests.replaying.test_record_and_replay import (
     DEPLOYMENTS,
     FAULT,
@@ -120,7 +120,7 @@ async def _send(client: Client, method: str, where: str, what: tuple[str, str, d
 
 
 async def command(arguments: list[str]) -> int:
-    return await asyncio.to_thread(cli.run, arguments)
+    return await asyncio.to_thread(main.run, arguments)
 
 
 async def test_steps_of_a_replay_say_why(path: Path) -> None:

@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.kubelet import servers
-from kube32_sim.kubelet.agent import RENEWALS, HeartbeatConfig
+from kube32_sim.client import failover
+from kube32_sim.kubelet.kubelet import RENEWALS, HeartbeatConfig
 from tests.support.etcd import Etcd, fresh_prefix
 from tests.support.http import Http
 from tests.support.replicas import STABLE, Replica, expire_lease, running_replicas
@@ -65,7 +65,7 @@ def renewals(client: Http) -> dict[str, str]:
 
 def test_failover_timeout_leaves_time_to_renew_the_default_lease() -> None:
     lease = HeartbeatConfig().lease
-    assert 2 * lease / RENEWALS + servers.PATIENCE < lease
+    assert 2 * lease / RENEWALS + failover.PATIENCE < lease
 
 
 @pytest.mark.slow

@@ -8,9 +8,9 @@ import logging
 import pytest
 
 from kube32_sim.client import LEASES, Resource
-from kube32_sim.cluster import Cluster
+from kube32_sim.client.runtime.leader_election import LeaderElector
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from kube32_sim.runtime.leader_election import LeaderElector
 from tests.support.etcd import Etcd
 from tests.support.replicas import ELECTION
 from tests.support.waiting import eventually
@@ -29,7 +29,7 @@ def options(etcd: Etcd, prefix: str, **more: object) -> ServeOptions:
 
 async def test_it_writes_nothing(etcd: Etcd, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture) -> None:
     """Its loops go on, for it never looks at the lease again: without fencing each pod would be made twice."""
-    caplog.set_level(logging.DEBUG, "kube32_sim.runtime.loop")
+    caplog.set_level(logging.DEBUG, "kube32_sim.client.runtime.runner")
     async with Cluster(options(etcd, "deposed")) as old:
         assert old.candidate is not None
         blind = old.candidate.elector

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kube32_sim import Cluster
-from kube32_sim.api.jsontypes import JsonObject
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import PODS, Resource
 from tests.snapshot.loads import config_map, load_objects, owner_reference, save_all
 from tests.support.etcd import Etcd

@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.util.clock import RealClock, parse_time
+from kube32_sim.apimachinery.util.ids import Ids
 from kube32_sim.client import EVENTS, LEASES, NODES, PODS, SERVICES, Client
-from kube32_sim.clock import RealClock, parse_time
-from kube32_sim.cluster import Cluster
-from kube32_sim.http_client import HttpClient
-from kube32_sim.ids import Ids
+from kube32_sim.client.http import HttpClient
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.process import KubeletGroup
 from tests.support.objects import pod, service
 from tests.support.restarting import Manner, Outliving

@@ -11,9 +11,9 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.util.clock import parse_time, rfc3339_micro
 from kube32_sim.client import EVENTS, LEASES, NODES, PODS
-from kube32_sim.clock import parse_time, rfc3339_micro
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import node, pod
 from tests.support.restarting import Manner, Outliving
 

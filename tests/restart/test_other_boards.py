@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from kube32_sim.client import NODES, PODS
-from kube32_sim.cluster import Cluster
-from kube32_sim.kubelet.boards import profiles
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.kubelet.imported_nodes import description
 from kube32_sim.kubelet.node_object import node_object, resources_gone
-from kube32_sim.kubelet.played import description
+from kube32_sim.kubelet.node_types import profiles
 from tests.support.objects import pod
 from tests.support.restarting import Outliving
 

@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from kube32_sim.client import LEASES, NODES, Resource
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.leadership import LocalKubelets
 from kube32_sim.kubelet import process
-from kube32_sim.kubelet.agent import HeartbeatConfig
-from kube32_sim.leading import LocalKubelets
+from kube32_sim.kubelet.kubelet import HeartbeatConfig
 from tests.support.etcd import Etcd
 from tests.support.loop_time import pace_event_loop
 from tests.support.restarting import Outliving

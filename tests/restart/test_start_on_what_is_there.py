@@ -8,7 +8,7 @@ from pathlib import Path
 import orjson
 import pytest
 
-from kube32_sim.bootstrap import API_SERVICES
+from kube32_sim.apiserver.bootstrap import API_SERVICES
 from kube32_sim.client import SERVICES, Resource
 from tests.support.objects import ENDPOINTS, SLICES, config_map, service
 from tests.support.restarting import Manner, Outliving, contents

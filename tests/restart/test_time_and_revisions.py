@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.util.clock import EPOCH, parse_time
 from kube32_sim.client import CLOCKS, LEASES, NAMESPACES, PODS
-from kube32_sim.clock import EPOCH, parse_time
-from kube32_sim.http_client import HttpClient
+from kube32_sim.client.http import HttpClient
 from tests.support.objects import MAPS, config_map, pod
 from tests.support.restarting import Manner, Outliving, contents
 from tests.support.waiting import PATIENCE

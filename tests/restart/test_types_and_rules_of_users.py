@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.errors import ApiError
-from kube32_sim.bootstrap import API_SERVICES
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apiserver.bootstrap import API_SERVICES
 from kube32_sim.client import NAMESPACES, Resource
-from kube32_sim.cluster import Cluster
-from kube32_sim.http_client import HttpClient
-from kube32_sim.kubeconfig import Access
+from kube32_sim.client.http import HttpClient
+from kube32_sim.client.kubeconfig import Access
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.storage.objects import StoredObject
 from tests.support.definitions import CRDS, custom, definition, object_schema, served, version
 from tests.support.objects import MAPS, config_map

@@ -9,15 +9,15 @@ from typing import Any
 import pytest
 from cryptography import x509
 
-from kube32_sim.api.account_tokens import OF_THIS_PROCESS
-from kube32_sim.api.builtin import builtin_table
+from kube32_sim.apimachinery.util.clock import RealClock, VirtualClock
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.core.service_account_tokens import OF_THIS_PROCESS
+from kube32_sim.apiserver.server.certificate_authority import server_certificate
 from kube32_sim.client import Resource
-from kube32_sim.clock import RealClock, VirtualClock
-from kube32_sim.cluster import Cluster
-from kube32_sim.http_client import HttpClient
-from kube32_sim.kept import own_authority, reached
-from kube32_sim.kubeconfig import Access
-from kube32_sim.server.authority import server_certificate
+from kube32_sim.client.http import HttpClient
+from kube32_sim.client.kubeconfig import Access
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.credentials import own_authority, reached
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.objects import Event
 from tests.support.objects import MAPS

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, EVENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Client, Resource
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import MAPS, config_map, pod, service
 from tests.support.restarting import Outliving, contents
 from tests.support.scenario import begin, suffer, template, workload

@@ -1,10 +1,10 @@
 """Run `kube32-sim` with boards that renew a lease of `NEVER` seconds once per second."""
 
-from kube32_sim.cli import main
-from kube32_sim.kubelet import agent, process
+from kube32_sim.cli.main import main
+from kube32_sim.kubelet import kubelet, process
 from tests.support.waiting import NEVER
 
 if __name__ == "__main__":
-    agent.RENEWALS = NEVER
+    kubelet.RENEWALS = NEVER
     process.RENEWALS = 1  # The request timeout is the lease duration divided by this.
     main()

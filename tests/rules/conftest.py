@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from tests.rules.processes import Servers, process_world
 from tests.rules.world import Timings, VirtualWorld, World
 

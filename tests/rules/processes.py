@@ -15,11 +15,11 @@ from contextlib import ExitStack, asynccontextmanager, contextmanager
 from pathlib import Path
 from typing import Any
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.client import LEASES, NAMESPACES, NODES, PODS, Resource
-from kube32_sim.clock import RealClock
-from kube32_sim.http_client import HttpClient
-from kube32_sim.kubeconfig import Access
+from kube32_sim.client.http import HttpClient
+from kube32_sim.client.kubeconfig import Access
 from tests.rules.world import JsonObject, T, Timings, is_ready
 from tests.support.servers import Server, put_away, running_server, start_command
 from tests.support.waiting import NEVER, PATIENCE, eventually, observe_for

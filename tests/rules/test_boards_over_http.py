@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from kube32_sim.client import LEASES, NODES, PODS
-from kube32_sim.http_client import HttpClient
-from kube32_sim.kubeconfig import Access
+from kube32_sim.client.http import HttpClient
+from kube32_sim.client.kubeconfig import Access
 from tests.rules.processes import BOARD_OPTIONS, SERVER_OPTIONS, Boards, ProcessWorld, running_boards
 from tests.rules.world import JsonObject, condition, events_of, is_ready, record, taints
 from tests.support.objects import pod

@@ -6,9 +6,9 @@ Updates (DS5 to DS8) are in `test_daemonset_updates.py`.
 from __future__ import annotations
 
 import pytest
-from kube32_controllers.pod_control import template_hash
+from kube32_controllers.util.pod_control import template_hash
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, NODES, PODS
 from tests.rules.conftest import MakeWorld
 from tests.rules.workloads import HASH, HOSTNAME, by_node, daemonset, get_daemonset, names, of_owner, template

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.client import DAEMONSETS, PODS
-from kube32_sim.clock import parse_time
 from tests.rules.conftest import MakeWorld
 from tests.rules.workloads import HASH, READY_AFTER, by_node, daemonset, get_daemonset, names, of_owner
 from tests.rules.world import JsonObject, World, count_available, is_ready, pods_of, record

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import DEPLOYMENTS, NAMESPACES, PODS, Resource
 from tests.rules.deployments import create, deployment, get, live, names, patch, rolled_out
 from tests.rules.world import JsonObject, World, pods_of

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
 from kube32_sim.client import DEPLOYMENTS, PODS, Resource
-from kube32_sim.clock import parse_time, rfc3339
 from tests.rules.deployments import (
     NEVER,
     READY_AFTER,

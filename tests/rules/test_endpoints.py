@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import NAMESPACES, PODS, SERVICES, WatchEvent
 from tests.rules.conftest import MakeWorld
 from tests.rules.scheduling import container, tell

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS
-from kube32_sim.clock import parse_time
 from tests.rules.conftest import MakeWorld
 from tests.rules.test_node_lifecycle import UNREACHABLE, evicted, node_of, unplugged, wait_until
 from tests.rules.world import JsonObject, VirtualWorld, World, condition, events_of, is_ready, pods_of, taints

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
 from kube32_sim.client import JOBS, PODS
-from kube32_sim.clock import parse_time, rfc3339
 from tests.rules.conftest import MakeWorld
 from tests.rules.workloads import get_job, job, names, of_owner
 from tests.rules.world import JsonObject, World, condition, events_of, pods_of, record

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
 from kube32_sim.client import JOBS, PODS
-from kube32_sim.clock import parse_time, rfc3339
 from tests.rules.conftest import MakeWorld
 from tests.rules.test_job import REACHED, active, conditions, create, ended
 from tests.rules.workloads import EXIT_CODE, RUN_SECONDS, get_job, names, of_owner

@@ -6,8 +6,8 @@ from itertools import pairwise
 
 import pytest
 
+from kube32_sim.apimachinery.util.clock import EPOCH, parse_time, rfc3339
 from kube32_sim.client import DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, SERVICES
-from kube32_sim.clock import EPOCH, parse_time, rfc3339
 from tests.rules.conftest import MakeWorld
 from tests.rules.world import JsonObject, World, condition, events_of, is_ready, pods_of, record, taints
 from tests.support.objects import ENDPOINTS, pod, pod_spec, service

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.util.clock import parse_time, rfc3339_micro
 from kube32_sim.client import LEASES, NODES, PODS
-from kube32_sim.clock import parse_time, rfc3339_micro
-from kube32_sim.loops import ControllerManager
+from kube32_sim.cluster.controller_manager import ControllerManager
 from tests.rules.conftest import MakeWorld
 from tests.rules.test_node_lifecycle import NO_SCHEDULE, evicted, last_renewal, node_of, unplugged, wait_until
 from tests.rules.world import VirtualWorld, World, condition, events_of, is_ready, taints

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.client import DEPLOYMENTS, EVENTS, NODES, PODS
-from kube32_sim.clock import rfc3339
 from tests.rules.conftest import MakeWorld
 from tests.rules.scheduling import add_node, asking, get_pod, node_of, place
 from tests.rules.world import JsonObject, VirtualWorld, World, condition, events_of, pods_of

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Any, Protocol, TypeVar
 
 from kube32_sim.client import EVENTS, NODES, PODS, Client, Resource
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.waiting import PATIENCE
 
 JsonObject = dict[str, Any]

@@ -5,11 +5,11 @@ import logging
 
 from test_loop import MAPS, STORAGE, Looking, Noted, stage
 
-from kube32_sim.api import errors
-from kube32_sim.clock import yield_to_loop
-from kube32_sim.runtime.actions import Delete, ReconcileResult, Update
-from kube32_sim.runtime.apply import apply
-from kube32_sim.runtime.view import StoreLister
+from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.util.clock import yield_to_loop
+from kube32_sim.client.runtime.apply import apply
+from kube32_sim.client.runtime.controller import Delete, ReconcileResult, Update
+from kube32_sim.client.runtime.lister import StoreLister
 
 
 async def test_a_long_plan_lets_others_run_and_can_be_stopped_in_between():

@@ -10,14 +10,14 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from kube32_sim import leading
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.clock import parse_time
+from kube32_sim.apimachinery.util.ids import Ids
 from kube32_sim.client import LEASES
-from kube32_sim.clock import parse_time
-from kube32_sim.cluster import Cluster
-from kube32_sim.ids import Ids
+from kube32_sim.client.runtime.leader_election import BORROWS, LeaderCallbacks, LeaderElector, Rules
+from kube32_sim.cluster import leadership
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from kube32_sim.runtime.leader_election import BORROWS, LeaderCallbacks, LeaderElector, Rules
 from kube32_sim.storage.fencing import LEADING
 from tests.support.waiting import eventually
 
@@ -336,7 +336,7 @@ async def test_all_of_a_term_is_stopped_whatever_becomes_of_a_part(
     more: Any = (none, none, world.cluster.clock)
 
     async def duties() -> LeaderCallbacks:
-        return leading.LeaderTerm(loops, boards, recorder, *more)  # type: ignore[arg-type]
+        return leadership.LeaderTerm(loops, boards, recorder, *more)  # type: ignore[arg-type]
 
     elector = LeaderElector(world.cluster.client, world.cluster.clock, Ids(0), RULES, "it", duties)
     elector.start()

@@ -5,14 +5,23 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from kube32_sim.api import errors
-from kube32_sim.api.builtin import builtin_table
+from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.util.clock import EPOCH, VirtualClock, yield_to_loop
+from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.client import PODS, Resource
-from kube32_sim.clock import EPOCH, VirtualClock, yield_to_loop
-from kube32_sim.runtime.actions import Controller, Create, Delete, Emit, Patch, ReconcileResult, SweepingLoop, Update
-from kube32_sim.runtime.apply import apply
-from kube32_sim.runtime.loop import DelayingQueue, Runner
-from kube32_sim.runtime.view import StoreLister
+from kube32_sim.client.runtime.apply import apply
+from kube32_sim.client.runtime.controller import (
+    Controller,
+    Create,
+    Delete,
+    Emit,
+    Patch,
+    ReconcileResult,
+    SweepingLoop,
+    Update,
+)
+from kube32_sim.client.runtime.lister import StoreLister
+from kube32_sim.client.runtime.runner import DelayingQueue, Runner
 from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.memory import MemoryStore
 

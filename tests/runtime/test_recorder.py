@@ -3,14 +3,14 @@
 from contextlib import asynccontextmanager
 
 import pytest
+from kube32_controllers.event_ttl import EventExpiry, last_told
 
-from kube32_sim.api import errors
+from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.util.clock import EPOCH, VirtualClock
 from kube32_sim.client import EVENTS
-from kube32_sim.clock import EPOCH, VirtualClock
-from kube32_sim.runtime import recorder as recording
-from kube32_sim.runtime.actions import Delete, Emit, ReconcileResult
-from kube32_sim.runtime.event_ttl import EventExpiry, last_told
-from kube32_sim.runtime.recorder import Recorder
+from kube32_sim.client.runtime import recorder as recording
+from kube32_sim.client.runtime.controller import Delete, Emit, ReconcileResult
+from kube32_sim.client.runtime.recorder import Recorder
 from kube32_sim.storage.interface import StoreUnavailableError
 
 POD = {"kind": "Pod", "apiVersion": "v1", "namespace": "d", "name": "p", "uid": "u", "resourceVersion": "7"}

@@ -11,10 +11,10 @@ from xml.etree import ElementTree
 import pytest
 import yaml
 
-from kube32_sim import cli
+from kube32_sim.cli import main
 from kube32_sim.options import CommandError
-from kube32_sim.scenarios.reading import files_of, read
-from kube32_sim.scenarios.running import Report, run
+from kube32_sim.testing.scenarios.parser import files_of, read
+from kube32_sim.testing.scenarios.runner import Report, run
 from tests.support.servers import CLONE
 
 POD = {
@@ -264,7 +264,7 @@ def test_the_command_tells_each_step_and_its_report_is_junits(
 ) -> None:
     path = write(tmp_path, {"create": POD}, {"assert": {"absent": "pod/web"}}, {"advance": "1s"})
     report = tmp_path / "report.xml"
-    assert cli.run(["scenario", str(path), "--junit", str(report)]) == 1
+    assert main.run(["scenario", str(path), "--junit", str(report)]) == 1
     lines = capsys.readouterr().out.splitlines()
     assert lines[:4] == [
         "one",
@@ -282,21 +282,21 @@ def test_the_command_tells_each_step_and_its_report_is_junits(
 
 def test_the_answer_as_an_object(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     path = write(tmp_path, {"create": POD}, {"delete": "pod/none"}, {"advance": "1s"})
-    assert cli.run(["scenario", str(path), "-o", "json"]) == 1
+    assert main.run(["scenario", str(path), "-o", "json"]) == 1
     (item,) = json.loads(capsys.readouterr().out)["items"]
     assert (item["name"], item["passed"], item["leftOut"]) == ("one", False, 1)
     assert [step["passed"] for step in item["steps"]] == [True, False]
 
 
 def test_quiet_tells_of_failures_only(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert cli.run(["scenario", "-q", str(EXAMPLES)]) == 0
+    assert main.run(["scenario", "-q", str(EXAMPLES)]) == 0
     assert re.fullmatch(r"2 scenarios passed in [\d.]+s\n", capsys.readouterr().out)
 
 
 def test_all_that_is_wrong_is_told_before_anything_runs(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     path = write(tmp_path, {"aply": "x"})
     other = tmp_path / "none.scenario.yaml"
-    assert cli.run(["scenario", str(path), str(other), str(EXAMPLES)]) == 1
+    assert main.run(["scenario", str(path), str(other), str(EXAMPLES)]) == 1
     captured = capsys.readouterr()
     assert captured.out == ""
     assert "did you mean apply?" in captured.err
@@ -304,5 +304,5 @@ def test_all_that_is_wrong_is_told_before_anything_runs(tmp_path: Path, capsys: 
 
 
 def test_check_runs_nothing(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert cli.run(["scenario", "--check", str(write(tmp_path, {"delete": "pod/none"}))]) == 0
+    assert main.run(["scenario", "--check", str(write(tmp_path, {"delete": "pod/none"}))]) == 0
     assert capsys.readouterr().out == "1 scenario can be run\n"

@@ -12,7 +12,7 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.client import Resource
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.wire import Answer, connected, head
 

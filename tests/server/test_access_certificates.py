@@ -20,10 +20,10 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID, ObjectIdentifier
 
-from kube32_sim.clock import RealClock
-from kube32_sim.cluster import Cluster
+from kube32_sim.apimachinery.util.clock import RealClock
+from kube32_sim.apiserver.authentication.client_certificates import CREDENTIAL, UID, prepare
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import OptionError, ServeOptions
-from kube32_sim.server.client_certificates import CREDENTIAL, UID, prepare
 from tests.support.kubectl import Kubectl
 from tests.support.waiting import PATIENCE
 
@@ -193,7 +193,7 @@ async def test_no_certificate_is_asked_for_where_none_counts(maker: Maker) -> No
 
 
 async def test_kubectl_with_a_certificate(guarded: Cluster, maker: Maker, tmp_path: Path) -> None:
-    from kube32_sim.kubeconfig import Access, write_kubeconfig
+    from kube32_sim.client.kubeconfig import Access, write_kubeconfig
 
     ann = maker.client("ann", ["devs"])
     access = Access(guarded.url, ca=guarded.access.ca)
@@ -213,7 +213,9 @@ def test_old_tls_is_refused_whatever_the_system_allows() -> None:
 
 async def test_every_server_with_tls_is_prepared(monkeypatch: pytest.MonkeyPatch) -> None:
     seen: list[object] = []
-    monkeypatch.setattr("kube32_sim.ground.prepare", lambda context, authorities: seen.append(authorities))
+    monkeypatch.setattr(
+        "kube32_sim.cluster.dependencies.prepare", lambda context, authorities: seen.append(authorities)
+    )
     async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", tls_self_signed=True)):
         assert seen == [None]
 

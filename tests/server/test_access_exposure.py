@@ -10,13 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.cluster import Cluster
-from kube32_sim.kubeconfig import Access, find_access, write_kubeconfig
+from kube32_sim.apiserver.authentication.authenticator import read_tokens, token_to_show
+from kube32_sim.apiserver.filters.security_headers import NO_PAGE
+from kube32_sim.apiserver.registry.tokens import Tokens
+from kube32_sim.apiserver.server.exposure import check_exposure
+from kube32_sim.client.kubeconfig import Access, find_access, write_kubeconfig
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import OptionError, ServeOptions
-from kube32_sim.registry.tokens import Tokens
-from kube32_sim.server.authentication import read_tokens, token_to_show
-from kube32_sim.server.browsers import NO_PAGE
-from kube32_sim.server.exposure import check_exposure
 from tests.support.wire import Wire
 
 TOKENS = 'root,admin,1,"system:masters"\nother,ann,2\nroot,eve,3\n'

@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from kube32_sim.cluster import Cluster
+from kube32_sim.apiserver.filters.origins import Origins, origins_of
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import OptionError, ServeOptions
-from kube32_sim.server.origins import Origins, origins_of
 from tests.support.wire import Answer, Wire, connected, head
 
 NAMESPACES = "/api/v1/namespaces"

@@ -13,10 +13,10 @@ import pytest
 import pytest_asyncio
 from aiohttp import web
 
+from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.client import Resource
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from kube32_sim.registry.registry import Registry
 from tests.support.webhook import MUTATING, VALIDATING, Hook, rule
 from tests.support.wire import Answer, connected
 

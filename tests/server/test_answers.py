@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 import yaml
 
-from kube32_sim.api import paths
-from kube32_sim.api.builtin import builtin_table
+from kube32_sim.apimachinery import paths
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apiserver.endpoints.non_resource import Documents
 from kube32_sim.client import Resource
-from kube32_sim.cluster import Cluster
-from kube32_sim.server.documents import Documents
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import REPLICASETS, replica_set
 from tests.support.wire import Wire, connected, head
 

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from kube32_sim.client import Resource
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.wire import Wire
 
 API_SERVICES = Resource("apiregistration.k8s.io", "v1", "apiservices")

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.client import Resource
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.wire import Answer, Wire
 
 APPLY = "application/apply-patch+yaml"

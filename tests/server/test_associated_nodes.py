@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 from multidict import CIMultiDict, CIMultiDictProxy
 
-from kube32_sim.api.authorization import ALWAYS_ALLOW, Attributes
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.rbac.policy import RbacAuthorizer
-from kube32_sim.api.users import ADMIN, User
-from kube32_sim.server.impersonation import NODE_NAME, impersonated
+from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Attributes
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.users import ADMIN, User
+from kube32_sim.apis.rbac.authorizer import RbacAuthorizer
+from kube32_sim.apiserver.authentication.impersonation import NODE_NAME, impersonated
 from tests.support.rbac import binding, rule
 
 AGENT = User("system:serviceaccount:ns:agent", extra={NODE_NAME: ["a"]})

@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
+from kube32_sim.apiserver.authentication.authenticator import TokenFileError, read_tokens
+from kube32_sim.apiserver.authentication.token_file import LineError, records
 from kube32_sim.client import Resource
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import OptionError, ServeOptions
-from kube32_sim.server.authentication import TokenFileError, read_tokens
-from kube32_sim.server.token_lines import LineError, records
 from tests.support.wire import Answer, connected
 
 ACCOUNTS = Resource("", "v1", "serviceaccounts")

@@ -9,12 +9,12 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from kube32_sim.api import paths
-from kube32_sim.api.authorization import Attributes
+from kube32_sim.apimachinery import paths
+from kube32_sim.apimachinery.authorization import Attributes
+from kube32_sim.apiserver.authorization import attributes_of
 from kube32_sim.client import PODS, Resource
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from kube32_sim.server.authorization import attributes_of
 from tests.support.objects import pod
 from tests.support.rbac import binding, rule
 from tests.support.wire import Answer, connected

@@ -8,10 +8,10 @@ from collections.abc import Callable
 
 import pytest
 
-from kube32_sim.api import jsontext
-from kube32_sim.cluster import Cluster
-from kube32_sim.ids import Ids
-from kube32_sim.registry import registry
+from kube32_sim.apimachinery.serializer import jsontext
+from kube32_sim.apimachinery.util.ids import Ids
+from kube32_sim.apiserver.registry import registry
+from kube32_sim.cluster.cluster import Cluster
 from tests.server.test_bounds_requests import MAPS, refused
 from tests.support.objects import MAPS as MAPS_TYPE
 from tests.support.objects import config_map

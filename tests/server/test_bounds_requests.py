@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.clock import RealClock
-from kube32_sim.cluster import Cluster
+from kube32_sim.apimachinery.util.clock import RealClock
+from kube32_sim.apiserver.filters import inflight
+from kube32_sim.apiserver.server.app import ApiServer
+from kube32_sim.apiserver.server.handler import Handler
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import Limits
-from kube32_sim.server import inflight
-from kube32_sim.server.app import ApiServer
-from kube32_sim.server.handler import Handler
 from tests.support.loop_time import pace_event_loop
 from tests.support.waiting import NEVER, eventually
 from tests.support.wire import Answer, Wire, connected, head

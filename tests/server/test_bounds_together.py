@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.errors import ApiError
-from kube32_sim.cluster import Cluster
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apiserver.endpoints import watch
+from kube32_sim.apiserver.filters.inflight import Seats, asked_timeout
+from kube32_sim.apiserver.server.app import ApiServer
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import Limits
-from kube32_sim.server import streaming
-from kube32_sim.server.app import ApiServer
-from kube32_sim.server.inflight import Seats, asked_timeout
 from tests.server.test_bounds_requests import MAPS, bounded, filled, handler_of, refused
 from tests.support.loop_time import pace_event_loop
 from tests.support.objects import MAPS as MAPS_TYPE
@@ -157,7 +157,7 @@ async def test_an_advance_of_the_clock_may_last() -> None:
 
 
 def test_watches_without_a_timeout_end_at_different_times() -> None:
-    streams = streaming.Streams(Limits(min_request_timeout=100))
+    streams = watch.Streams(Limits(min_request_timeout=100))
     lasting = [streams.lasting() for _ in range(50)]
     assert all(100 <= seconds < 200 for seconds in lasting)
     assert len({int(seconds / 10) for seconds in lasting}) == 10
@@ -244,7 +244,7 @@ class Reader:
 
 
 def test_what_all_leave_unread_has_a_sum_and_the_furthest_behind_go_first() -> None:
-    streams: Any = streaming.Streams(Limits(max_total_backlog_bytes=10 << 20))
+    streams: Any = watch.Streams(Limits(max_total_backlog_bytes=10 << 20))
     readers = [Reader((number + 1) << 20) for number in range(4)]
     for reader in readers:
         streams.behind(reader, reader.left)
@@ -258,7 +258,7 @@ def test_what_all_leave_unread_has_a_sum_and_the_furthest_behind_go_first() -> N
 
 
 def test_who_has_read_meanwhile_does_not_count() -> None:
-    streams: Any = streaming.Streams(Limits(max_total_backlog_bytes=10 << 20))
+    streams: Any = watch.Streams(Limits(max_total_backlog_bytes=10 << 20))
     readers = [Reader(4 << 20) for _ in range(3)]
     for reader in readers[:2]:
         streams.behind(reader, reader.left)
@@ -284,7 +284,7 @@ async def test_many_slow_readers_are_cut_off_though_none_has_left_too_much() -> 
 
 
 async def test_who_does_not_read_the_past_is_left(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(streaming, "STALLED", 0.2)
+    monkeypatch.setattr(watch, "STALLED", 0.2)
     async with bounded() as (cluster, _):
         for number in range(12):
             await cluster.client.create(MAPS_TYPE, "default", config_map(f"m{number}", k="x" * 900_000))

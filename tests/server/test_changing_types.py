@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.definitions import CRDS, custom, definition, object_schema, served, version
 from tests.support.webhook import MUTATING, VALIDATING, Hook, patched, refused, rule
 

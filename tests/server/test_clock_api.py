@@ -12,10 +12,10 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from kube32_sim.api.openapi import answers
+from kube32_sim.apimachinery.util.clock import EPOCH, parse_time
+from kube32_sim.apiserver.endpoints.openapi import handler
 from kube32_sim.client import CLOCKS, LEASES
-from kube32_sim.clock import EPOCH, parse_time
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.loop_time import skip_time
 from tests.support.objects import pod
 from tests.support.servers import ADMIN_TOKEN, Server, admin_token_file
@@ -100,7 +100,7 @@ async def test_clients_find_the_type(wire: Wire) -> None:
         assert named == {"group": "sim.kube32.io", "version": "v1alpha1", "kind": kind}
     old = await wire("GET", "/openapi/v2")
     assert "io.kube32.sim.v1alpha1.ClockAdvanceSpec" in old.json()["definitions"]
-    assert (await wire("GET", "/openapi/v2", Accept=answers.PROTOBUF)).status == 200
+    assert (await wire("GET", "/openapi/v2", Accept=handler.PROTOBUF)).status == 200
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.wire import Wire, connected
 

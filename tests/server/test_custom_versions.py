@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.definitions import CRDS, custom, definition, object_schema, version
 from tests.support.wire import Wire
 

@@ -8,8 +8,8 @@ from email.utils import formatdate, parsedate_to_datetime
 import pytest
 import pytest_asyncio
 
-from kube32_sim.clock import EPOCH, RealClock
-from kube32_sim.cluster import Cluster
+from kube32_sim.apimachinery.util.clock import EPOCH, RealClock
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.wire import connected
 
 PODS = "/api/v1/namespaces/default/pods"

@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 import yaml
 
-from kube32_sim.api import protobuf, yamltext
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.serializer import protobuf, yamltext
+from kube32_sim.apiserver.endpoints.encodings import to_yaml
 from kube32_sim.client import Resource
-from kube32_sim.cluster import Cluster
-from kube32_sim.server.encodings import to_yaml
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.wire import Wire, connected
 
 MAPS = Resource("", "v1", "configmaps")
@@ -114,7 +114,7 @@ async def test_what_has_no_protobuf_is_not_acceptable(wire: Wire) -> None:
 
 async def frames(wire: Wire) -> AsyncIterator[tuple[str, JsonObject]]:
     """Type and object of each event of a watch in protobuf."""
-    from kube32_sim.api.protobuf.messages import META, message_class
+    from kube32_sim.apimachinery.serializer.protobuf.messages import META, message_class
 
     rest = b""
     async for chunk in wire.chunks():
@@ -162,7 +162,7 @@ async def test_bookmarks_have_the_form_of_their_watch(bare: Cluster, media: str)
 
 
 def test_the_object_of_a_bookmark_is_an_empty_one_as_go_writes_it(bare: Cluster) -> None:
-    from kube32_sim.server.forms import JsonFormat, Shapes
+    from kube32_sim.apiserver.endpoints.formats import JsonFormat, Shapes
 
     form, table = JsonFormat(Shapes(bare.registry.table)), bare.registry.table
     template = {"metadata": {}, "spec": {"containers": None}}
@@ -184,7 +184,7 @@ def test_the_object_of_a_bookmark_is_an_empty_one_as_go_writes_it(bare: Cluster)
 
 
 async def test_every_table_can_show_a_bookmark(bare: Cluster) -> None:
-    from kube32_sim.server.forms import Shapes, TableFormat
+    from kube32_sim.apiserver.endpoints.formats import Shapes, TableFormat
 
     form = TableFormat(Shapes(bare.registry.table), bare.clock, "Object", "v1")
     for row in bare.registry.table:

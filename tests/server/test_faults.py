@@ -10,13 +10,13 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.ids import Ids
 from kube32_sim.client import PODS
-from kube32_sim.cluster import Cluster
-from kube32_sim.http_client import HttpClient
-from kube32_sim.ids import Ids
-from kube32_sim.kubelet.agent import HeartbeatConfig, Kubelet
-from kube32_sim.kubelet.boards import profiles
+from kube32_sim.client.http import HttpClient
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.kubelet.kubelet import HeartbeatConfig, Kubelet
+from kube32_sim.kubelet.node_types import profiles
 from kube32_sim.options import OptionError
 from tests.support.faults import SCENARIO, SCENARIOS, rule, scenario
 from tests.support.loop_time import skip_time

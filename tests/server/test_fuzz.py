@@ -11,9 +11,9 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.client import NAMESPACES as NAMESPACE_TYPE
-from kube32_sim.clock import VirtualClock
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.server.test_bounds_requests import handler_of
 from tests.support.fuzzing import NAMESPACES, Attempt, Fuzzer

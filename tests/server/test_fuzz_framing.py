@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import Limits
 from tests.server.test_bounds_requests import handler_of
 from tests.server.test_bounds_together import connections_of

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.clock import VirtualClock
+from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.storage.memory import MemoryStore
-from kube32_sim.storage.watching import Selection, WatchBroadcaster
+from kube32_sim.storage.watch import Selection, WatchBroadcaster
 
 MAPS = ("", "configmaps")
 

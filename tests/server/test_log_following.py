@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.client import NODES, PODS
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import node, pod
 from tests.support.waiting import eventually
 from tests.support.wire import Wire, connected

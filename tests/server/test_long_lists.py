@@ -11,10 +11,11 @@ from typing import Any
 import pytest
 import yaml
 
-from kube32_sim.api import errors, protobuf
+from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.serializer import protobuf
+from kube32_sim.apiserver.endpoints.list_stream import LONG, PIECE, pieces, size
 from kube32_sim.client import Resource
-from kube32_sim.cluster import Cluster
-from kube32_sim.server.long_lists import LONG, PIECE, pieces, size
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.wire import Wire
 
 MAPS = Resource("", "v1", "configmaps")
@@ -155,8 +156,8 @@ async def test_failure_in_a_streamed_list_closes_the_connection(
         yield from [b" " * PIECE] * sent
         raise error
 
-    monkeypatch.setattr("kube32_sim.server.long_lists.LONG", 0)
-    monkeypatch.setattr("kube32_sim.server.encodings.pieces", fail)
+    monkeypatch.setattr("kube32_sim.apiserver.endpoints.list_stream.LONG", 0)
+    monkeypatch.setattr("kube32_sim.apiserver.endpoints.encodings.pieces", fail)
     await wire.ask("GET", f"{LIST}?pretty=true", Connection="close")
     assert (await wire.begin()).status == 200
     body = await wire.rest()

@@ -8,15 +8,15 @@ import re
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from kube32_sim.api import errors
-from kube32_sim.api.paths import parse
+from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.paths import parse
+from kube32_sim.apimachinery.util.metrics import Histogram
+from kube32_sim.apiserver.metrics.collector import build_histograms
+from kube32_sim.apiserver.metrics.requests import Traffic
+from kube32_sim.apiserver.registry import binding
+from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES
-from kube32_sim.cluster import Cluster
-from kube32_sim.metrics.meters import Histogram
-from kube32_sim.metrics.page import build_histograms
-from kube32_sim.metrics.traffic import Traffic
-from kube32_sim.registry import binding
-from kube32_sim.registry.asked import WriteRequest
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import pod, pod_spec
 from tests.support.servers import CLONE
 from tests.support.waiting import eventually
@@ -232,7 +232,7 @@ def test_the_dashboard_asks_for_nothing_that_is_not_told() -> None:
     """Every metric that a panel names is one of the page's, as it is written in the code."""
     path = CLONE / "docs/grafana-dashboard.json"
     dashboard = json.loads(path.read_text(encoding="utf-8"))
-    source = "".join(one.read_text(encoding="utf-8") for one in (CLONE / "kube32_sim/metrics").glob("*.py"))
+    source = "".join(one.read_text(encoding="utf-8") for one in (CLONE / "kube32_sim/apiserver/metrics").glob("*.py"))
     asked = [target["expr"] for panel in dashboard["panels"] for target in panel.get("targets", ())]
     assert len(asked) > 10
     for expression in asked:

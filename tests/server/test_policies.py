@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.client import DEPLOYMENTS, NAMESPACES, PODS, Resource
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.definitions import CRDS, custom, definition, object_schema, served, version
 from tests.support.objects import MAPS, config_map

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.server.streaming import BOOKMARK_SECONDS
+from kube32_sim.apiserver.endpoints.watch import BOOKMARK_SECONDS
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.loop_time import skip_time

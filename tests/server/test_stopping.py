@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from kube32_sim.apiserver.server import app
 from kube32_sim.client import Resource
-from kube32_sim.cluster import Cluster
-from kube32_sim.server import app
+from kube32_sim.cluster.cluster import Cluster
 from tests.server.test_bounds_requests import handler_of
 from tests.support.servers import start_command
 from tests.support.waiting import NEVER, PATIENCE, eventually

@@ -9,11 +9,12 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.util.clock import yield_to_loop
+from kube32_sim.apiserver.endpoints import watch
+from kube32_sim.apiserver.server import app
 from kube32_sim.client import NAMESPACES, PODS, Resource
-from kube32_sim.clock import yield_to_loop
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import Limits
-from kube32_sim.server import app, streaming
 from tests.support.loop_time import skip_time
 from tests.support.waiting import NEVER, PATIENCE, eventually
 from tests.support.wire import Wire, connected
@@ -159,7 +160,7 @@ async def test_the_bookmark_that_ends_the_initial_events_promises_no_more_than_w
 async def test_bookmarks_never_run_ahead_of_the_events(
     bare: Cluster, wire: Wire, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(streaming, "BOOKMARK_SECONDS", 0.0)
+    monkeypatch.setattr(watch, "BOOKMARK_SECONDS", 0.0)
     events = await wire.watch(f"{PATH}?watch=true&allowWatchBookmarks=true")
     seen = [await anext(events)]
     for number in range(200):
@@ -180,7 +181,7 @@ async def test_bookmarks_never_run_ahead_of_the_events(
 async def test_a_bookmark_tells_the_newest_revision_of_all(
     bare: Cluster, wire: Wire, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(streaming, "BOOKMARK_SECONDS", 0.01)
+    monkeypatch.setattr(watch, "BOOKMARK_SECONDS", 0.01)
     events = await wire.watch(f"{PATH}?watch=true&allowWatchBookmarks=true")
     await bare.client.create(NAMESPACES, "", {"metadata": {"name": "elsewhere"}})
     newest = bare.store.revision
@@ -194,7 +195,7 @@ async def test_a_bookmark_tells_the_newest_revision_of_all(
 
 
 async def test_who_asked_for_no_bookmarks_gets_none(bare: Cluster, wire: Wire, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(streaming, "BOOKMARK_SECONDS", 0.0)
+    monkeypatch.setattr(watch, "BOOKMARK_SECONDS", 0.0)
     query = "watch=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&timeoutSeconds=1"
     await put(bare, "a")
     assert [brief(event) for event in await everything(await wire.watch(f"{PATH}?{query}"))] == [("ADDED", "a")]
@@ -255,7 +256,7 @@ async def test_a_client_that_goes_away_is_forgotten(bare: Cluster) -> None:
 async def test_who_does_not_read_is_cut_off_and_the_others_are_not(
     reading: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(streaming, "STALLED", NEVER)
+    monkeypatch.setattr(watch, "STALLED", NEVER)
     limits = Limits(max_watch_backlog_bytes=1 << 20)
     async with (
         Cluster(port=0, nodes=0, controllers="none", limits=limits) as cluster,
@@ -458,8 +459,8 @@ class Held:
 async def test_watches_of_a_type_outlive_it_a_little_but_not_its_change(
     monkeypatch: pytest.MonkeyPatch, gone: bool
 ) -> None:
-    monkeypatch.setattr(streaming, "GONE_SECONDS", 0.0)
-    streams, held, later = streaming.Streams(), Held(), Held()
+    monkeypatch.setattr(watch, "GONE_SECONDS", 0.0)
+    streams, held, later = watch.Streams(), Held(), Held()
     streams.add(held)
     streams.end_of(Held.storage, gone)
     assert held.ended is not gone, "who hears of a type's end at the same time is not to ask for it again"

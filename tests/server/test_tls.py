@@ -23,13 +23,13 @@ import yaml
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 
+from kube32_sim.apiserver.server import tls_site
+from kube32_sim.apiserver.server.tls_site import WRONG_DOOR
 from kube32_sim.client import NODES, UnreachableError
-from kube32_sim.cluster import Cluster
-from kube32_sim.http_client import HttpClient
-from kube32_sim.kubeconfig import Access, read_access
+from kube32_sim.client.http import HttpClient
+from kube32_sim.client.kubeconfig import Access, read_access
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import OptionError, ServeOptions
-from kube32_sim.server import tls_site
-from kube32_sim.server.tls_site import WRONG_DOOR
 from tests.support.certificates import certificates_for
 from tests.support.kubectl import Kubectl
 from tests.support.servers import Server

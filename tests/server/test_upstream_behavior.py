@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.definitions import CRDS, custom, definition, version
 from tests.support.objects import pod
 from tests.support.wire import Wire

@@ -13,13 +13,13 @@ import pytest
 import pytest_asyncio
 from aiohttp import web
 
-from kube32_sim.api.webhooks.review import LONGEST
+from kube32_sim.apiserver.admission.webhook.connection import Resolver, WebhookUnreachableError
+from kube32_sim.apiserver.admission.webhook.review import LONGEST
+from kube32_sim.apiserver.registry.admission_runner import ATTEMPTS
 from kube32_sim.client import DEPLOYMENTS, NAMESPACES, SERVICES, Resource
-from kube32_sim.cluster import Cluster
-from kube32_sim.http_client import HttpClient
+from kube32_sim.client.http import HttpClient
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from kube32_sim.registry.waiting import ATTEMPTS
-from kube32_sim.webhooks.connecting import Resolver, WebhookUnreachableError
 from tests.support.loop_time import pace_event_loop
 from tests.support.objects import MAPS, config_map
 from tests.support.ports import reserve_port

@@ -9,7 +9,7 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS, Resource
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.objects import MAPS, config_map, node, pod
 from tests.support.webhook import MUTATING, VALIDATING, Hook, labelled, patched, refused, rule

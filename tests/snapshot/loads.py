@@ -9,10 +9,10 @@ from typing import Any
 import orjson
 
 from kube32_sim import Cluster
-from kube32_sim.http_client import HttpClient
-from kube32_sim.snapshot.loading import Loaded, Options, load
-from kube32_sim.snapshot.reading import Objects, Source, read
-from kube32_sim.snapshot.saving import SnapshotSaver, save
+from kube32_sim.client.http import HttpClient
+from kube32_sim.features.snapshot.load import Loaded, Options, load
+from kube32_sim.features.snapshot.reader import Objects, Source, read
+from kube32_sim.features.snapshot.save import SnapshotSaver, save
 
 JsonObject = dict[str, Any]
 

@@ -9,9 +9,9 @@ import orjson
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.meta import field_reader
-from kube32_sim.importing.storing import ImportTransaction
+from kube32_sim.apimachinery.meta import field_reader
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.features.snapshot.importer.transaction import ImportTransaction
 from kube32_sim.storage.objects import Decoded, StoredObject
 from tests.snapshot.loads import config_map, load_objects, owner_reference
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import Resource
 from kube32_sim.options import CommandError
 from tests.snapshot.loads import JsonObject, load_objects

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.importing.judging import ValidatedObject
-from kube32_sim.importing.ordering import waves
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.features.snapshot.importer.ordering import waves
+from kube32_sim.features.snapshot.importer.validation import ValidatedObject
 
 TABLE = builtin_table()
 MAPS, PODS, NODES, NAMESPACES = ("", "configmaps"), ("", "pods"), ("", "nodes"), ("", "namespaces")

@@ -11,7 +11,7 @@ from pathlib import Path
 import orjson
 import pytest
 
-from kube32_sim import cli
+from kube32_sim.cli import main
 from tests.snapshot.loads import KIND, config_map
 from tests.support.servers import Server, command_environment, running_server
 
@@ -35,7 +35,7 @@ def snapshot(
 
     def run(*arguments: str) -> Said:
         try:
-            code = cli.run(["snapshot", *arguments])
+            code = main.run(["snapshot", *arguments])
         except SystemExit as stop:
             code = int(stop.code or 0)
         captured = capsys.readouterr()

@@ -6,7 +6,7 @@ import shlex
 
 import pytest
 
-from kube32_sim.arguments import build_parser
+from kube32_sim.cli.arguments import build_parser
 from tests.support.documents import blocks
 from tests.support.servers import CLONE
 

@@ -12,9 +12,9 @@ from types import SimpleNamespace
 import orjson
 import pytest
 
+from kube32_sim.features.snapshot.files import writing
+from kube32_sim.features.snapshot.reader import read
 from kube32_sim.options import CommandError
-from kube32_sim.snapshot.files import writing
-from kube32_sim.snapshot.reading import read
 from tests.snapshot.loads import KIND, config_map
 
 A, B = config_map("a"), config_map("b")

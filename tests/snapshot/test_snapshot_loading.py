@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.own import GROUP
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apis.sim import GROUP
 from kube32_sim.client import NAMESPACES, PODS, Resource
-from kube32_sim.http_client import HttpClient
-from kube32_sim.importing import snapshots
+from kube32_sim.client.http import HttpClient
+from kube32_sim.features.snapshot.importer import resource
 from kube32_sim.options import CommandError
 from tests.snapshot.loads import config_map, load_objects, owner_reference
 from tests.support.http import Http
@@ -275,7 +275,7 @@ async def test_loads_that_nobody_goes_on_with_are_forgotten(cluster: Cluster) ->
 async def test_a_load_that_nobody_goes_on_with_is_forgotten_after_a_while(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(snapshots, "PATIENCE", 0.05)
+    monkeypatch.setattr(resource, "PATIENCE", 0.05)
     await post(cluster, "one", part=0, more=True, lines=LINE % "a")
     staged = cluster.registry.own._answering[GROUP, "snapshots"].__self__._snapshots
     await eventually(lambda: not staged._loads, "it is forgotten")
@@ -285,7 +285,7 @@ async def test_a_load_that_nobody_goes_on_with_is_forgotten_after_a_while(
 
 async def test_all_that_a_load_keeps_counts(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     """Also the names by which the rest of a load with a problem is looked at."""
-    monkeypatch.setattr(snapshots, "MOST_BYTES", 5 * snapshots.BYTES_OF_NAMES)
+    monkeypatch.setattr(resource, "MOST_BYTES", 5 * resource.BYTES_OF_NAMES)
     with pytest.raises(ApiError, match=r"spec\.lines\[3\]"):
         await post(cluster, "one", part=0, more=True, lines=LINE % "a" + LINE % "b" + LINE % "c" + '{"kind":')
     with pytest.raises(ApiError, match="loads together have more than"):

@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from kube32_sim import Cluster
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import DEPLOYMENTS, EVENTS, NODES, PODS, SERVICES, Resource
 from tests.snapshot.loads import KIND, load_files
 

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import PODS
-from kube32_sim.importing.storing import AT_A_TIME
+from kube32_sim.features.snapshot.importer.transaction import AT_A_TIME
 from kube32_sim.storage.etcd.store import EtcdStore
 from kube32_sim.storage.interface import StoreUnavailableError
 from tests.snapshot.loads import KIND, JsonObject, config_map, load_files, load_objects, save_all

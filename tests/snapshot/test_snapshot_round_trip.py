@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from kube32_sim import Cluster
 from kube32_sim.client import DEPLOYMENTS, JOBS, NODES, PODS, SERVICES, Resource
-from kube32_sim.snapshot.files import writing
+from kube32_sim.features.snapshot.files import writing
 from tests.snapshot.loads import by_identity, config_map, load_files, load_objects, save_all
 
 JsonObject = dict[str, Any]

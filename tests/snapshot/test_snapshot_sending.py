@@ -8,11 +8,11 @@ from typing import Any
 import orjson
 import pytest
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.features.snapshot import load as loading
+from kube32_sim.features.snapshot.load import Loaded, Options, load
+from kube32_sim.features.snapshot.reader import Objects, Source
 from kube32_sim.options import CommandError
-from kube32_sim.snapshot import loading
-from kube32_sim.snapshot.loading import Loaded, Options, load
-from kube32_sim.snapshot.reading import Objects, Source
 from tests.snapshot.loads import config_map
 from tests.support.waiting import eventually
 

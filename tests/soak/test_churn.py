@@ -15,8 +15,8 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.cluster import Cluster
-from kube32_sim.running import _event_loop
+from kube32_sim.cli.process import _event_loop
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.census import Census, census, grown, in_use, resident
 from tests.support.churn import Round
 from tests.support.servers import CLONE, command_environment

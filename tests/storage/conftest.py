@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.clock import Clock, VirtualClock
+from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
+from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.stores import picture

@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.clock import RealClock
-from kube32_sim.storage.etcd import following, requests
+from kube32_sim.apimachinery.util.clock import RealClock
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.storage.etcd import requests, watcher
 from kube32_sim.storage.etcd.store import EtcdStore
 from kube32_sim.storage.interface import CompactedError, StoreError, StoreUnavailableError
 from tests.storage.test_etcd_store import config_map, counted
@@ -75,7 +75,7 @@ async def test_what_is_written_while_a_store_hears_nothing_is_heard_afterwards(s
 async def test_what_is_known_not_to_answer_is_sent_nothing_that_it_would_store_later(
     stores: Stores, own_etcd: Etcd, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(following, "SILENCE", 0.1)
+    monkeypatch.setattr(watcher, "SILENCE", 0.1)
     store = await stores.open()
     own_etcd.pause()
     try:
@@ -115,7 +115,7 @@ async def test_of_a_write_without_an_answer_it_is_said_that_it_may_have_been_sto
 async def test_an_etcd_that_hangs_is_noticed_although_nobody_writes(
     stores: Stores, own_etcd: Etcd, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(following, "SILENCE", 0.1)
+    monkeypatch.setattr(watcher, "SILENCE", 0.1)
     store = await stores.open()
     store._etcd.patience = NEVER  # Only the progress requests may detect the hang.
     answers: list = []
@@ -135,9 +135,9 @@ async def test_an_etcd_that_takes_no_question_is_noticed_too(stores: Stores, mon
         await asyncio.get_running_loop().create_future()
 
     store = await stores.open()
-    monkeypatch.setattr(following, "SILENCE", 0.1)
+    monkeypatch.setattr(watcher, "SILENCE", 0.1)
     with monkeypatch.context() as patched:
-        patched.setattr(following, "_put_question", stuck)
+        patched.setattr(watcher, "_put_question", stuck)
         await eventually(lambda: "it does not answer" in store.trouble, "that it does not answer is noticed")
     await eventually(lambda: not store.trouble, "it is followed again")
 

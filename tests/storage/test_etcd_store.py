@@ -11,7 +11,7 @@ import pytest
 import pytest_asyncio
 from aetcd import rpc
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.storage.etcd.requests import Transaction
 from kube32_sim.storage.fencing import LeadershipLostError, leading, taking
 from kube32_sim.storage.interface import (

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.clock import RealClock
+from kube32_sim.apimachinery.util.clock import RealClock
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.cluster.store_factory import open_store
 from kube32_sim.options import EtcdAccess, OptionError, ServeOptions
 from kube32_sim.storage.interface import Store, StoreError
-from kube32_sim.storage.opening import open_store
 from tests.server.test_access_certificates import Maker
 from tests.storage.test_etcd_store import config_map
 from tests.storage.test_store_model import MAPS

@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.clock import VirtualClock
+from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.storage.memory import MemoryHeartbeatWriter, MemoryStore
 from kube32_sim.storage.objects import Heartbeat
-from kube32_sim.storage.watching import Objects, Selection, WatchBroadcaster
+from kube32_sim.storage.watch import Objects, Selection, WatchBroadcaster
 from tests.storage.conftest import MakeStore
 
 LEASES = ("coordination.k8s.io", "leases")

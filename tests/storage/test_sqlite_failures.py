@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.clock import VirtualClock
+from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.storage.interface import CompactedError, KeyNotFoundError, StoreUnavailableError
 from kube32_sim.storage.objects import Event, Heartbeat
 from kube32_sim.storage.sqlite import journal

@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.clock import VirtualClock
+from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.storage.interface import StoreError
 from kube32_sim.storage.sqlite.header import FORMAT, MARK
 from kube32_sim.storage.sqlite.store import SqliteStore

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.clock import VirtualClock
+from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.storage.interface import StoreError, StoreUnavailableError
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore

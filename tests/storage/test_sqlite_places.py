@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.clock import RealClock, rfc3339
-from kube32_sim.cluster import Cluster
+from kube32_sim.apimachinery.util.clock import RealClock, rfc3339
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import MAPS, config_map
 from tests.support.servers import command_environment
 from tests.support.waiting import PATIENCE, eventually

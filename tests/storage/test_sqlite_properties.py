@@ -13,8 +13,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.clock import VirtualClock
+from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.storage.test_store_model import MAPS, PODS, Model, step

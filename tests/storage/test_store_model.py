@@ -6,9 +6,9 @@ from copy import deepcopy
 import orjson
 import pytest
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.meta import field_reader
-from kube32_sim.clock import VirtualClock
+from kube32_sim.apimachinery.meta import field_reader
+from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.storage.interface import (
     Change,
     CompactedError,

@@ -4,12 +4,12 @@ import random
 
 import pytest
 
-from kube32_sim.api import selectors
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.field_selectors import select_fields
-from kube32_sim.clock import VirtualClock
-from kube32_sim.registry.reading import select
-from kube32_sim.storage.watching import Selection, WatchBroadcaster
+from kube32_sim.apimachinery import selectors
+from kube32_sim.apimachinery.field_selectors import select_fields
+from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apiserver.registry.lists import select
+from kube32_sim.storage.watch import Selection, WatchBroadcaster
 from tests.support.seeds import seeds
 
 PODS = ("", "pods")

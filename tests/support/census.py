@@ -31,19 +31,19 @@ BOUNDED = re.compile(
     "|".join(
         re.escape(name)
         for name in (
-            "kube32_sim.timetable.TimerQueue._",  # what was cancelled, while it is the smaller part
+            "kube32_sim.apimachinery.util.timer_queue.TimerQueue._",  # what was cancelled, while it is the smaller part
             "kube32_sim.kestrel.nodes.NodeTable._journal",  # 1,024, and some for each node
-            "kube32_sim.api.managed.shapes.Shape.elements",  # comparing.ELEMENTS
-            "kube32_sim.api.resources.ResourceTable._gone",  # resources.MOST_GONE
+            "kube32_sim.apimachinery.managedfields.shapes.Shape.elements",  # comparing.ELEMENTS
+            "kube32_sim.apimachinery.resources.ResourceTable._gone",  # resources.MOST_GONE
             "kube32_controllers.garbage_collector.GarbageCollector._gone",  # MANY, or twice what is needed
-            "kube32_sim.runtime.recorder.Recorder._entries",  # of the last hour in which there were any
-            "kube32_sim.runtime.recorder._Entry",
-            "kube32_sim.runtime.actions.Emit",
-            "kube32_sim.api.resources.ResourceType",  # those of ResourceTable._gone, with what they have
-            "kube32_sim.api.resources.Subresource",
-            "kube32_sim.api.strategies.base.Strategy",
-            "kube32_sim.metrics.traffic.",  # for each verb, type, scope and code one
-            "kube32_sim.storage.watching.WatchBroadcaster.told",  # for each type one
+            "kube32_sim.client.runtime.recorder.Recorder._entries",  # of the last hour in which there were any
+            "kube32_sim.client.runtime.recorder._Entry",
+            "kube32_sim.client.runtime.controller.Emit",
+            "kube32_sim.apimachinery.resources.ResourceType",  # those of ResourceTable._gone, with what they have
+            "kube32_sim.apimachinery.resources.Subresource",
+            "kube32_sim.apimachinery.strategy.Strategy",
+            "kube32_sim.apiserver.metrics.requests.",  # for each verb, type, scope and code one
+            "kube32_sim.storage.watch.WatchBroadcaster.told",  # for each type one
         )
     )
 )

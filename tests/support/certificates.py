@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 
-from kube32_sim.server.authority import made_up, server_certificate
+from kube32_sim.apiserver.server.certificate_authority import made_up, server_certificate
 
 
 def certificates_for(host: str) -> tuple[bytes, bytes, bytes]:

@@ -9,20 +9,22 @@ from typing import Any
 
 import orjson
 
-from kube32_sim.api import bodies, gotime, jsontext, media, options, paths, quantity, selectors, yamltext
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.cel.environment import Environment
-from kube32_sim.api.cel.messages import CompileError
-from kube32_sim.api.cel.types import DYN
-from kube32_sim.api.configuration import Configuration
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.field_selectors import parse_fields
-from kube32_sim.api.managed import fieldset
-from kube32_sim.api.structural.pattern_errors import PatternError
-from kube32_sim.api.structural.patterns import searcher
-from kube32_sim.durations import parse_duration
-from kube32_sim.registry.reading import decode_continue
-from kube32_sim.server.inflight import asked_timeout
+from kube32_sim.apimachinery import gotime, options, paths, quantity, selectors
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.field_selectors import parse_fields
+from kube32_sim.apimachinery.managedfields import fieldset
+from kube32_sim.apimachinery.serializer import jsontext, negotiation, yamltext
+from kube32_sim.apimachinery.util.durations import parse_duration
+from kube32_sim.apis.apiextensions.structural.pattern_errors import PatternError
+from kube32_sim.apis.apiextensions.structural.patterns import searcher
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.cel.environment import Environment
+from kube32_sim.apis.cel.messages import CompileError
+from kube32_sim.apis.cel.types import DYN
+from kube32_sim.apiserver.endpoints import bodies
+from kube32_sim.apiserver.endpoints.apply_configuration import Configuration
+from kube32_sim.apiserver.filters.inflight import asked_timeout
+from kube32_sim.apiserver.registry.lists import decode_continue
 from tests.support.fuzzing import protobuf_bodies
 
 TABLE = builtin_table()
@@ -78,8 +80,8 @@ def path(data: bytes) -> object:
 
 
 def accept(data: bytes) -> object:
-    media.negotiate(text(data), POD, collection=True)
-    return media.body_media(text(data))
+    negotiation.negotiate(text(data), POD, collection=True)
+    return negotiation.body_media(text(data))
 
 
 DECODERS: dict[str, Callable[[bytes], object]] = {

@@ -110,8 +110,8 @@ class Stores:
 
     async def open(self, **options: float) -> EtcdStore:
         """One more, with a table and a clock of its own."""
-        from kube32_sim.api.builtin import builtin_table
-        from kube32_sim.clock import RealClock
+        from kube32_sim.apimachinery.util.clock import RealClock
+        from kube32_sim.apis.builtin import builtin_table
         from kube32_sim.storage.etcd.store import EtcdStore
 
         store = await EtcdStore.open(builtin_table(), RealClock(), [self.etcd.endpoint], self.prefix, **options)

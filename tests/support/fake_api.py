@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
-from kube32_sim.server import pages
+from kube32_sim.apiserver import ui
 
 JsonObject = dict[str, Any]
 PLURALS = ("nodes", "pods", "events")
@@ -67,9 +67,9 @@ def _handler(api: FakeApi) -> type[BaseHTTPRequestHandler]:
 
         def do_GET(self) -> None:
             path, _, query = self.path.partition("?")
-            file = pages.files().get(path)
+            file = ui.files().get(path)
             if file is not None:
-                self._answer(200, file.content, file.content_type, **{"Content-Security-Policy": pages.POLICY})
+                self._answer(200, file.content, file.content_type, **{"Content-Security-Policy": ui.POLICY})
                 return
             api.asked.append(("GET", self.path, ""))
             plural = path.rpartition("/")[2]

@@ -10,7 +10,9 @@ from pathlib import Path
 
 import atheris
 
-with atheris.instrument_imports(include=["kube32_sim.api", "kube32_sim.durations", "kube32_sim.registry.reading"]):
+with atheris.instrument_imports(
+    include=["kube32_sim.apis", "kube32_sim.apimachinery.util.durations", "kube32_sim.apiserver.registry.lists"]
+):
     from tests.support.decoders import SEEDS, tried
 
 

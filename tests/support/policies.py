@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from kube32_sim.api.authorization import ALWAYS_ALLOW, Authorizer
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.dynamic_admission.matching import Equivalents
-from kube32_sim.api.dynamic_admission.request import AdmissionRequest
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.policies import mutating, validating
-from kube32_sim.api.policies.compiled import Bound, compile_binding
-from kube32_sim.api.resources import ResourceTable
-from kube32_sim.api.users import ADMIN, User
+from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Authorizer
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.resources import ResourceTable
+from kube32_sim.apimachinery.users import ADMIN, User
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apiserver.admission.matching import Equivalents
+from kube32_sim.apiserver.admission.policy import mutating, validating
+from kube32_sim.apiserver.admission.policy.compiled import Bound, compile_binding
+from kube32_sim.apiserver.admission.request import AdmissionRequest
 
 JsonObject = dict[str, Any]
 Storage = tuple[str, str]

@@ -8,8 +8,8 @@ import textwrap
 from collections.abc import Iterator
 from typing import Any
 
-from kube32_sim.api.own import API_VERSION, PREFIX, definitions
-from kube32_sim.arguments import COMMANDS, PROGRAM, build_parser
+from kube32_sim.apis.sim import API_VERSION, PREFIX, definitions
+from kube32_sim.cli.arguments import COMMANDS, PROGRAM, build_parser
 from tests.support.servers import CLONE
 
 PAGE = CLONE / "docs/commands.md"

@@ -7,7 +7,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Literal
 
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 
 Manner = Literal["stop", "crash"]

@@ -15,9 +15,9 @@ from typing import Any
 
 from aiohttp import web
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import Resource
-from kube32_sim.cluster import Cluster
+from kube32_sim.cluster.cluster import Cluster
 from tests.support.certificates import certificates_for
 
 JsonObject = dict[str, Any]

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kube32_sim.scenarios.reading import ScenarioValidationError, scenario
+from kube32_sim.testing.scenarios.parser import ScenarioValidationError, scenario
 from tests.support.documents import blocks, commands, run, user_environment
 from tests.support.plugin import Suite
 from tests.support.servers import CLONE

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from kube32_sim.blocking import AsyncCluster, BlockingCluster
+from kube32_sim.cluster.sync import AsyncCluster, BlockingCluster
 from tests.support.documents import blocks
 from tests.support.plugin import Suite
 from tests.support.servers import CLONE

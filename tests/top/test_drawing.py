@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 from rich.console import Console
 
+from kube32_sim.cli.top.cache import PINS, ClusterCache
+from kube32_sim.cli.top.render import View, amount, plain, room, screen
 from kube32_sim.client import WatchEvent
-from kube32_sim.top.drawing import View, amount, plain, room, screen
-from kube32_sim.top.picture import PINS, ClusterCache
 
 JsonObject = dict[str, Any]
 

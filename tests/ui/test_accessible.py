@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from selenium.webdriver import Keys
 
-from kube32_sim.server import pages
+from kube32_sim.apiserver import ui
 from tests.support import programs
 from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi
@@ -17,7 +17,7 @@ from tests.support.http import Http
 from tests.ui.conftest import opened
 from tests.ui.test_following import node
 
-COLOURS = (pages.FOLDER / "colours.css").read_text(encoding="utf-8")
+COLOURS = (ui.FOLDER / "colours.css").read_text(encoding="utf-8")
 TEXTS = ("text", "soft", "accent", "good", "waiting", "bad")
 """Colours of text, on each of the three grounds."""
 SHAPES = ("edge", "bar", "bar-full", "good", "waiting", "bad", "done", "focus")
@@ -72,7 +72,7 @@ def test_colours_keep_their_contrast(theme: int) -> None:
 
 
 def test_only_one_file_names_colours() -> None:
-    others = (pages.FOLDER / "page.css").read_text(encoding="utf-8")
+    others = (ui.FOLDER / "page.css").read_text(encoding="utf-8")
     assert not re.search(r"#[0-9a-fA-F]{3,8}\b(?![^;{]*\{)|rgb\(|hsl\(", others)
 
 

@@ -12,12 +12,12 @@ from typing import Any
 import pytest
 from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
-from kube32_controllers.scheduler_cache import SchedulerCache
-from kube32_controllers.scheduler_figures import amount, pod_request
 
-from kube32_sim.api.yamltext import YamlError, loads
-from kube32_sim.kestrel.profiles import KUBE32
-from kube32_sim.server import pages
+from kube32_sim.apimachinery.serializer.yamltext import YamlError, loads
+from kube32_sim.apiserver import ui
+from kube32_sim.kestrel.policies import KUBE32
+from kube32_sim.scheduler.cache import SchedulerCache
+from kube32_sim.scheduler.resources import amount, pod_request
 from tests.support import programs
 
 pytestmark = pytest.mark.slow
@@ -45,7 +45,7 @@ class Modules:
 
 @contextmanager
 def running_modules() -> Iterator[Modules]:
-    command = [programs.node(), "--no-warnings", str(Path(__file__).with_name("evaluate.mjs")), str(pages.FOLDER)]
+    command = [programs.node(), "--no-warnings", str(Path(__file__).with_name("evaluate.mjs")), str(ui.FOLDER)]
     with subprocess.Popen(command, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         yield Modules(process)
         assert process.stdin is not None

@@ -1,8 +1,8 @@
 """The store on etcd: objects in etcd, reads from a cache that etcd's watch feeds.
 
 `store` is what the rest of the program holds; `keys` says what is kept where, `requests` what is asked of etcd,
-`connection` whom and with how much patience; `following` keeps the cache true, `guards` decisions on several objects.
-Only this package knows the library `aetcd` and gRPC, and only `storage.opening` imports it, when it is wanted.
+`connection` whom and with how much patience; `watcher` keeps the cache true, `guards` decisions on several objects.
+Only this package knows the library `aetcd` and gRPC, and only `cluster.store_factory` imports it, when it is wanted.
 """
 
 import os

@@ -1,7 +1,7 @@
 """etcd's members: whom to ask, how long to wait, and what a failure means.
 
-One member is asked until it fails, then the next.  Failures are `StoreUnavailableError`, which says whether something may have
-been written nevertheless.
+One member is asked until it fails, then the next.  Failures are `StoreUnavailableError`, which says whether something
+may have been written nevertheless.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 import grpc
 from aetcd import rpc
 
-from kube32_sim.api import errors
+from kube32_sim.apimachinery import errors
 from kube32_sim.storage.etcd.requests import OPTIONS, Message
 from kube32_sim.storage.interface import StoreError, StoreUnavailableError
 
@@ -93,7 +93,8 @@ class Connection:
         self._current = (self._current + 1) % len(self._members)
 
     def txn(self, request: Message) -> Awaitable[Message]:
-        """Raises StoreUnavailableError: the transaction may have been made nevertheless, and the message says so then."""
+        """Raises StoreUnavailableError: the transaction may have been made nevertheless, and the message says so
+        then."""
         return self._call("Txn", request, writes=True)
 
     def look(self, request: Message) -> Awaitable[Message]:

@@ -19,18 +19,18 @@ from typing import TYPE_CHECKING, Any
 
 import orjson
 
-from kube32_sim.api.jsontypes import JsonObject
-from kube32_sim.api.resources import ResourceTable
-from kube32_sim.clock import Clock, VirtualClock
-from kube32_sim.ids import Ids
-from kube32_sim.storage.etcd import requests, waiting
-from kube32_sim.storage.etcd.caching import Cache, Pending, Written
+from kube32_sim.apimachinery.resources import ResourceTable
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
+from kube32_sim.apimachinery.util.ids import Ids
+from kube32_sim.storage.etcd import requests, timeouts
+from kube32_sim.storage.etcd.cache import Cache, Pending, Written
 from kube32_sim.storage.etcd.connection import Connection, TlsConfig
-from kube32_sim.storage.etcd.following import EtcdWatcher
 from kube32_sim.storage.etcd.guards import Block, block
 from kube32_sim.storage.etcd.keys import FORMAT, ORIGIN, Keys
-from kube32_sim.storage.etcd.renewal import Place
 from kube32_sim.storage.etcd.requests import Message, Transaction
+from kube32_sim.storage.etcd.resync import Place
+from kube32_sim.storage.etcd.watcher import EtcdWatcher
 from kube32_sim.storage.fencing import LEADING, TAKING, LeadershipLostError
 from kube32_sim.storage.interface import (
     Change,
@@ -157,7 +157,7 @@ class EtcdStore(Cache):
         """Every process does: that another was quicker does not matter."""
         while True:
             revision = self.revision
-            await waiting.pause(period)
+            await timeouts.pause(period)
             try:
                 await self._etcd.compact(requests.compaction(revision))
             except StoreUnavailableError as error:
@@ -265,7 +265,8 @@ class EtcdStore(Cache):
     async def _transact(
         self, name: bytes, place: Place, current: StoredObject | None, wanted: Transaction, write: Pending | None
     ) -> int:
-        """The revision of a write; 0 where it was outrun.  Raises TransactionConflictError, LeadershipLostError, StoreUnavailableError.
+        """The revision of a write; 0 where it was outrun.  Raises TransactionConflictError, LeadershipLostError,
+        StoreUnavailableError.
 
         An etcd that is known not to answer is sent nothing: it might store that long after we said that it has failed.
         """
@@ -299,7 +300,8 @@ class EtcdStore(Cache):
     async def _not_made(
         self, name: bytes, place: Place, current: StoredObject | None, decision: Block | None, term: str
     ) -> None:
-        """Find out why, and catch up with what outran a write.  Raises TransactionConflictError, LeadershipLostError, StoreUnavailableError.
+        """Find out why, and catch up with what outran a write.  Raises TransactionConflictError, LeadershipLostError,
+        StoreUnavailableError.
 
         It is asked afterwards: few writes are outrun, and all of them would carry the question.  What stood in the way
         may have gone again by then; then there is nothing to catch up with, and the write may be tried anew.

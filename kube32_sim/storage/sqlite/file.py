@@ -15,7 +15,7 @@ from pathlib import Path
 
 import orjson
 
-from kube32_sim.api.jsontypes import JsonObject
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.storage.interface import StoreError
 from kube32_sim.storage.sqlite.header import FORMAT, MARK, Identity, look, other_format
 from kube32_sim.storage.sqlite.rows import CorruptRecordError, Row, sealed

@@ -17,8 +17,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from kube32_sim.api.jsontypes import JsonObject
-from kube32_sim.clock import Clock, RealClock
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import Clock, RealClock
 from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.objects import Event
 from kube32_sim.storage.sqlite.file import FileMovedError, StoreFile

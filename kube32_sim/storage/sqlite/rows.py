@@ -6,7 +6,8 @@ the key, the time, and then by kind
     A, M    uid, labels, {selectable field: value}, uids of owners, whether it is being deleted, where metadata end;
             raw is the object
     D       nothing: the last state is the one before, under this revision
-    H       a heartbeat (`HeartbeatRevision`): revision of the base, new text, field, text in the base, how often it is there
+    H       a heartbeat (`HeartbeatRevision`): revision of the base, new text, field, text in the base, how often it is
+    there
 
 Nothing is decoded at a start that is not needed to find objects.
 """

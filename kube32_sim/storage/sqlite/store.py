@@ -15,10 +15,10 @@ from typing import TYPE_CHECKING, Any
 import orjson
 from sortedcontainers import SortedDict
 
-from kube32_sim.api.jsontypes import JsonObject
-from kube32_sim.api.resources import ResourceTable
-from kube32_sim.clock import Clock, VirtualClock, rfc3339
-from kube32_sim.storage.collector import without_collector
+from kube32_sim.apimachinery.resources import ResourceTable
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import Clock, VirtualClock, rfc3339
+from kube32_sim.storage.gc_pause import without_collector
 from kube32_sim.storage.interface import (
     Change,
     CompactedError,

@@ -7,8 +7,8 @@ from typing import Any
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kube32_sim.api.cel.rules import SchemaRules
-from kube32_sim.api.errors import FieldError
+from kube32_sim.apimachinery.errors import FieldError
+from kube32_sim.apis.cel.rules import SchemaRules
 
 _RULES = [
     "self.a == oldSelf.a",

@@ -8,10 +8,11 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.authorization import Attributes, Decision, Rules
-from kube32_sim.api.cel.environment import CompileError, Environment, EvaluationError
-from kube32_sim.api.cel.functions.authorizer import AuthorizerValue
-from kube32_sim.api.cel.types import (
+from kube32_sim.apimachinery.authorization import Attributes, Decision, Rules
+from kube32_sim.apimachinery.users import User
+from kube32_sim.apis.cel.environment import CompileError, Environment, EvaluationError
+from kube32_sim.apis.cel.functions.authorizer import AuthorizerValue
+from kube32_sim.apis.cel.types import (
     AUTHORIZER,
     BOOL,
     DURATION,
@@ -27,7 +28,6 @@ from kube32_sim.api.cel.types import (
     object_type,
     parse_type,
 )
-from kube32_sim.api.users import User
 
 _INNER = object_type("T_inner", {"labels": map_of(STRING), "any": DYN, "when": TIMESTAMP, "a_b": map_of(INT)})
 _SELF = object_type("T", {"n": INT, "names": LIST_STRING, "inner": _INNER, "lists": list_of(list_of(INT))})

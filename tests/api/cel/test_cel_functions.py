@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.cel.environment import Environment, EvaluationError, Optional
-from kube32_sim.api.cel.types import DYN, optional_of
-from kube32_sim.api.quantity import FORMAT_WRONG
+from kube32_sim.apimachinery.quantity import FORMAT_WRONG
+from kube32_sim.apis.cel.environment import Environment, EvaluationError, Optional
+from kube32_sim.apis.cel.types import DYN, optional_of
 
 _X: dict[str, Any] = {"list": [3, 1, 2], "floats": [1.0, 2], "mixed": [1, "a"], "objects": [{"a": 1}], "nothing": None}
 _ENVIRONMENT = Environment({"x": DYN, "maybe": optional_of(DYN), "none": optional_of(DYN)})

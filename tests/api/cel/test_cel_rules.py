@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.cel.rules import SchemaRules
+from kube32_sim.apis.cel.rules import SchemaRules
 
 JsonObject = dict[str, Any]
 

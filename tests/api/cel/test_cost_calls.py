@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.api.cel.cost_calls import CallCost, Operand, call_cost
-from kube32_sim.api.cel.cost_range import MOST, ONE, UNKNOWN, Range, fixed
-from kube32_sim.api.cel.tree import Constant, Type
+from kube32_sim.apis.cel.cost_calls import CallCost, Operand, call_cost
+from kube32_sim.apis.cel.cost_range import MOST, ONE, UNKNOWN, Range, fixed
+from kube32_sim.apis.cel.tree import Constant, Type
 from tests.api.cel.estimating import estimated
 
 _INTS = "[1, 2, 3, 4, 5]"

@@ -10,7 +10,8 @@ from cel_expr_python.ext import ext_bindings, ext_optional
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.api.cel.tree import (
+from kube32_sim.apimachinery.serializer.protobuf.wire import put, put_number, read, varints
+from kube32_sim.apis.cel.tree import (
     DYN,
     Call,
     Comprehension,
@@ -25,8 +26,7 @@ from kube32_sim.api.cel.tree import (
     Type,
     decode,
 )
-from kube32_sim.api.cel.tree_writing import encode
-from kube32_sim.api.protobuf.wire import put, put_number, read, varints
+from kube32_sim.apis.cel.tree_encoder import encode
 
 _TYPE = cel.Type
 _ENVIRONMENT = cel.NewEnv(

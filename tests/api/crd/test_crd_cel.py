@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from kube32_sim.api.validation.crd.openapi import Options
-from kube32_sim.api.validation.crd.schemas import schema_faults
+from kube32_sim.apis.apiextensions.validation.openapi import Options
+from kube32_sim.apis.apiextensions.validation.schemas import schema_faults
 from tests.api.crd_objects import AT, change_refusals, crd, refusals, stored
 
 RULES = "x-kubernetes-validations"

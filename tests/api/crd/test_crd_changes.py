@@ -6,7 +6,7 @@ import copy
 
 import pytest
 
-from kube32_sim.api.builtin import builtin_table
+from kube32_sim.apis.builtin import builtin_table
 from tests.api.crd_objects import AT, LOWER, change_refusals, crd, stored, version, with_fields
 from tests.api.strategy_objects import changed
 

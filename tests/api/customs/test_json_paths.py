@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.customs.paths import JSONPath, PathError, simple_path
+from kube32_sim.apis.apiextensions.jsonpath import JSONPath, PathError, simple_path
 
 POD = {
     "spec": {"replicas": 3, "a.b": "dotted", "tags": ["x", "y", "z"]},

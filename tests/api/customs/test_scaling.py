@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.customs.rows import rows_of
-from kube32_sim.api.customs.version import CustomType
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.resources import ResourceType
-from kube32_sim.api.scale import UNSET, apply_scale, scale_of
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apis.apiextensions.resource_types import rows_of
+from kube32_sim.apis.apiextensions.version import CustomType
+from kube32_sim.apis.autoscaling.scale import UNSET, apply_scale, scale_of
 from tests.support.definitions import ANYTHING, definition, version
 
 JsonObject = dict[str, Any]

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.dynamic_admission.matching import Equivalents, RequestMatcher, of_policy, of_webhook
-from kube32_sim.api.dynamic_admission.request import AdmissionRequest
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apiserver.admission.matching import Equivalents, RequestMatcher, of_policy, of_webhook
+from kube32_sim.apiserver.admission.request import AdmissionRequest
 
 JsonObject = dict[str, Any]
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError
 from tests.support.policies import (
     Cluster,
     binding,

@@ -7,10 +7,10 @@ import sys
 
 QUIET = """
 import sys
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.policies.conditions import Conditions
-from kube32_sim.api.policies.expressions import Scope
-from kube32_sim.registry import policies, policy_status
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apiserver.admission.policy.conditions import Conditions
+from kube32_sim.apis.admissionregistration.expressions import Scope
+from kube32_sim.apiserver.registry import policies, policy_status
 
 builtin_table()
 Conditions(())

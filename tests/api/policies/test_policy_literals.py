@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.policies.literals import TYPE_KEY, as_written, plain, read_literals, type_faults
+from kube32_sim.apis.admissionregistration.literals import TYPE_KEY, as_written, plain, read_literals, type_faults
 
 
 def t(name: str, fields: str = "") -> str:

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.authorization import AlwaysAllow, Attributes, Decision
-from kube32_sim.api.strategies.base import Context
-from kube32_sim.api.users import ADMIN, User
+from kube32_sim.apimachinery.authorization import AlwaysAllow, Attributes, Decision
+from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.users import ADMIN, User
 from tests.support.definitions import definition
 from tests.support.policies import TABLE, Cluster, binding, mutating_policy, params_of, policy
 

@@ -7,10 +7,10 @@ from functools import cache
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kube32_sim.api.cel.types import BOOL
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.policies.expressions import Scope
-from kube32_sim.api.policies.literals import read_literals
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apis.admissionregistration.expressions import Scope
+from kube32_sim.apis.admissionregistration.literals import read_literals
+from kube32_sim.apis.cel.types import BOOL
 from tests.support.policies import deployment, mutate, mutating_policy, request
 
 WORDS = [

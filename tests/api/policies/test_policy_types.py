@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.policies.typechecking import MOST_TYPES, type_warnings
+from kube32_sim.apiserver.admission.policy.typechecking import MOST_TYPES, type_warnings
 from tests.support.policies import TABLE, policy
 
 JsonObject = dict[str, Any]

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.strategies.base import Context
+from kube32_sim.apimachinery.strategy import Context
 from tests.support.policies import DEFAULT, TABLE, binding, mutating_policy, policy
 
 JsonObject = dict[str, Any]

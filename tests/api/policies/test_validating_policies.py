@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.authorization import AlwaysAllow, Attributes, Decision
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.policies.validating import LONGEST_MESSAGE
-from kube32_sim.api.users import User
+from kube32_sim.apimachinery.authorization import AlwaysAllow, Attributes, Decision
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.users import User
+from kube32_sim.apiserver.admission.policy.validating import LONGEST_MESSAGE
 from tests.support.policies import (
     Cluster,
     binding,

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.api.authorization import Attributes
-from kube32_sim.api.builtin import builtin_table
-from kube32_sim.api.rbac.bootstrap import bootstrap_objects
-from kube32_sim.api.rbac.policy import RbacAuthorizer
-from kube32_sim.api.users import ADMIN, ANONYMOUS, User
-from kube32_sim.api.validation import config_rbac
+from kube32_sim.apimachinery.authorization import Attributes
+from kube32_sim.apimachinery.users import ADMIN, ANONYMOUS, User
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apis.rbac import validation
+from kube32_sim.apis.rbac.authorizer import RbacAuthorizer
+from kube32_sim.apis.rbac.bootstrap import bootstrap_objects
 from tests.support.rbac import binding
 
 OBJECTS = {(made.plural, made.namespace, made.obj["metadata"]["name"]): made.obj for made in bootstrap_objects()}
@@ -36,9 +36,9 @@ def test_they_are_marked_and_valid() -> None:
         assert metadata["labels"]["kubernetes.io/bootstrapping"] == "rbac-defaults", name
         assert metadata["annotations"] == {"rbac.authorization.kubernetes.io/autoupdate": "true"}
         if plural.endswith("roles"):
-            assert config_rbac.validate_rules(obj, bool(namespace)) == [], name
+            assert validation.validate_rules(obj, bool(namespace)) == [], name
         else:
-            assert config_rbac.validate_binding(obj, bool(namespace)) == [], name
+            assert validation.validate_binding(obj, bool(namespace)) == [], name
             kind = "roles" if obj["roleRef"]["kind"] == "Role" else "clusterroles"
             assert (kind, namespace if kind == "roles" else "", obj["roleRef"]["name"]) in OBJECTS, name
 

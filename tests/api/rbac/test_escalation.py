@@ -6,13 +6,13 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from kube32_sim.api.authorization import Authorizer, Chain
-from kube32_sim.api.errors import ApiError
-from kube32_sim.api.rbac.aggregation import aggregated
-from kube32_sim.api.rbac.covering import described, uncovered
-from kube32_sim.api.rbac.escalation import check_binding, check_role
-from kube32_sim.api.rbac.policy import RbacAuthorizer
-from kube32_sim.api.users import ADMIN, User
+from kube32_sim.apimachinery.authorization import Authorizer, Chain
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.users import ADMIN, User
+from kube32_sim.apis.rbac.aggregation import aggregated
+from kube32_sim.apis.rbac.authorizer import RbacAuthorizer
+from kube32_sim.apis.rbac.coverage import described, uncovered
+from kube32_sim.apis.rbac.escalation import check_binding, check_role
 from tests.support.rbac import binding, rule
 
 JsonObject = dict[str, Any]

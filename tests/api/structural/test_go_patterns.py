@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.api.structural.patterns import PatternError, find_all, searcher
+from kube32_sim.apis.apiextensions.structural.patterns import PatternError, find_all, searcher
 
 MATCHING = [
     ("^[a-z]+$", "abc"),

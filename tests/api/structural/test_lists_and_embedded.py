@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.managed import shapes
-from kube32_sim.api.structural import StructuralSchema
+from kube32_sim.apimachinery.managedfields import shapes
+from kube32_sim.apis.apiextensions.structural import StructuralSchema
 
 JsonObject = dict[str, Any]
 

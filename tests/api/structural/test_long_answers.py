@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.errors import MOST_FAILURE_TEXT, MOST_FAILURES
-from kube32_sim.api.structural.enums import Enum
-from kube32_sim.api.structural.explaining import MOST_LOOKS, explain
+from kube32_sim.apimachinery.errors import MOST_FAILURE_TEXT, MOST_FAILURES
+from kube32_sim.apis.apiextensions.structural.enums import Enum
+from kube32_sim.apis.apiextensions.structural.validation import MOST_LOOKS, explain
 
 NAMES = [f"name-{number}" for number in range(20_000)]
 

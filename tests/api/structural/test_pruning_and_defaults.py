@@ -7,8 +7,8 @@ from typing import Any
 import orjson
 import pytest
 
-from kube32_sim.api.decode import DecodeError
-from kube32_sim.api.structural import StructuralSchema
+from kube32_sim.apimachinery.serializer.decode import DecodeError
+from kube32_sim.apis.apiextensions.structural import StructuralSchema
 
 JsonObject = dict[str, Any]
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.structural import StructuralSchema
+from kube32_sim.apis.apiextensions.structural import StructuralSchema
 
 JsonObject = dict[str, Any]
 Cause = tuple[str, str, str]

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.api.structural.defaults import default_faults
+from kube32_sim.apis.apiextensions.structural.defaults import default_faults
 
 JsonObject = dict[str, Any]
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.api.structural.formats import format_check
+from kube32_sim.apis.apiextensions.structural.formats import format_check
 
 GOOD = {
     "bsonobjectid": ["507f1f77bcf86cd799439011"],

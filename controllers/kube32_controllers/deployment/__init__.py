@@ -1,0 +1,1 @@
+"""The Deployment controller: scaling, rollouts and status."""

@@ -1,0 +1,1 @@
+"""The Job controller: pod creation, backoff, failure policies and completion."""

@@ -1,0 +1,1 @@
+"""The node lifecycle controller: lease expiry, taints and taint-based eviction."""

@@ -1,1 +1,0 @@
-"""What Kubernetes objects are: data and pure functions, no I/O, no asyncio."""

@@ -1,1 +1,0 @@
-"""Validation of objects: why a value is refused, in upstream's words.  Pure functions over plain JSON objects."""

@@ -1,0 +1,1 @@
+"""Decode and encode JSON, YAML and protobuf as kube-apiserver does."""

@@ -1,0 +1,1 @@
+"""Clocks, ID generation and other utilities that do not depend on the Kubernetes API."""

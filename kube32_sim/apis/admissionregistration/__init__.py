@@ -1,0 +1,1 @@
+"""admissionregistration.k8s.io: webhook configurations, admission policies and their bindings."""

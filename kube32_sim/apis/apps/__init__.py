@@ -1,0 +1,1 @@
+"""apps: Deployment, ReplicaSet, DaemonSet, StatefulSet, and the core kinds that share their rules."""

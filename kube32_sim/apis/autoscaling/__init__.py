@@ -1,0 +1,1 @@
+"""autoscaling: HorizontalPodAutoscaler and Scale."""

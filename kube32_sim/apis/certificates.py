@@ -1,0 +1,228 @@
+"""Validation and write strategy for CertificateSigningRequest (certificates.k8s.io)."""
+
+from __future__ import annotations
+
+import base64
+import binascii
+import json
+import re
+from typing import Any
+
+from kube32_sim.apimachinery.errors import (
+    FieldError,
+    duplicate,
+    forbidden_field,
+    invalid_value,
+    not_supported,
+    required,
+    too_long,
+)
+from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.validation import names
+from kube32_sim.apimachinery.validation.names import path_segment
+from kube32_sim.apis.base_strategies import SpecStrategy
+
+_USAGES = (
+    "any",
+    "cert sign",
+    "client auth",
+    "code signing",
+    "content commitment",
+    "crl sign",
+    "data encipherment",
+    "decipher only",
+    "digital signature",
+    "email protection",
+    "encipher only",
+    "ipsec end system",
+    "ipsec tunnel",
+    "ipsec user",
+    "key agreement",
+    "key encipherment",
+    "microsoft sgc",
+    "netscape sgc",
+    "ocsp signing",
+    "s/mime",
+    "server auth",
+    "signing",
+    "timestamping",
+)
+_SHORTEST = 600
+_DECISIONS = ("Approved", "Denied")
+_FINAL = (*_DECISIONS, "Failed")
+_STATUSES = ("False", "True", "Unknown")
+_LONGEST_DOMAIN = 253
+_LONGEST_SIGNER = 571
+
+
+def validate_signing_request(csr: JsonObject) -> list[FieldError]:
+    spec = csr["spec"]
+    found: list[FieldError] = []
+    request = spec.get("request") or ""
+    if not _is_pem(request, "CERTIFICATE REQUEST"):
+        found.append(invalid_value("spec.request", request, "PEM block type must be CERTIFICATE REQUEST"))
+    usages = spec.get("usages") or []
+    if not usages:
+        found.append(required("spec.usages", "usages must be provided"))
+    found += [
+        not_supported(f"spec.usages[{index}]", usage, _USAGES)
+        for index, usage in enumerate(usages)
+        if usage not in _USAGES
+    ]
+    found += [
+        duplicate(f"spec.usages[{index}]", usage) for index, usage in enumerate(usages) if usage in usages[:index]
+    ]
+    found += _signer(spec.get("signerName", ""), "spec.signerName")
+    seconds = spec.get("expirationSeconds")
+    if seconds is not None and seconds < _SHORTEST:
+        why = "may not specify a duration less than 600 seconds (10 minutes)"
+        found.append(invalid_value("spec.expirationSeconds", seconds, why))
+    status = csr.get("status") or {}
+    found += _request_conditions(status.get("conditions") or [], "status.conditions")
+    certificate = status.get("certificate") or ""
+    if certificate and not _is_pem(certificate, "CERTIFICATE"):
+        why = "must contain at least one CERTIFICATE PEM block"
+        found.append(invalid_value("status.certificate", "<certificate data>", why))
+    return found
+
+
+def _is_pem(encoded: str, kind: str) -> bool:
+    """Whether base64 holds a PEM block of that type (upstream also reads what is in it)."""
+    try:
+        text = base64.b64decode(encoded).decode("ascii")
+    except (binascii.Error, UnicodeDecodeError):
+        return False
+    return re.search(rf"(?:^|\n)-----BEGIN {kind}-----\s.*?-----END {kind}-----", text, re.DOTALL) is not None
+
+
+def _request_conditions(conditions: list[JsonObject], path: str) -> list[FieldError]:
+    """A request is approved or denied, not both; what is decided is not half true."""
+    found: list[FieldError] = []
+    seen: list[str] = []
+    for index, condition in enumerate(conditions):
+        at, kind, status = f"{path}[{index}]", condition.get("type", ""), condition.get("status", "")
+        if not kind:
+            found.append(required(f"{at}.type"))
+        allowed = ("True",) if kind in _FINAL else _STATUSES
+        if not status:
+            found.append(required(f"{at}.status"))
+        elif status not in allowed:
+            found.append(not_supported(f"{at}.status", status, allowed))
+        if kind in _DECISIONS and any(each in _DECISIONS and each != kind for each in seen):
+            why = "Approved and Denied conditions are mutually exclusive"
+            found.append(invalid_value(f"{at}.type", kind, why))
+        if kind in seen:
+            found.append(duplicate(f"{at}.type", kind))
+        seen.append(kind)
+    return found
+
+
+def signing_request_fixed(new: JsonObject, old: JsonObject, subresource: str) -> list[FieldError]:
+    """What stays: decisions, which are made by approval alone, and a certificate, which is issued in the status."""
+    path, found = "status.conditions", []
+    status, before = new.get("status") or {}, old.get("status") or {}
+    for kind in _FINAL:
+        if len(_of_type(status, kind)) < len(_of_type(before, kind)):
+            found.append(forbidden_field(path, f"updates may not remove a condition of type {json.dumps(kind)}"))
+    for kind in _DECISIONS if subresource != "approval" else ():
+        now, then = _of_type(status, kind), _of_type(before, kind)
+        if len(now) > len(then):
+            found.append(forbidden_field(path, f"updates may not add a condition of type {json.dumps(kind)}"))
+        elif len(now) == len(then) and now != then:
+            found.append(forbidden_field(path, f"updates may not modify a condition of type {json.dumps(kind)}"))
+    if status.get("certificate") != before.get("certificate"):
+        if subresource != "status":
+            found.append(forbidden_field("status.certificate", "updates may not set certificate content"))
+        elif before.get("certificate"):
+            found.append(forbidden_field("status.certificate", "updates may not modify existing certificate content"))
+    return found
+
+
+def _of_type(status: JsonObject, kind: str) -> list[JsonObject]:
+    return [each for each in status.get("conditions") or () if each.get("type") == kind]
+
+
+def _signer(name: str, path: str) -> list[FieldError]:
+    if not name:
+        return [required(path, "signerName must be provided")]
+    parts = name.split("/")
+    if len(parts) != 2:
+        why = "must be a fully qualified domain and path of the form 'example.com/signer-name'"
+        return [invalid_value(path, name, why)]
+    domain, rest = parts
+    found = [too_long(path, _LONGEST_DOMAIN)] if len(domain) > _LONGEST_DOMAIN else []
+    found += _labels(domain, names.dns1123_label, path)
+    if "." not in domain:
+        found.append(invalid_value(path, domain, "should be a domain with at least two segments separated by dots"))
+    found += _labels(rest, names.dns1123_subdomain, path)
+    return [*found, too_long(path, _LONGEST_SIGNER)] if len(name) > _LONGEST_SIGNER else found
+
+
+def _labels(text: str, reasons_of: Any, path: str) -> list[FieldError]:
+    """Failures of the first bad part between dots."""
+    for label in text.split("."):
+        if reasons := reasons_of(label):
+            return [invalid_value(path, text, f"validating label {json.dumps(label)}: {why}") for why in reasons]
+    return []
+
+
+class CertificateSigningRequest(SpecStrategy):
+    """Who asks is written by the server; the spec never changes, and approval is a subresource of its own."""
+
+    def prepare_create(self, obj: JsonObject, context: Context) -> None:
+        super().prepare_create(obj, context)
+        spec = obj["spec"]
+        for name in ("username", "groups", "uid", "extra"):
+            spec.pop(name, None)
+        spec.update(context.user.info())
+
+    def prepare_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+        conditions = (obj.get("status") or {}).get("conditions") or []
+        super().prepare_update(obj, old, context)
+        obj["spec"] = old["spec"]
+        if context.subresource == "approval":
+            timed = _timed(conditions, _conditions(old), context.now)
+            obj["status"] = {**(old.get("status") or {}), "conditions": timed}
+
+    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+        super().prepare_status_update(obj, old, context)
+        if conditions := _conditions(obj):
+            timed = _timed(conditions, _conditions(old), context.now)
+            obj["status"] = {**obj["status"], "conditions": timed}
+
+    def validate_name(self, name: str, *, prefix: bool) -> list[str]:
+        return path_segment(name, prefix=prefix)
+
+    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+        return validate_signing_request(obj)
+
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+        return self.validate(obj, context) + signing_request_fixed(obj, old, context.subresource)
+
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+        return self.validate_update(obj, old, context)
+
+
+def _conditions(obj: JsonObject) -> list[JsonObject]:
+    return (obj.get("status") or {}).get("conditions") or []
+
+
+def _timed(conditions: list[JsonObject], before: list[JsonObject], now: str) -> list[JsonObject]:
+    """Conditions with the times that are missing: now, but a status that was so before keeps the time it came about."""
+    since = {(each.get("type"), each.get("status")): each.get("lastTransitionTime") for each in before}
+    return [
+        each
+        | {
+            "lastUpdateTime": each.get("lastUpdateTime") or now,
+            "lastTransitionTime": each.get("lastTransitionTime")
+            or since.get((each.get("type"), each.get("status")))
+            or now,
+        }
+        for each in conditions
+    ]
+
+
+STRATEGIES: dict[tuple[str, str], Strategy] = {
+    ("certificates.k8s.io", "CertificateSigningRequest"): CertificateSigningRequest(),
+}

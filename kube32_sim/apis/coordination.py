@@ -1,0 +1,51 @@
+"""Write strategy for Lease (coordination.k8s.io)."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.errors import NOT_NEGATIVE, FieldError, forbidden_field, invalid_value, not_supported
+from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.types import JsonObject
+
+_LEASE_STRATEGIES = ("OldestEmulationVersion",)
+
+
+class LeaseStrategy(Strategy):
+    """Leases; what coordinated leader election adds is dropped, as where its feature is off (upstream's default)."""
+
+    create_on_update = True
+    unconditional_update = False
+
+    def prepare_create(self, obj: JsonObject, context: Context) -> None:
+        super().prepare_create(obj, context)
+        _drop_coordination(obj, {})
+
+    def prepare_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+        super().prepare_update(obj, old, context)
+        _drop_coordination(obj, old)
+
+    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+        spec = obj.get("spec") or {}
+        found: list[FieldError] = []
+        if spec.get("leaseDurationSeconds", 1) <= 0:
+            seconds = spec["leaseDurationSeconds"]
+            found.append(invalid_value("spec.leaseDurationSeconds", seconds, "must be greater than 0"))
+        if spec.get("leaseTransitions", 0) < 0:
+            found.append(invalid_value("spec.leaseTransitions", spec["leaseTransitions"], NOT_NEGATIVE))
+        strategy = spec.get("strategy")
+        if strategy is not None and "/" not in strategy and strategy not in _LEASE_STRATEGIES:
+            found.append(not_supported("spec.strategy", strategy, _LEASE_STRATEGIES))
+        if spec.get("preferredHolder") and not strategy:
+            why = "may only be specified if `strategy` is defined"
+            found.append(forbidden_field("spec.preferredHolder", why))
+        return found
+
+
+def _drop_coordination(obj: JsonObject, old: JsonObject) -> None:
+    spec, before = obj.get("spec") or {}, old.get("spec") or {}
+    if dropped := [key for key in ("strategy", "preferredHolder") if key in spec and key not in before]:
+        obj["spec"] = {key: value for key, value in spec.items() if key not in dropped}
+
+
+STRATEGIES: dict[tuple[str, str], Strategy] = {
+    ("coordination.k8s.io", "Lease"): LeaseStrategy(),
+}

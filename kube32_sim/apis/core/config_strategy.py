@@ -1,0 +1,83 @@
+"""Write strategies for ConfigMap, Secret, LimitRange and ResourceQuota."""
+
+from __future__ import annotations
+
+import base64
+
+from kube32_sim.apimachinery.errors import FieldError
+from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.base_strategies import CreatedByPut, SpecStrategy
+from kube32_sim.apis.core import config_validation as data
+from kube32_sim.apis.core import quota_validation as limits
+
+
+class ConfigMap(Strategy):
+    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+        return data.validate_config_map(obj)
+
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+        return data.validate_immutable_fields(obj, old, "data", "binaryData") + data.validate_config_map(obj)
+
+
+class Secret(Strategy):
+    """`stringData` is for writing only: its values go into `data`, over what is there."""
+
+    def default(self, obj: JsonObject) -> None:
+        if not obj.get("type"):
+            obj["type"] = "Opaque"
+        texts = obj.pop("stringData", None)
+        if texts:
+            encoded = {key: base64.b64encode(text.encode("utf-8", "surrogatepass")) for key, text in texts.items()}
+            obj["data"] = (obj.get("data") or {}) | {key: value.decode() for key, value in encoded.items()}
+
+    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+        return data.validate_secret(obj)
+
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+        found = data.secret_type_fixed(obj, old)
+        return found + data.validate_immutable_fields(obj, old, "data") + data.validate_secret(obj)
+
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
+        return data.secret_warnings(obj)
+
+
+class LimitRange(CreatedByPut):
+    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+        for limit in spec.get("limits") or ():
+            if limit.get("type") == "Container":
+                _default_limit(limit)
+
+    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+        return limits.validate_limit_range(obj["spec"])
+
+
+def _default_limit(limit: JsonObject) -> None:
+    """A container's default limit is its maximum, its default request the default limit, or else the minimum."""
+    default = (limit.get("max") or {}) | (limit.get("default") or {})
+    request = (limit.get("min") or {}) | default | (limit.get("defaultRequest") or {})
+    if default:
+        limit["default"] = default
+    if request:
+        limit["defaultRequest"] = request
+
+
+class ResourceQuota(SpecStrategy):
+    returns_deleted = True
+
+    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+        return limits.validate_quota(obj["spec"])
+
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+        return self.validate(obj, context) + limits.quota_scopes_fixed(obj["spec"], old["spec"])
+
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+        return limits.validate_quota_status(obj.get("status") or {})
+
+
+STRATEGIES: dict[tuple[str, str], Strategy] = {
+    ("", "ConfigMap"): ConfigMap(),
+    ("", "Secret"): Secret(),
+    ("", "LimitRange"): LimitRange(),
+    ("", "ResourceQuota"): ResourceQuota(),
+}

@@ -1,0 +1,37 @@
+"""Distinguish kube32 boards, whose allocatable is net of running pods, from ordinary nodes."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.version import PROVIDER
+
+_BOARD_LABELS = ("kube32.io/board", "esp32.io/board")
+_BOARD_RESOURCES = ("esp32.io/", "esp.io/", "hardware.kube32.io/")
+_MICROCONTROLLER_MEMORY = range(16 << 10, 33 << 20)
+"""Bytes. The largest ESP32 modules have 32Mi of PSRAM and less than 1Mi of internal memory."""
+
+
+def simulated(node: JsonObject) -> str:
+    """What the simulator calls the profile of a node of its own; a cluster's nodes have other providers."""
+    provider = str((node.get("spec") or {}).get("providerID") or "")
+    return provider.removeprefix(PROVIDER).partition("/")[0] if provider.startswith(PROVIDER) else ""
+
+
+def reports_free(node: JsonObject) -> bool:
+    """Return whether the node is a kube32 board, which subtracts running pods from `status.allocatable`.
+
+    Keep `reportsFree` in `server/ui/objects.js` in sync with this function.
+    """
+    labels, status = node["metadata"].get("labels") or {}, node.get("status") or {}
+    if any(label in labels for label in _BOARD_LABELS) or labels.get("kubernetes.io/arch") == "xtensa":
+        return True
+    resources = {**(status.get("allocatable") or {}), **(status.get("capacity") or {})}
+    if labels.get("kubernetes.io/os") == "linux":  # It may advertise attached ESP32 hardware as extended resources.
+        return False
+    if any(name.startswith(_BOARD_RESOURCES) for name in resources):
+        return True
+    try:  # A script that acts as a board may report nothing but memory.
+        return quantity.value(str(resources.get("memory", 0))) in _MICROCONTROLLER_MEMORY
+    except quantity.QuantityError:
+        return False

@@ -1,0 +1,1 @@
+"""Pod defaults, validation, state and resource requests."""

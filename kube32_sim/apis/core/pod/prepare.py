@@ -1,0 +1,60 @@
+"""What becomes of a new pod's spec before it is checked: requirements made of label keys, profiles of annotations."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.validation.annotations import annotated_profiles
+
+_PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
+_REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+
+
+def merge_label_keys(pod: JsonObject) -> None:
+    """Write what `matchLabelKeys` and `mismatchLabelKeys` mean for this pod's labels into its selectors."""
+    for term, added in _label_key_requirements(pod):
+        selector = term["labelSelector"]
+        term["labelSelector"] = {**selector, "matchExpressions": [*(selector.get("matchExpressions") or ()), *added]}
+
+
+def unmerge_label_keys(pod: JsonObject) -> None:
+    """Undo `merge_label_keys` so that a stored pod can be created again; merging twice fails validation."""
+    for term, added in _label_key_requirements(pod):
+        expressions = list(term["labelSelector"].get("matchExpressions") or ())
+        for requirement in added:
+            # Ignore the values, because the pod may have been relabeled since it was created.
+            matches = [
+                i for i, one in enumerate(expressions) if {**one, "values": requirement["values"]} == requirement
+            ]
+            if matches:
+                del expressions[matches[-1]]
+        term["labelSelector"] = {**term["labelSelector"], "matchExpressions": expressions}
+
+
+def _label_key_requirements(pod: JsonObject) -> Iterator[tuple[JsonObject, list[JsonObject]]]:
+    """Yield each affinity term and spread constraint with the requirements that its label keys add."""
+    spec, labels = pod["spec"], pod["metadata"].get("labels") or {}
+    terms = list(spec.get("topologySpreadConstraints") or ())
+    for kind in ("podAffinity", "podAntiAffinity"):
+        affinity = (spec.get("affinity") or {}).get(kind) or {}
+        terms += [weighted.get("podAffinityTerm") or {} for weighted in affinity.get(_PREFERRED) or ()]
+        terms += affinity.get(_REQUIRED) or ()
+    for term in terms:
+        added = _requirements(term.get("matchLabelKeys") or (), "In", labels)
+        added += _requirements(term.get("mismatchLabelKeys") or (), "NotIn", labels)
+        if added and term.get("labelSelector") is not None:
+            yield term, added
+
+
+def _requirements(keys: Sequence[str], operator: str, labels: JsonObject) -> list[JsonObject]:
+    return [{"key": key, "operator": operator, "values": [labels[key]]} for key in keys if key in labels]
+
+
+def profiles_from_annotations(pod: JsonObject) -> None:
+    """Give containers the AppArmor profile that only an annotation names."""
+    annotations = pod["metadata"].get("annotations") or {}
+    for container, profile in annotated_profiles(annotations, pod["spec"]):
+        security = container.get("securityContext") or {}
+        if profile is not None and security.get("appArmorProfile") is None:
+            container["securityContext"] = {**security, "appArmorProfile": profile}

@@ -1,0 +1,1 @@
+"""Validate pods and pod templates. `spec` is the entry point."""

@@ -1,0 +1,1 @@
+"""Service defaults, validation and warnings."""

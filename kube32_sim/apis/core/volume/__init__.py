@@ -1,0 +1,1 @@
+"""PersistentVolume and PersistentVolumeClaim."""

@@ -1,0 +1,93 @@
+"""Write strategies for PersistentVolume and PersistentVolumeClaim."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.errors import FieldError
+from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.base_strategies import SpecStrategy
+from kube32_sim.apis.core.pod.defaults import default_volume
+from kube32_sim.apis.core.volume import claim_validation as claims
+from kube32_sim.apis.core.volume import volume_validation as volumes
+
+
+class PersistentVolume(SpecStrategy):
+    returns_deleted = True
+
+    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+        if not spec.get("persistentVolumeReclaimPolicy"):
+            spec["persistentVolumeReclaimPolicy"] = "Retain"
+        spec.setdefault("volumeMode", "Filesystem")
+        default_volume(spec)
+        status = obj.setdefault("status", {})
+        if not status.get("phase"):
+            status["phase"] = "Pending"
+
+    def prepare_create(self, obj: JsonObject, context: Context) -> None:
+        obj["status"] = {"phase": "Pending", "lastPhaseTransitionTime": context.now}
+
+    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+        super().prepare_status_update(obj, old, context)
+        before = old.get("status") or {}
+        status = obj["status"] = _with_phase(obj["status"])
+        if status["phase"] != before.get("phase"):
+            status["lastPhaseTransitionTime"] = context.now
+        elif "lastPhaseTransitionTime" in before:
+            status.setdefault("lastPhaseTransitionTime", before["lastPhaseTransitionTime"])
+
+    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+        return volumes.validate_persistent_volume(obj)
+
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+        return self.validate(obj, context) + volumes.persistent_volume_fixed(obj, old)
+
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
+        return [] if context.subresource else volumes.volume_warnings(obj)
+
+
+def _with_phase(status: JsonObject) -> JsonObject:
+    """A status as it is read: a phase that is not told is the first."""
+    return {**status, "phase": status.get("phase") or "Pending"}
+
+
+class PersistentVolumeClaim(SpecStrategy):
+    returns_deleted = True
+
+    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+        spec.setdefault("volumeMode", "Filesystem")
+        status = obj.setdefault("status", {})
+        if not status.get("phase"):
+            status["phase"] = "Pending"
+
+    def reset_status(self, obj: JsonObject) -> None:
+        obj["status"] = {"phase": "Pending"}
+
+    def prepare_create(self, obj: JsonObject, context: Context) -> None:
+        super().prepare_create(obj, context)
+        claims.agree_on_source(obj["spec"], None)
+
+    def prepare_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+        super().prepare_update(obj, old, context)
+        claims.agree_on_source(obj["spec"], old["spec"])
+
+    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+        super().prepare_status_update(obj, old, context)
+        obj["status"] = _with_phase(obj["status"])
+
+    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+        return claims.validate_claim(obj["spec"])
+
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+        return self.validate(obj, context) + claims.claim_fixed(obj, old)
+
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+        return claims.validate_claim_status(obj.get("status") or {})
+
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
+        return [] if context.subresource else claims.deprecated_class(obj) + claims.claim_warnings(obj["spec"])
+
+
+STRATEGIES: dict[tuple[str, str], Strategy] = {
+    ("", "PersistentVolume"): PersistentVolume(),
+    ("", "PersistentVolumeClaim"): PersistentVolumeClaim(),
+}

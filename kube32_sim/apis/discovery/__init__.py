@@ -1,0 +1,1 @@
+"""discovery.k8s.io: EndpointSlice, together with its predecessor Endpoints."""

@@ -1,0 +1,57 @@
+"""Write strategies for EndpointSlice and its predecessor, Endpoints."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.errors import FieldError
+from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.service import warnings
+from kube32_sim.apis.discovery import validation as endpoints
+from kube32_sim.apis.validation import immutable
+
+
+class Endpoints(Strategy):
+    create_on_update = True
+
+    def default(self, obj: JsonObject) -> None:
+        for subset in obj.get("subsets") or ():
+            for port in subset.get("ports") or ():
+                port.setdefault("protocol", "TCP")
+
+    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+        return endpoints.validate_endpoints(obj)
+
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
+        return warnings.endpoints_warnings(obj)
+
+
+class EndpointSlice(Strategy):
+    def default(self, obj: JsonObject) -> None:
+        for port in obj.get("ports") or ():
+            port.setdefault("name", "")
+            port.setdefault("protocol", "TCP")
+        for endpoint in obj.get("endpoints") or ():
+            endpoint.setdefault("conditions", {})
+
+    def prepare_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+        """Labels count as content here: consumers act on them."""
+        super().prepare_update(obj, old, context)
+        metadata, before = obj["metadata"], old["metadata"]
+        if metadata.get("generation") == before.get("generation"):
+            labels_changed = (metadata.get("labels") or {}) != (before.get("labels") or {})
+            metadata["generation"] = before.get("generation", 0) + labels_changed
+
+    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+        return endpoints.validate_endpoint_slice(obj)
+
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+        return self.validate(obj, context) + immutable(obj.get("addressType"), old.get("addressType"), "addressType")
+
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
+        return warnings.endpoint_slice_warnings(obj, new=old is None)
+
+
+STRATEGIES: dict[tuple[str, str], Strategy] = {
+    ("", "Endpoints"): Endpoints(),
+    ("discovery.k8s.io", "EndpointSlice"): EndpointSlice(),
+}

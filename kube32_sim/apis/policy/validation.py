@@ -1,0 +1,43 @@
+"""Validate PodDisruptionBudgets."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.errors import FieldError, invalid_value, not_supported
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.validation.conditions import validate_conditions
+from kube32_sim.apis.validation import (
+    at_most_all,
+    int_or_percent,
+    non_negative,
+    selector_value,
+    validate_label_selector,
+)
+
+_BUDGET_COUNTS = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods")
+
+
+def validate_disruption_budget(spec: JsonObject) -> list[FieldError]:
+    least, most = spec.get("minAvailable"), spec.get("maxUnavailable")
+    found: list[FieldError] = []
+    if least is not None and most is not None:
+        shown = {
+            "MinAvailable": least,
+            "Selector": selector_value(spec.get("selector")),
+            "MaxUnavailable": most,
+            "UnhealthyPodEvictionPolicy": spec.get("unhealthyPodEvictionPolicy"),
+        }
+        found.append(invalid_value("spec", shown, "minAvailable and maxUnavailable cannot be both set"))
+    for field, value in (("minAvailable", least), ("maxUnavailable", most)):
+        if value is not None:
+            found += int_or_percent(value, f"spec.{field}") + at_most_all(value, f"spec.{field}")
+    found += validate_label_selector(spec.get("selector"), "spec.selector")
+    policy = spec.get("unhealthyPodEvictionPolicy")
+    policies = ("AlwaysAllow", "IfHealthyBudget")
+    if policy is not None and policy not in policies:
+        found.append(not_supported("spec.unhealthyPodEvictionPolicy", policy, policies))
+    return found
+
+
+def validate_disruption_status(status: JsonObject) -> list[FieldError]:
+    found = validate_conditions(status.get("conditions"), "status.conditions")
+    return found + non_negative(status, "status", *_BUDGET_COUNTS)

@@ -1,0 +1,35 @@
+"""Write strategy for PriorityClass (scheduling.k8s.io)."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.errors import FieldError, forbidden_field
+from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.rbac import validation as rbac
+from kube32_sim.apis.validation import immutable
+
+
+class PriorityClass(Strategy):
+    """Its generation stays 1: nothing that counts may change."""
+
+    def default(self, obj: JsonObject) -> None:
+        obj.setdefault("value", 0)
+        obj.setdefault("preemptionPolicy", "PreemptLowerPriority")
+
+    def spec_of(self, obj: JsonObject) -> JsonObject:
+        return {}
+
+    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+        return rbac.validate_priority_class(obj)
+
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+        found: list[FieldError] = []
+        if obj.get("value") != old.get("value"):
+            found.append(forbidden_field("value", "may not be changed in an update."))
+        policy = obj.get("preemptionPolicy")
+        return found + immutable(policy, old.get("preemptionPolicy"), "preemptionPolicy")
+
+
+STRATEGIES: dict[tuple[str, str], Strategy] = {
+    ("scheduling.k8s.io", "PriorityClass"): PriorityClass(),
+}

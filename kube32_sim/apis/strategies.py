@@ -1,0 +1,52 @@
+"""Look up the write strategy of a kind.
+
+Each module in `_MODULES` defines `STRATEGIES`, keyed by (group, kind). Other kinds use the generic strategy.
+"""
+
+from __future__ import annotations
+
+from functools import cache
+from importlib import import_module
+
+from kube32_sim.apimachinery.strategy import Strategy
+
+_MODULES = (
+    "admissionregistration.strategy",
+    "apiextensions.strategy",
+    "apiregistration",
+    "apps.strategy",
+    "autoscaling.strategy",
+    "batch.strategy",
+    "certificates",
+    "coordination",
+    "core.config_strategy",
+    "core.pod.strategy",
+    "core.service.strategy",
+    "core.strategy",
+    "core.volume.strategy",
+    "discovery.strategy",
+    "flowcontrol.strategy",
+    "networking.strategy",
+    "node",
+    "policy.strategy",
+    "rbac.strategy",
+    "resource.strategy",
+    "scheduling",
+    "storage.strategy",
+)
+
+
+@cache
+def _strategies() -> dict[tuple[str, str], Strategy]:
+    merged: dict[tuple[str, str], Strategy] = {}
+    for module in _MODULES:
+        merged.update(import_module(f"kube32_sim.apis.{module}").STRATEGIES)
+    return merged
+
+
+_GENERIC = Strategy()
+
+
+def strategy_for(group: str, kind: str) -> Strategy:
+    """The strategy of a kind (the same for all its versions)."""
+    return _strategies().get((group, kind), _GENERIC)

@@ -1,0 +1,13 @@
+"""How admission refuses: 403 with the name the object has, or will have."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.errors import ApiError, forbidden
+from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.types import JsonObject
+
+
+def refuse(context: Context, obj: JsonObject, why: str) -> ApiError:
+    metadata = obj.get("metadata") or {}
+    name = context.name or metadata.get("name") or metadata.get("generateName") or "Unknown"
+    return forbidden(context.row.group, context.row.plural, name, why)

@@ -1,0 +1,17 @@
+"""TaintNodesByCondition: nobody is scheduled to a new node before it has been seen ready."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
+
+_TAINT = {"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}
+
+
+def taint_new(verb: str, obj: JsonObject, old: JsonObject | None, context: Context, config: AdmissionConfig) -> None:
+    if verb != "create" or not config.taint_new_nodes:
+        return
+    taints = obj["spec"].get("taints") or []
+    if not any(all(taint.get(key) == value for key, value in _TAINT.items()) for taint in taints):
+        obj["spec"]["taints"] = [*taints, dict(_TAINT)]

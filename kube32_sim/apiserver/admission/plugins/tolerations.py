@@ -1,0 +1,31 @@
+"""DefaultTolerationSeconds: how long a pod stays on a node that is not ready or out of reach, if it does not say so."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
+
+NOT_READY = "node.kubernetes.io/not-ready"
+UNREACHABLE = "node.kubernetes.io/unreachable"
+
+
+def tolerates(tolerations: list[JsonObject], key: str) -> bool:
+    """Whether there is something to say about a NoExecute taint already: same key or none, that effect or none."""
+    return any(
+        toleration.get("key", "") in ("", key) and toleration.get("effect", "") in ("", "NoExecute")
+        for toleration in tolerations
+    )
+
+
+def add_default_tolerations(spec: JsonObject, seconds: int) -> None:
+    tolerations = spec.get("tolerations") or []
+    missing = [key for key in (NOT_READY, UNREACHABLE) if not tolerates(tolerations, key)]
+    if missing:
+        spec["tolerations"] = tolerations + [
+            {"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": seconds} for key in missing
+        ]
+
+
+def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: Context, config: AdmissionConfig) -> None:
+    add_default_tolerations(obj["spec"], config.default_toleration_seconds)

@@ -1,0 +1,1 @@
+"""Compile and evaluate ValidatingAdmissionPolicies and MutatingAdmissionPolicies."""

@@ -1,0 +1,1 @@
+"""Select and call admission webhooks, and interpret their responses."""

@@ -1,0 +1,1 @@
+"""Identify the caller by bearer token, client certificate or impersonation headers."""

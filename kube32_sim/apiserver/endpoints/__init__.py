@@ -1,0 +1,1 @@
+"""Handle resource, discovery and OpenAPI requests, and encode their responses."""

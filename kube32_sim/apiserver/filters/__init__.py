@@ -1,0 +1,1 @@
+"""Checks and limits around request handling: origins, concurrency, timeouts and security headers."""

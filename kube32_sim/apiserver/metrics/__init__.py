@@ -1,0 +1,1 @@
+"""Serve `/metrics`, using Kubernetes' metric names where they exist."""

@@ -1,0 +1,204 @@
+"""Collect a cluster's metrics for `/metrics`."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import cached_property
+from itertools import accumulate, chain
+from types import MappingProxyType
+from typing import TYPE_CHECKING
+
+from kube32_sim.apimachinery.util.clock import Clock, RealClock
+from kube32_sim.apimachinery.util.metrics import Histogram, Meters
+from kube32_sim.apiserver.metrics.requests import Traffic
+from kube32_sim.storage.interface import Store
+from kube32_sim.storage.watch import WatchBroadcaster
+from kube32_sim.version import GIT_VERSION, VERSION
+
+if TYPE_CHECKING:
+    from prometheus_client import CollectorRegistry, Metric
+
+_STARTED = RealClock().now()
+Seats = Callable[[], Mapping[str, int]]
+
+
+class Metrics:
+    """Prometheus collector for one cluster.
+
+    Hot paths update plain counters, which are converted on each scrape. The first scrape imports `prometheus_client`.
+
+    Args:
+        leads: Returns whether this replica is the leader, or None without leader election.
+        refused: Number of requests rejected by a limit, by status code.
+        inflight: Returns the number of requests in flight, by kind.
+    """
+
+    def __init__(
+        self,
+        store: Store,
+        hub: WatchBroadcaster,
+        clock: Clock,
+        traffic: Traffic,
+        meters: Meters,
+        leads: Callable[[], bool | None] = lambda: None,
+        refused: Mapping[int, int] = MappingProxyType({}),
+        inflight: Seats = dict,
+    ) -> None:
+        self._store, self._hub, self._clock = store, hub, clock
+        self._traffic, self._meters = traffic, meters
+        self._leads, self._refused, self._inflight = leads, refused, inflight
+
+    def text(self) -> str:
+        """Render the cluster's metrics in the Prometheus text format."""
+        from prometheus_client import generate_latest
+
+        return generate_latest(self._registry).decode()
+
+    @cached_property
+    def _registry(self) -> CollectorRegistry:
+        from prometheus_client import CollectorRegistry
+
+        registry = CollectorRegistry()
+        registry.register(self)
+        return registry
+
+    def collect(self) -> Iterator[Metric]:
+        """Yield the metric families that have samples."""
+        families = chain(
+            self._server(), self._requests(), self._stored(), self._scheduler(), self._loops(), self._process()
+        )
+        return (metric for metric in families if metric.samples)
+
+    def _requests(self) -> Iterator[Metric]:
+        about = "Number of requests, by verb, resource and status code."
+        yield build_family("apiserver_request_total", "counter", about, self._traffic.counts())
+        about = "Request latency in seconds, excluding long-running requests such as watches and logs."
+        yield build_histograms("apiserver_request_duration_seconds", about, self._traffic.durations())
+
+    def _server(self) -> Iterator[Metric]:
+        version = {"git_version": GIT_VERSION, "simulator_version": VERSION}
+        yield build_family("kubernetes_build_info", "gauge", "Which version is served, and by which.", [(version, 1)])
+        yield build_family(
+            "apiserver_current_inflight_requests",
+            "gauge",
+            "Number of requests that are worked on, by kind; those of one object are answered at once.",
+            [({"request_kind": kind}, number) for kind, number in self._inflight().items()],
+        )
+        watches = [({"verb": "WATCH"}, self._hub.count())]
+        yield build_family("apiserver_longrunning_requests", "gauge", "Number of open watches.", watches)
+        yield build_family(
+            "apiserver_watch_events_total",
+            "counter",
+            "Number of events that were sent to watches, by resource.",
+            (
+                ({"group": group, "resource": plural}, number)
+                for (group, plural), number in sorted(self._hub.told.items())
+            ),
+        )
+        yield build_family(
+            "apiserver_request_terminations_total",
+            "counter",
+            "Number of requests that met a bound, by status code.",
+            (({"code": str(code), "component": "apiserver"}, number) for code, number in sorted(self._refused.items())),
+        )
+        if (leads := self._leads()) is not None:
+            about = "Whether this replica runs the control loops."
+            yield build_family("leader_election_master_status", "gauge", about, [({"name": "kube32-sim"}, int(leads))])
+
+    def _stored(self) -> Iterator[Metric]:
+        store = self._store
+        yield build_family(
+            "apiserver_storage_objects",
+            "gauge",
+            "Number of stored objects, by resource.",
+            [
+                ({"resource": f"{plural}.{group}" if group else plural}, store.count((group, plural)))
+                for group, plural in sorted(store.storages())
+            ],
+        )
+        about = "Newest resourceVersion."
+        yield build_family("kube32_sim_store_revision", "gauge", about, [({}, store.revision)])
+        about = "Whether what is written can be kept now (1) or not (0)."
+        yield build_family("kube32_sim_store_up", "gauge", about, [({}, int(not store.trouble))])
+        about = "The time that it is in the cluster, in seconds since 1970."
+        labels = {"mode": self._clock.mode}
+        yield build_family("kube32_sim_clock_seconds", "gauge", about, [(labels, self._clock.now())])
+
+    def _scheduler(self) -> Iterator[Metric]:
+        meter, scheduler = self._meters.scheduling, self._meters.scheduler
+        profile = {"profile": scheduler.profile if scheduler is not None else ""}
+        yield build_family(
+            "scheduler_schedule_attempts_total",
+            "counter",
+            "Number of attempts to find a node for a pod, by result.",
+            (({**profile, "result": result}, number) for result, number in sorted(meter.attempts.items())),
+        )
+        yield build_histograms(
+            "scheduler_scheduling_attempt_duration_seconds",
+            "How long attempts take, in seconds of the machine's time.",
+            (({**profile, "result": result}, one) for result, one in sorted(meter.durations.items())),
+        )
+        if scheduler is not None:
+            about, waiting = "Number of pods that wait for a node.", len(scheduler.cache.waiting)
+            yield build_family("scheduler_pending_pods", "gauge", about, [({"queue": "unschedulable"}, waiting)])
+
+    def _loops(self) -> Iterator[Metric]:
+        loops = [({"name": name}, meter) for name, meter in sorted(self._meters.loops.items())]
+        for name, kind, about, value in (
+            ("workqueue_adds_total", "counter", "Number of keys that a loop looked at.", "adds"),
+            ("workqueue_retries_total", "counter", "Number of them that had failed before.", "retries"),
+            ("workqueue_depth", "gauge", "Number of keys that wait for the next pass.", "depth"),
+            ("kube32_sim_loop_passes_total", "counter", "Number of passes of a loop.", "passes"),
+        ):
+            yield build_family(name, kind, about, [(labels, getattr(meter, value)) for labels, meter in loops])
+        yield build_histograms(
+            "workqueue_work_duration_seconds",
+            "How long a loop works on a key, in seconds of the machine's time.",
+            [(labels, meter.duration) for labels, meter in loops],
+        )
+
+    def _process(self) -> Iterator[Metric]:
+        times = os.times()
+        about = "Processor time of the process, in seconds."
+        yield build_family("process_cpu_seconds_total", "counter", about, [({}, round(times.user + times.system, 3))])
+        about = "When the process began, in seconds since 1970."
+        yield build_family("process_start_time_seconds", "gauge", about, [({}, round(_STARTED, 3))])
+        if sys.platform == "linux":
+            yield from _linux()
+
+
+def _linux() -> Iterator[Metric]:
+    with open("/proc/self/statm", encoding="ascii") as file:
+        pages = file.read().split()
+    size = os.sysconf("SC_PAGE_SIZE")
+    about = "Memory of the process, in bytes."
+    yield build_family("process_resident_memory_bytes", "gauge", about, [({}, int(pages[1]) * size)])
+    yield build_family("process_virtual_memory_bytes", "gauge", "Addresses, in bytes.", [({}, int(pages[0]) * size)])
+    number = len(os.listdir("/proc/self/fd")) - 1  # without the one by which they are listed
+    yield build_family("process_open_fds", "gauge", "Number of open files and connections.", [({}, number)])
+
+
+def build_family(name: str, kind: str, help_text: str, samples: Iterable[tuple[dict[str, str], float]]) -> Metric:
+    """Build a counter or gauge family from (labels, value) pairs."""
+    from prometheus_client import Metric
+
+    metric = Metric(name.removesuffix("_total"), help_text, kind)
+    for labels, value in samples:
+        metric.add_sample(name, labels, value)
+    return metric
+
+
+def build_histograms(name: str, help_text: str, samples: Iterable[tuple[dict[str, str], Histogram]]) -> Metric:
+    """Build a histogram family from (labels, histogram) pairs that share the same label names."""
+    from prometheus_client.core import HistogramMetricFamily
+
+    series = list(samples)
+    metric = HistogramMetricFamily(name, help_text, labels=list(series[0][0]) if series else [])
+    for labels, histogram in series:
+        # Kubernetes writes le="1" rather than le="1.0", and queries match the label as a string.
+        bounds = [*(f"{bound:g}" for bound in histogram.bounds), "+Inf"]
+        buckets = list(zip(bounds, accumulate(histogram.counts), strict=True))
+        metric.add_metric(list(labels.values()), buckets, histogram.total)
+    return metric

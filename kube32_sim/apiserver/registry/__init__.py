@@ -1,0 +1,1 @@
+"""Implement the API verbs on top of storage, independently of HTTP."""

@@ -1,0 +1,1 @@
+"""Listen for connections, terminate TLS and dispatch requests."""

@@ -1,0 +1,69 @@
+"""Command-line arguments and help texts, with one module per command.
+
+This package must be importable with only the standard library, so that help needs no installed dependencies.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Mapping
+
+from kube32_sim.cli.arguments import (
+    clock,
+    completion,
+    diff,
+    faults,
+    fork,
+    kubelet,
+    preview,
+    record,
+    replay,
+    scenario,
+    serve,
+    snapshot,
+    top,
+    why,
+)
+from kube32_sim.cli.arguments.parser import PROGRAM, Commands, Parser, parser_settings
+from kube32_sim.version import VERSION
+
+__all__ = ["COMMANDS", "PROGRAM", "Parser", "build_parser"]
+
+COMMANDS: Mapping[str, Callable[[Commands], None]] = {
+    "serve": serve.add,
+    "kubelet": kubelet.add,
+    "top": top.add,
+    "preview": preview.add,
+    "why": why.add,
+    "clock": clock.add,
+    "faults": faults.add,
+    "fork": fork.add,
+    "diff": diff.add,
+    "snapshot": snapshot.add,
+    "record": record.add,
+    "replay": replay.add,
+    "scenario": scenario.add,
+    "completion": completion.add,
+}
+"""Functions that register the commands, in the order shown by `--help`."""
+
+
+def build_parser() -> Parser:
+    """Build the parser for all commands."""
+    parser = Parser(
+        prog=os.environ.get(PROGRAM) or "kube32-sim",
+        **parser_settings(
+            "Simulate a Kubernetes control plane and its nodes, without running containers",
+            details=[],
+            examples={
+                "Start a cluster with two simulated ESP32 boards": "serve",
+                "Show where the pods in a manifest would be scheduled": "preview -f app.yaml",
+            },
+        ),
+    )
+    parser.add_argument("--version", action="version", version=f"kube32-sim {VERSION}")
+    hint = "Run `%(prog)s COMMAND --help` for the options of a command."
+    commands = parser.add_subparsers(title="commands", description=hint, metavar="COMMAND", required=True)
+    for add in COMMANDS.values():
+        add(commands)
+    return parser

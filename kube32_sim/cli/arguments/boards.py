@@ -1,0 +1,34 @@
+"""Node options shared by `serve` and `kubelet`."""
+
+from __future__ import annotations
+
+import argparse
+
+from kube32_sim.cli.arguments.parser import duration
+from kube32_sim.options import BOARDS, DEFAULT_BOARD, LINUX
+
+
+def add_board(group: argparse._ActionsContainer) -> None:
+    boards = ", ".join(board for board in BOARDS if board != LINUX)
+    group.add_argument(
+        "--board",
+        metavar="NAME",
+        help=f"Node type: {boards}, or {LINUX} for an ordinary node. (default: {DEFAULT_BOARD})",
+    )
+
+
+def add_heartbeat_options(group: argparse._ActionsContainer) -> None:
+    group.add_argument(
+        "--node-lease-duration-seconds",
+        type=int,
+        default=15,
+        metavar="N",
+        help="Duration of a node's Lease. The node renews it after a third of this time. (default: %(default)s)",
+    )
+    group.add_argument(
+        "--node-status-update-frequency",
+        type=duration,
+        default="10s",
+        metavar="DURATION",
+        help="Interval at which a node reports its status if nothing has changed. (default: %(default)s)",
+    )

@@ -1,0 +1,49 @@
+"""Arguments of `kube32-sim clock`."""
+
+from __future__ import annotations
+
+from kube32_sim.cli.arguments.parser import Commands, add_action, add_actions, add_command, add_output, duration
+
+
+def add(commands: Commands) -> None:
+    parser = add_command(
+        commands,
+        "clock",
+        "Show or advance the clock of a running simulator",
+        usage="ACTION [OPTION]...",
+        details=["Only a virtual clock (`serve --clock virtual`) can be advanced."],
+        examples={
+            "Show the current time": "show",
+            "Skip five minutes": "advance 5m",
+        },
+    )
+    actions = add_actions(parser)
+    add_output(
+        add_action(
+            actions,
+            "show",
+            "Show the clock mode (real or virtual) and the current time",
+            usage="[OPTION]...",
+            examples={
+                "Show the current time": "",
+                "Print the Clock object": "-o yaml",
+            },
+        )
+    )
+    advance = add_action(
+        actions,
+        "advance",
+        "Advance a virtual clock and wait for all work that becomes due",
+        usage="DURATION [OPTION]...",
+        examples={
+            "Skip five minutes": "5m",
+            "Skip 330 seconds and print the result as JSON": "330 -o json",
+        },
+    )
+    add_output(advance)
+    advance.add_argument(
+        "duration",
+        type=duration,
+        metavar="DURATION",
+        help="Time to skip: a duration such as 500ms, 15s or 1h30m, or a number of seconds.",
+    )

@@ -1,0 +1,77 @@
+"""Arguments of `kube32-sim faults`."""
+
+from __future__ import annotations
+
+from kube32_sim.cli.arguments.parser import Commands, add_action, add_actions, add_command, add_output
+
+
+def add(commands: Commands) -> None:
+    parser = add_command(
+        commands,
+        "faults",
+        "Inject node failures and API errors",
+        usage="ACTION [OPTION]...",
+        examples={
+            "Disconnect a node": "board esp32-0 partitioned",
+            "Inject the API errors defined in a file": "set flaky.yaml",
+            "Stop injecting API errors": "clear",
+        },
+    )
+    actions = add_actions(parser)
+    _add_node_faults(actions)
+    _add_api_faults(actions)
+
+
+def _add_node_faults(actions: Commands) -> None:
+    board = add_action(
+        actions,
+        "board",
+        "Inject or clear a fault on nodes",
+        usage="NODE... FAULT [OPTION]...",
+        examples={
+            "Reset two nodes every 20 seconds": "esp32-0 esp32-1 brownout:20s",
+            "Clear the fault": "esp32-0 esp32-1 none",
+        },
+    )
+    board.add_argument("nodes", nargs="+", metavar="NODE", help="Name of a node.")
+    board.add_argument(
+        "fault",
+        metavar="FAULT",
+        help="One of partitioned, stopped, brownout[:INTERVAL] (periodic resets), slow[:DELAY], or none to clear "
+        "the fault.",
+    )
+
+
+def _add_api_faults(actions: Commands) -> None:
+    set_action = add_action(
+        actions,
+        "set",
+        "Inject the API errors defined in a FaultScenario",
+        usage="FILE [OPTION]...",
+        examples={
+            "Activate the FaultScenario in a file": "flaky.yaml",
+        },
+    )
+    set_action.add_argument("file", metavar="FILE", help="FaultScenario in YAML or JSON, or - for standard input.")
+    add_output(set_action)
+    add_output(
+        add_action(
+            actions,
+            "show",
+            "Show the active API faults and how often each was injected",
+            usage="[OPTION]...",
+            examples={
+                "List the active API faults": "",
+                "Print them as YAML": "-o yaml",
+            },
+        )
+    )
+    add_action(
+        actions,
+        "clear",
+        "Stop injecting API errors",
+        usage="[OPTION]...",
+        examples={
+            "Remove all API faults; node faults are not affected": "",
+        },
+    )

@@ -1,0 +1,32 @@
+"""Arguments of `kube32-sim kubelet`."""
+
+from __future__ import annotations
+
+from kube32_sim.cli.arguments.boards import add_board, add_heartbeat_options
+from kube32_sim.cli.arguments.parser import SERVER_LOOKUP, Commands, add_command, add_servers
+
+
+def add(commands: Commands) -> None:
+    parser = add_command(
+        commands,
+        "kubelet",
+        "Run simulated nodes in a separate process",
+        usage="--name NAME [OPTION]...",
+        details=["The nodes communicate with the API server only through its HTTP API.", SERVER_LOOKUP],
+        examples={
+            "Add one ESP32-C6 node": "--name bench --board esp32-c6",
+            "Add the nodes board-0 to board-999": "--server http://127.0.0.1:6443 --name board --count 1000",
+            "Fail over between two replicas": "--server http://one:6443,http://two:6443 --name board",
+        },
+    )
+    add_servers(parser)
+    parser.add_argument("--name", required=True, help="Node name, or the name prefix if --count is greater than 1.")
+    parser.add_argument(
+        "--count",
+        type=int,
+        default=1,
+        metavar="N",
+        help="Number of nodes. Multiple nodes are named NAME-0, NAME-1 and so on. (default: %(default)s)",
+    )
+    add_board(parser)
+    add_heartbeat_options(parser)

@@ -1,0 +1,179 @@
+"""The argument parser, and the options and help layout that commands share."""
+
+from __future__ import annotations
+
+import argparse
+import difflib
+import os
+import re
+import textwrap
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias
+
+from kube32_sim.apimachinery.util.durations import parse_duration
+from kube32_sim.apimachinery.util.terminal import printable
+from kube32_sim.options import invalid_value, one_of
+
+PROGRAM = "KUBE32_SIM_PROGRAM"
+"""Environment variable that overrides the program name in help and usage messages. `run.py` sets it."""
+
+ONLY_RUN_PY = ("test",)
+"""Commands that only `run.py` provides."""
+_SYNONYMS = {"run": "serve", "start": "serve", "status": "show", "get": "show", "step": "advance"}
+"""Command names from other tools, mapped to the command to suggest."""
+
+
+class Parser(argparse.ArgumentParser):
+    """Argument parser whose errors name the option, the invalid value and the valid values."""
+
+    def __init__(self, **settings: Any) -> None:
+        super().__init__(**settings)
+        # Treat "-5s" as a value rather than an option, as Python 3.14 does.
+        self._negative_number_matcher = re.compile(r"-\.?\d")
+
+    def print_help(self, file: Any = None) -> None:
+        # argparse ignores write errors, so the exit code for a closed pipe would depend on the length of the help.
+        print(self.format_help(), end="", file=file)
+
+    def error(self, message: str) -> NoReturn:
+        # argparse treats a value that starts with "-" as an option, and then reports the value as missing.
+        if message.endswith("expected one argument"):
+            message += ' (use OPTION=VALUE if the value starts with "-")'
+        elif message.endswith("required: ACTION"):
+            message += f" ({', '.join(self._subcommands())})"
+        super().error(printable(message))
+
+    def _get_value(self, action: argparse.Action, arg_string: str) -> Any:
+        try:
+            return super()._get_value(action, arg_string)
+        except argparse.ArgumentError as error:
+            reason = "must be an integer" if action.type is int else error.message
+            self.error(invalid_value(_argument_name(action), arg_string, reason))
+
+    def _check_value(self, action: argparse.Action, value: Any) -> None:
+        if action.choices is None or value in action.choices:
+            return
+        choices = list(action.choices)
+        if action.metavar == "COMMAND" and os.environ.get(PROGRAM):
+            choices += ONLY_RUN_PY
+        (closest,) = difflib.get_close_matches(value, choices, 1) or [_SYNONYMS.get(value)]
+        suggestion = f'; did you mean "{closest}"?' if closest in choices else ""
+        self.error(invalid_value(_argument_name(action), value, one_of(choices) + suggestion))
+
+    def _subcommands(self) -> Iterator[str]:
+        for action in self._actions:
+            if isinstance(action, argparse._SubParsersAction):
+                yield from action.choices
+
+
+def _argument_name(action: argparse.Action) -> str:
+    return action.option_strings[-1] if action.option_strings else str(action.metavar)
+
+
+if TYPE_CHECKING:
+    Commands: TypeAlias = argparse._SubParsersAction[Parser]
+else:
+    Commands = argparse._SubParsersAction  # The class is not subscriptable at run time.
+
+SERVER_LOOKUP = (
+    "The server is taken from --server or --kubeconfig, then from $KUBECONFIG, then from the kubeconfig that `serve` "
+    "writes by default."
+)
+"""Help paragraph for commands that connect to a server."""
+
+
+def duration(text: str) -> float:
+    """Convert a Go duration or a number of seconds to seconds."""
+    try:
+        return parse_duration(text)
+    except ValueError:
+        raise argparse.ArgumentTypeError(
+            "must be a non-negative duration such as 500ms, 15s or 1m30s, or a number of seconds"
+        ) from None
+
+
+def parser_settings(summary: str, details: Sequence[str], examples: Mapping[str, str]) -> dict[str, Any]:
+    """Return the `Parser` arguments that give every command the same help layout.
+
+    Args:
+        summary: One line without a final period.
+        details: Paragraphs that follow the summary.
+        examples: Maps the description of each example to the arguments that follow the command's name.
+    """
+    paragraphs = [textwrap.fill(text, 78, break_on_hyphens=False) for text in details]
+    entries = [f"  # {comment}\n  %(prog)s {arguments}".rstrip() for comment, arguments in examples.items()]
+    return {
+        "description": "\n\n".join([f"{summary}.", *paragraphs]),
+        "epilog": "examples:\n" + "\n\n".join(entries),
+        "formatter_class": argparse.RawDescriptionHelpFormatter,
+        "allow_abbrev": False,
+    }
+
+
+def add_command(
+    commands: Commands, name: str, summary: str, *, usage: str, details: Sequence[str] = (), examples: Mapping[str, str]
+) -> Parser:
+    """Add a command, whose name is stored in `parsed.command`. See `parser_settings` for the help arguments."""
+    settings = parser_settings(summary, details, examples)
+    parser = commands.add_parser(name, help=summary, usage=f"%(prog)s {usage}", **settings)
+    parser.set_defaults(command=name, error=parser.error)
+    return parser
+
+
+def add_actions(parser: Parser) -> Commands:
+    """Make a command require a subcommand, whose name is stored in `parsed.action`."""
+    hint = "Run `%(prog)s ACTION --help` for the options of an action."
+    return parser.add_subparsers(title="actions", description=hint, prog=parser.prog, metavar="ACTION", required=True)
+
+
+def add_action(actions: Commands, name: str, summary: str, *, usage: str, examples: Mapping[str, str]) -> Parser:
+    """Add a subcommand that connects to a server."""
+    settings = parser_settings(summary, [SERVER_LOOKUP], examples)
+    parser = actions.add_parser(name, help=summary, usage=f"%(prog)s {usage}", **settings)
+    parser.set_defaults(action=name, error=parser.error)
+    add_server(parser)
+    return parser
+
+
+def add_output(parser: argparse.ArgumentParser) -> None:
+    """Add `-o json|yaml`, which defaults to the empty string."""
+    parser.add_argument(
+        "-o", "--output", choices=("json", "yaml"), default="", metavar="FORMAT", help="Output format: json or yaml."
+    )
+
+
+def add_context(parser: argparse.ArgumentParser) -> None:
+    """Add `--context` to a command that reads a kubeconfig."""
+    parser.add_argument(
+        "--context", default="", metavar="NAME", help="Kubeconfig context to use instead of the current context."
+    )
+
+
+def add_server(parser: argparse.ArgumentParser) -> argparse._MutuallyExclusiveGroup:
+    """Add the options that select one server, and return their mutually exclusive group."""
+    add_context(parser)
+    where = parser.add_mutually_exclusive_group()
+    where.add_argument("--server", default="", metavar="URL", help="URL of the API server.")
+    where.add_argument("--kubeconfig", default="", metavar="FILE", help="Path to the kubeconfig file.")
+    return where
+
+
+def add_servers(parser: argparse.ArgumentParser) -> None:
+    """Add repeatable options that select the replicas of one cluster."""
+    add_context(parser)
+    where = parser.add_mutually_exclusive_group()
+    where.add_argument(
+        "--server",
+        action="append",
+        default=[],
+        metavar="URL",
+        help="URL of the API server. To fail over between replicas, repeat the option or separate the URLs with "
+        "commas.",
+    )
+    where.add_argument(
+        "--kubeconfig",
+        action="append",
+        default=[],
+        metavar="FILE",
+        help="Path to the kubeconfig file. Can be repeated, once per replica.",
+    )

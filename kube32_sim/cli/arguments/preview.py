@@ -1,0 +1,134 @@
+"""Arguments of `kube32-sim preview`."""
+
+from __future__ import annotations
+
+import argparse
+
+from kube32_sim.cli.arguments.parser import SERVER_LOOKUP, Commands, add_command, add_server
+
+
+def add(commands: Commands) -> None:
+    parser = add_command(
+        commands,
+        "preview",
+        "Show where pods would be scheduled, without creating them",
+        usage="(-f FILE... | --explain POD | --operations FILE) [OPTION]...",
+        details=[
+            "Supports Pods, Deployments, ReplicaSets, ReplicationControllers, StatefulSets, DaemonSets and Jobs.",
+            SERVER_LOOKUP,
+            "To work offline, pass --nodes a file with the output of this command:",
+            "`kubectl get nodes,pods,limitranges,priorityclasses -A -o yaml`",
+        ],
+        examples={
+            "Preview a manifest on the running simulator": "-f manifests/blinky.yaml",
+            "Show the result for every pod on every node": "-f app/ -o wide",
+            "Preview on another cluster": "-f app.yaml --kubeconfig ~/.kube/config --profile kestrel",
+            "Preview on the nodes and pods in a file": "-f app.yaml --nodes state.yaml",
+            "Suggest changes that would make a pod in the manifest fit": "-f app.yaml --explain web-2",
+            "Suggest changes for a Pending pod in the cluster": "--explain web-2",
+            "Count how many more pods fit": "-f app.yaml --how-many",
+            "Count how many more pods fit if any one node fails": "-f app.yaml --how-many --survive node",
+            "Run Kestrel operations on an empty cluster": "--operations replay.json",
+        },
+    )
+    parser.add_argument(
+        "-f",
+        "--filename",
+        nargs="+",
+        action="extend",
+        default=[],
+        metavar="FILE",
+        help="Manifest files or directories, or - for standard input.",
+    )
+    parser.add_argument(
+        "-n",
+        "--namespace",
+        default="",
+        metavar="NAME",
+        help="Namespace for objects that do not specify one. (default: from the kubeconfig, or default)",
+    )
+    where = add_server(parser)
+    where.add_argument(
+        "--nodes", default="", metavar="FILE", help="Read the nodes and existing pods from a file instead of a server."
+    )
+    _add_scheduling_options(parser)
+
+
+def _add_scheduling_options(parser: argparse.ArgumentParser) -> None:
+    """Add the options that control scheduling and its output."""
+    parser.add_argument(
+        "--profile",
+        choices=("kube32", "kestrel"),
+        metavar="NAME",
+        help="Scheduler profile: kube32 (memory and pins) or kestrel (CPU, memory, taints, affinity and "
+        "preemption). (default: kube32)",
+    )
+    parser.add_argument(
+        "-o",
+        "--output",
+        choices=("table", "wide", "json", "yaml"),
+        metavar="FORMAT",
+        help="Output format: table, wide, json or yaml. All formats except table include per-node results. "
+        "(default: table, or json with --operations)",
+    )
+    parser.add_argument(
+        "--limit",
+        type=int,
+        default=0,
+        metavar="K",
+        help="With -o wide, json or yaml, show only the K best nodes for each pod and count the rest. (default: "
+        "all nodes)",
+    )
+    parser.add_argument(
+        "--verify",
+        action="store_true",
+        help="Check the result against kube32-sim's own scheduler by creating the pods in a private simulator. "
+        "Exit with 1 if they differ.",
+    )
+    add_questions(parser)
+    parser.add_argument(
+        "--operations",
+        default="",
+        metavar="FILE",
+        help="Run a JSON list of Kestrel operations instead of previewing manifests. Use - for standard input.",
+    )
+
+
+def add_questions(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--explain",
+        default=None,
+        metavar="POD",
+        help="Suggest the smallest changes that would make this pod fit. Without -f, POD is a Pending pod in the "
+        "cluster.",
+    )
+    parser.add_argument(
+        "--how-many",
+        action="store_true",
+        help="Count how many more of these pods fit in addition to the existing pods. Multiple workloads are "
+        "scaled in proportion.",
+    )
+    parser.add_argument(
+        "--count",
+        type=_count,
+        action="append",
+        default=[],
+        metavar="NAME=N",
+        help="With --how-many, use N instead of the replica count of the workload NAME. Can be repeated.",
+    )
+    parser.add_argument(
+        "--survive",
+        choices=("node", "zone"),
+        metavar="DOMAIN",
+        help="Check whether all pods still fit after the loss of any one DOMAIN: node or zone. With --how-many, "
+        "count how many more pods fit in that case.",
+    )
+
+
+def _count(text: str) -> tuple[str, int]:
+    name, _, number = text.rpartition("=")
+    if not name or not (number.isascii() and number.isdigit()) or len(number) > 5:
+        raise argparse.ArgumentTypeError("must be NAME=N, such as web=50, with N between 0 and 50000")
+    if int(number) > 50_000:
+        raise argparse.ArgumentTypeError("must be at most 50000 pods")
+    return name, int(number)

@@ -1,0 +1,102 @@
+"""Arguments of `kube32-sim replay`."""
+
+from __future__ import annotations
+
+import argparse
+
+from kube32_sim.cli.arguments.parser import Commands, add_command, add_output, duration
+
+
+def add(commands: Commands) -> None:
+    parser = add_command(
+        commands,
+        "replay",
+        "Replay a recording in a temporary simulator and compare pod placements",
+        usage="FILE [OPTION]...",
+        details=[
+            "The simulator uses the recorded `serve` options unless you override them.",
+            "Exit status: 0 if the placements match, 1 if they differ or the replay fails.",
+        ],
+        examples={
+            "Compare with the recorded placements": "incident.jsonl",
+            "Try another scheduler profile": "incident.jsonl --scheduler-profile kestrel",
+            "Save the placements as a golden file": "incident.jsonl --write-golden placements.jsonl",
+            "Compare with the golden file, for example in CI": "incident.jsonl --golden placements.jsonl",
+            "Replay an audit log on 20 nodes": "audit.log --nodes esp32-s3=20",
+        },
+    )
+    parser.add_argument(
+        "file",
+        metavar="FILE",
+        help="File written by `record`, a Kubernetes audit log (audit.k8s.io/v1), or - for standard input.",
+    )
+    parser.add_argument(
+        "--speed",
+        type=_speed,
+        default=0.0,
+        metavar="N",
+        help="Replay speed as a multiple of the recorded speed, or max. (default: max)",
+    )
+    parser.add_argument(
+        "--golden",
+        default="",
+        metavar="FILE",
+        help="Compare with the placements in this file instead of the recorded ones.",
+    )
+    parser.add_argument(
+        "--write-golden",
+        default="",
+        metavar="FILE",
+        help="Write the placement history to this file, for use with --golden.",
+    )
+    parser.add_argument(
+        "--snapshot",
+        default="",
+        metavar="FILE",
+        help="Start from this snapshot. Only for input without an initial state, such as an audit log.",
+    )
+    parser.add_argument(
+        "--settle",
+        type=duration,
+        default=0.0,
+        metavar="DURATION",
+        help="Additional simulated time to run after the end of the recording.",
+    )
+    add_output(parser)
+    _add_overrides(parser.add_argument_group("cluster overrides"))
+
+
+def _add_overrides(group: argparse._ArgumentGroup) -> None:
+    group.add_argument(
+        "--nodes",
+        metavar="N",
+        help="Nodes to add to the initial state: a number, or counts by type such as esp32-s3=20,esp32-c3=5.",
+    )
+    group.add_argument("--board", metavar="NAME", help="Type of the added nodes, as for `serve`.")
+    group.add_argument("--controllers", metavar="LIST", help="Controllers to run, as for `serve`.")
+    group.add_argument("--scheduler-profile", metavar="NAME", help="Scheduler profile: kube32 or kestrel.")
+    group.add_argument(
+        "--eviction-timeout",
+        type=duration,
+        metavar="DURATION",
+        help="Time between marking a node Unknown and adding the NoExecute taint.",
+    )
+    group.add_argument(
+        "--default-toleration-seconds",
+        type=int,
+        metavar="N",
+        help="Seconds that pods tolerate a failed node's NoExecute taint by default.",
+    )
+
+
+def _speed(text: str) -> float:
+    """Parse a speed factor. Return 0 for `max`."""
+    if text == "max":
+        return 0.0
+    try:
+        speed = float(text.removesuffix("x"))
+    except ValueError:
+        speed = 0.0
+    if not 0.0 < speed < 1e9:
+        raise argparse.ArgumentTypeError("must be max or a positive number below 1e9")
+    return speed

@@ -1,0 +1,228 @@
+"""Arguments of `kube32-sim serve`."""
+
+from __future__ import annotations
+
+import argparse
+import dataclasses
+from pathlib import Path
+
+from kube32_sim.cli.arguments.boards import add_board, add_heartbeat_options
+from kube32_sim.cli.arguments.parser import Commands, add_command, duration
+from kube32_sim.options import KUBECONFIG, LOOPS, SCHEDULER_PROFILES, Limits, add_election, add_etcd_access, flag
+
+
+def add(commands: Commands) -> None:
+    parser = add_command(
+        commands,
+        "serve",
+        "Run the API server, controllers and simulated nodes",
+        usage="[OPTION]...",
+        details=["A DURATION is a value such as 500ms, 15s or 1m30s, or a number of seconds."],
+        examples={
+            "Start a cluster with two nodes": "",
+            "Start five C3 boards on a free port": "--port 0 --kubeconfig ./kubeconfig --nodes 5 --board esp32-c3",
+            "Mix node types": "--nodes esp32-s3=20,esp32-c3=5",
+            "Persist objects across restarts": "--store sqlite:cluster.db",
+            "Accept authenticated remote clients": "--host 0.0.0.0 --tls-self-signed --token-file tokens.csv",
+            "Run only the API server": "--controllers none --nodes 0",
+        },
+    )
+    _add_listening(parser.add_argument_group("serving"))
+    _add_nodes(parser.add_argument_group("nodes"))
+    _add_simulation(parser.add_argument_group("simulation"))
+    _add_controllers(parser.add_argument_group("controllers and scheduling"))
+    _add_node_failure(parser.add_argument_group("node failure and eviction"))
+    _add_services(parser.add_argument_group("service networking"))
+    _add_access(parser.add_argument_group("TLS, authentication and authorization"))
+    _add_storage(parser.add_argument_group("storage"))
+    add_election(parser.add_argument_group("leader election"), duration)
+    _add_limits(parser.add_argument_group("request and watch limits"))
+
+
+def _add_listening(group: argparse._ArgumentGroup) -> None:
+    group.add_argument(
+        "--host", default="127.0.0.1", metavar="ADDRESS", help="Address to listen on. (default: %(default)s)"
+    )
+    group.add_argument(
+        "--port",
+        type=int,
+        default=6443,
+        metavar="N",
+        help="Port to listen on. Use 0 to pick a free port. (default: %(default)s)",
+    )
+    group.add_argument(
+        "--allowed-host",
+        dest="allowed_hosts",
+        action="append",
+        default=[],
+        metavar="NAME",
+        help="Additional hostname or IP address of the server. It is added to the self-signed certificate and "
+        "allowed as a browser origin. Can be repeated.",
+    )
+    group.add_argument(
+        "--kubeconfig",
+        type=Path,
+        default=KUBECONFIG,
+        metavar="FILE",
+        help="Path to write the cluster's kubeconfig to. (default: %(default)s)",
+    )
+
+
+def _add_access(group: argparse._ArgumentGroup) -> None:
+    group.add_argument(
+        "--token-file",
+        type=Path,
+        metavar="FILE",
+        help='Authenticate bearer tokens against this CSV file. Each line has the form token,user,uid,"group1,group2".',
+    )
+    group.add_argument(
+        "--tls-cert", type=Path, metavar="FILE", help="Serve HTTPS with this PEM certificate. Requires --tls-key."
+    )
+    group.add_argument("--tls-key", type=Path, metavar="FILE", help="PEM private key for --tls-cert.")
+    group.add_argument(
+        "--tls-self-signed",
+        action="store_true",
+        help="Serve HTTPS with a certificate from a generated, self-signed CA.",
+    )
+    group.add_argument(
+        "--client-ca-file",
+        type=Path,
+        metavar="FILE",
+        help="Authenticate client certificates against this PEM CA bundle. Requires TLS.",
+    )
+    group.add_argument(
+        "--allow-anonymous",
+        action="store_true",
+        help="Allow a non-loopback --host without authentication. Anyone who can connect is then an administrator.",
+    )
+    group.add_argument(
+        "--authorization-mode",
+        default="",
+        metavar="LIST",
+        help="Comma-separated list of authorizers: AlwaysAllow, RBAC or AlwaysDeny. The group system:masters is "
+        "always allowed. If unset, users are administrators, and RBAC applies to ServiceAccounts and "
+        "impersonated users.",
+    )
+
+
+def _add_nodes(group: argparse._ArgumentGroup) -> None:
+    group.add_argument(
+        "--nodes",
+        default="2",
+        metavar="N",
+        help="Number of nodes, or counts by type such as esp32-s3=20,esp32-c3=5. (default: %(default)s)",
+    )
+    add_board(group)
+    add_heartbeat_options(group)
+
+
+def _add_controllers(group: argparse._ArgumentGroup) -> None:
+    group.add_argument(
+        "--controllers",
+        default="*",
+        metavar="LIST",
+        help="Comma-separated list of controllers to run. `*` enables all, `NAME` enables one, `-NAME` disables "
+        f"one, and `none` disables all. Controllers: {', '.join(LOOPS)}. (default: %(default)s)",
+    )
+    group.add_argument(
+        "--scheduler-profile",
+        default=SCHEDULER_PROFILES[0],
+        choices=SCHEDULER_PROFILES,
+        metavar="NAME",
+        help="Scheduler profile: kube32 (memory and pins) or kestrel (CPU, memory, taints, affinity and "
+        "preemption). (default: %(default)s)",
+    )
+    group.add_argument(
+        "--reconcile-interval",
+        type=duration,
+        default="1s",
+        metavar="DURATION",
+        help="Interval between scheduling retries and between runs of the workload controllers. (default: %(default)s)",
+    )
+
+
+def _add_node_failure(group: argparse._ArgumentGroup) -> None:
+    group.add_argument(
+        "--lease-check-interval",
+        type=duration,
+        default="500ms",
+        metavar="DURATION",
+        help="Interval between checks of the node Leases. (default: %(default)s)",
+    )
+    group.add_argument(
+        "--not-ready-timeout",
+        type=duration,
+        metavar="DURATION",
+        help="Time without a Lease renewal after which a node is marked Unknown. (default: the duration of its Lease)",
+    )
+    group.add_argument(
+        "--eviction-timeout",
+        type=duration,
+        default="15s",
+        metavar="DURATION",
+        help="Time between marking a node Unknown and adding the NoExecute taint. (default: %(default)s)",
+    )
+    group.add_argument(
+        "--default-toleration-seconds",
+        type=int,
+        default=300,
+        metavar="N",
+        help="Seconds that pods tolerate a failed node's NoExecute taint, unless they set their own toleration. "
+        "(default: %(default)s)",
+    )
+
+
+def _add_services(group: argparse._ArgumentGroup) -> None:
+    group.add_argument(
+        "--service-cluster-ip-range",
+        default="10.96.0.0/16",
+        metavar="CIDR",
+        help="IPv4 range for the cluster IPs of Services. (default: %(default)s)",
+    )
+    group.add_argument(
+        "--service-node-port-range",
+        default="30000-32767",
+        metavar="A-B",
+        help="Port range for NodePort Services. (default: %(default)s)",
+    )
+
+
+def _add_storage(group: argparse._ArgumentGroup) -> None:
+    group.add_argument(
+        "--store",
+        default="memory",
+        metavar="URL",
+        help="Storage backend: memory, sqlite:PATH or etcd://HOST:PORT[,HOST:PORT...][/PREFIX]. (default: %(default)s)",
+    )
+    add_etcd_access(group)
+
+
+def _add_simulation(group: argparse._ArgumentGroup) -> None:
+    group.add_argument(
+        "--clock",
+        default="real",
+        metavar="MODE",
+        help="Clock mode: real or virtual. Virtual time passes only when it is advanced, for example by `clock "
+        "advance`. (default: %(default)s)",
+    )
+    group.add_argument(
+        "--seed",
+        type=int,
+        metavar="N",
+        help="Seed that makes generated names and UIDs reproducible. (default: random, or 0 with a virtual clock)",
+    )
+    group.add_argument(
+        "--faults", type=Path, metavar="FILE", help="Inject the API errors defined in this FaultScenario file."
+    )
+
+
+def _add_limits(group: argparse._ArgumentGroup) -> None:
+    for limit in dataclasses.fields(Limits):
+        is_duration = isinstance(limit.default, float)
+        group.add_argument(
+            flag(limit.name),
+            type=duration if is_duration else int,
+            default=f"{limit.default:g}s" if is_duration else limit.default,
+            metavar="DURATION" if is_duration else "N",
+            help=f"{limit.metadata['text']} (default: %(default)s)",
+        )

@@ -1,0 +1,78 @@
+"""Arguments of `kube32-sim snapshot`."""
+
+from __future__ import annotations
+
+from kube32_sim.cli.arguments.parser import Commands, add_action, add_actions, add_command
+
+
+def add(commands: Commands) -> None:
+    parser = add_command(
+        commands,
+        "snapshot",
+        "Save cluster state to a file, or load it into a running simulator",
+        usage="ACTION [OPTION]...",
+        examples={
+            "Save the state of the simulator": "save state.jsonl",
+            "Load a saved state": "load state.jsonl",
+        },
+    )
+    actions = add_actions(parser)
+    _add_save(actions)
+    _add_load(actions)
+
+
+def _add_save(actions: Commands) -> None:
+    save = add_action(
+        actions,
+        "save",
+        "Save a point-in-time snapshot of all objects in a cluster",
+        usage="FILE [OPTION]...",
+        examples={
+            "Save the state of the simulator": "state.jsonl",
+            "Save a real cluster without its Secrets": "prod.jsonl.gz --kubeconfig ~/.kube/config --without-secrets",
+        },
+    )
+    save.add_argument(
+        "file",
+        metavar="FILE",
+        help="Output file, or - for standard output. The format is JSON Lines, or YAML if the name ends in "
+        ".yaml. Append .gz to compress it.",
+    )
+    save.add_argument("--without-secrets", action="store_true", help="Omit Secrets.")
+
+
+def _add_load(actions: Commands) -> None:
+    load = add_action(
+        actions,
+        "load",
+        "Load objects, including their status, into a running simulator",
+        usage="FILE... [OPTION]...",
+        examples={
+            "Load a snapshot": "state.jsonl",
+            "Overwrite objects that already exist": "state.jsonl --on-conflict replace",
+        },
+    )
+    load.add_argument(
+        "files",
+        nargs="+",
+        metavar="FILE",
+        help="Snapshot, YAML or JSON output of `kubectl get`, or - for standard input.",
+    )
+    load.add_argument(
+        "--on-conflict",
+        choices=("fail", "skip", "replace"),
+        default="fail",
+        metavar="POLICY",
+        help="How to handle objects that already exist: fail, skip or replace. (default: %(default)s)",
+    )
+    load.add_argument(
+        "--dry-run", action="store_true", help="Report what would be loaded without changing the cluster."
+    )
+    load.add_argument(
+        "--strict",
+        action="store_true",
+        help="Fail without loading anything if a resource type is not served or a field is unknown.",
+    )
+    load.add_argument(
+        "--leave-nodes", action="store_true", help="Do not start simulated kubelets for the loaded nodes."
+    )

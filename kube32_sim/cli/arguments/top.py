@@ -1,0 +1,44 @@
+"""Arguments of `kube32-sim top`."""
+
+from __future__ import annotations
+
+from kube32_sim.cli.arguments.parser import SERVER_LOOKUP, Commands, add_command, add_output, add_server
+
+
+def add(commands: Commands) -> None:
+    parser = add_command(
+        commands,
+        "top",
+        "Display a live view of node resources and pods",
+        usage="[OPTION]...",
+        details=[
+            "Press s to sort by the next column, the arrow and page keys to scroll, and q or Ctrl-C to quit.",
+            SERVER_LOOKUP,
+        ],
+        examples={
+            "Watch all nodes": "",
+            "List the nodes with the least free heap first": "--sort heap",
+            "Print the table once": "--once",
+        },
+    )
+    add_server(parser)
+    parser.add_argument(
+        "-n",
+        "--namespace",
+        default="",
+        metavar="NAME",
+        help="Show only the pods in this namespace. (default: all namespaces)",
+    )
+    parser.add_argument(
+        "--sort",
+        choices=("name", "heap", "psram", "pins", "pods"),
+        default="name",
+        metavar="COLUMN",
+        help="Sort by name, by heap, psram or pins (least free first), or by pods (most first). (default: %(default)s)",
+    )
+    parser.add_argument(
+        "--once",
+        action="store_true",
+        help="Print the table once and exit. This is the default if the output is not a terminal.",
+    )
+    add_output(parser)

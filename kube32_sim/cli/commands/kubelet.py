@@ -1,0 +1,52 @@
+"""`kube32-sim kubelet`: simulated boards in a process of their own."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Callable, Coroutine
+from typing import Any
+
+from kube32_sim.options import BOARDS, DEFAULT_BOARD, OptionError, check_pace, invalid_value, one_of
+
+
+def run(parsed: argparse.Namespace) -> int:
+    """The exit code, when it has been stopped."""
+    work = _prepare(parsed)
+    from kube32_sim.cli.process import run_until_stopped
+
+    run_until_stopped(work)
+    return 0
+
+
+def _prepare(parsed: argparse.Namespace) -> Callable[[], Coroutine[Any, Any, None]]:
+    board = DEFAULT_BOARD if parsed.board is None else parsed.board
+    if board not in BOARDS:
+        raise OptionError(invalid_value("--board", board, one_of(BOARDS)))
+    if parsed.count < 1:
+        raise OptionError(invalid_value("--count", parsed.count, "must be at least 1"))
+    count: int = parsed.count
+    names = [parsed.name] if count == 1 else [f"{parsed.name}-{number}" for number in range(count)]
+    if not all(_is_node_name(name) for name in names):
+        raise OptionError(invalid_value("--name", parsed.name, "must be a lowercase RFC 1123 subdomain such as node-1"))
+    lease, report = parsed.node_lease_duration_seconds, parsed.node_status_update_frequency
+    check_pace(lease, report)
+    from kube32_sim.client.kubeconfig import find_servers
+
+    servers = find_servers(parsed.server, parsed.kubeconfig, context=parsed.context)
+
+    async def work() -> None:
+        from kube32_sim.kubelet.kubelet import HeartbeatConfig
+        from kube32_sim.kubelet.process import run_boards
+
+        await run_boards(servers, names, board, HeartbeatConfig(lease, report))
+
+    return work
+
+
+def _is_node_name(name: str) -> bool:
+    """RFC 1123 subdomain, as object names are."""
+    letters = set("abcdefghijklmnopqrstuvwxyz0123456789-")
+    labels = name.split(".")
+    return len(name) <= 253 and all(
+        label and set(label) <= letters and label[0] != "-" and label[-1] != "-" for label in labels
+    )

@@ -1,0 +1,74 @@
+"""Show a progress bar on interactive terminals."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from typing import TYPE_CHECKING
+
+from kube32_sim.apimachinery.util.terminal import printable
+
+if TYPE_CHECKING:
+    from rich.progress import Progress
+
+_REFRESH_SECONDS = 0.1
+
+
+@contextmanager
+def progress_bar(total: int, description: str, delay: float = 0.5) -> Iterator[Callable[[int], None]]:
+    """Show a progress bar on stderr if it is a terminal, and erase the bar on exit.
+
+    Args:
+        total: Number of steps.
+        description: Label in front of the bar.
+        delay: Seconds before the bar may appear, so that short operations print nothing.
+
+    Yields:
+        A function that advances the bar by a number of steps.
+    """
+    if total < 2 or not somebody_watches():
+        yield lambda steps: None
+        return
+    progress = _create_progress()
+    task = progress.add_task(printable(description), total=total)
+    completed, refresh_at = 0, progress.get_time() + delay
+
+    with ExitStack() as stack:
+
+        def advance(steps: int) -> None:
+            nonlocal completed, refresh_at
+            completed += steps
+            # A bar that appears with the last step would only flicker.
+            if completed >= total or progress.get_time() < refresh_at:
+                return
+            refresh_at = progress.get_time() + _REFRESH_SECONDS
+            progress.update(task, completed=completed, refresh=True)
+            if not progress.live.is_started and progress.console.is_interactive:
+                stack.enter_context(progress)
+                # Rich hides the cursor, which would stay hidden if the process were killed or suspended.
+                progress.console.show_cursor()
+
+        yield advance
+
+
+def somebody_watches() -> bool:
+    """Whether stderr is a terminal."""
+    return sys.stderr is not None and sys.stderr.isatty()
+
+
+def _create_progress() -> Progress:
+    from rich.console import Console
+    from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
+
+    return Progress(
+        TextColumn("{task.description}:", markup=False),
+        BarColumn(),
+        MofNCompleteColumn(),
+        TimeRemainingColumn(),
+        console=Console(file=sys.stderr),
+        auto_refresh=False,
+        transient=True,
+        redirect_stdout=False,
+        redirect_stderr=False,
+    )

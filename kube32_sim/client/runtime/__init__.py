@@ -1,0 +1,1 @@
+"""The controller runtime: listers, work queues, actions, events and leader election."""

@@ -1,0 +1,115 @@
+"""What a cluster stands on: its store, clock and ids, and who it lets in.
+
+An ordinary cluster makes that of its options; a fork is given what its original had at one moment.
+"""
+
+from __future__ import annotations
+
+import logging
+import ssl
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from kube32_sim.apimachinery.resources import ResourceTable
+from kube32_sim.apimachinery.users import ADMIN, User
+from kube32_sim.apimachinery.util.clock import Clock, RealClock, VirtualClock
+from kube32_sim.apimachinery.util.ids import Ids
+from kube32_sim.apimachinery.util.interfaces import served_hosts
+from kube32_sim.apis.builtin import builtin_table
+from kube32_sim.apiserver.authentication.authenticator import read_tokens, token_to_show
+from kube32_sim.apiserver.authentication.client_certificates import prepare
+from kube32_sim.apiserver.server.exposure import warn_of_readers
+from kube32_sim.cluster.credentials import administrator_token, own_authority, reached
+from kube32_sim.cluster.store_factory import open_store
+from kube32_sim.cluster.wiring import Stoppable
+from kube32_sim.options import ServeOptions
+from kube32_sim.storage.interface import Store, StoreUnavailableError
+
+if TYPE_CHECKING:
+    from kube32_sim.features.fork.fork import ForkState
+
+log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterDependencies:
+    """known: the tokens that are known, or None for an open server.  token: an administrator's, for the kubeconfig.
+
+    ends: what is to be stopped last.
+    """
+
+    clock: Clock
+    store: Store
+    ids: Ids
+    table: ResourceTable
+    known: dict[bytes, User] | None
+    token: str
+    ends: Sequence[Stoppable] = ()
+
+
+class _Closing:
+    """The end of a store, with the time that a virtual clock has reached."""
+
+    def __init__(self, store: Store, clock: Clock) -> None:
+        self._store, self._clock = store, clock
+
+    async def stop(self) -> None:
+        try:
+            if self._clock.mode == VirtualClock.mode:
+                await self._store.keep_time(self._clock.now())
+        except StoreUnavailableError as error:
+            log.error("the time is not kept: %s", error)
+        await self._store.close()
+
+
+async def build_dependencies(options: ServeOptions) -> ClusterDependencies:
+    """As options say.  Raises StoreError, StoreUnavailableError, OptionError, OSError; then nothing is left open."""
+    virtual = options.clock == "virtual"
+    clock: Clock = VirtualClock() if virtual else RealClock()
+    table = builtin_table()
+    store = await open_store(options.store_place, table, clock, options.limits)
+    closing = _Closing(store, clock)
+    try:
+        if options.store_place.kind == "sqlite":
+            warn_of_readers("--store", options.store_place.path)
+        seed = options.seed if options.seed is not None else (0 if virtual else None)
+        known, token = await _tokens(options, store)
+        return ClusterDependencies(clock, store, Ids(seed, reached(store)), table, known, token, (closing,))
+    except BaseException:
+        await closing.stop()
+        raise
+
+
+def fork_dependencies(state: ForkState) -> ClusterDependencies:
+    """Return the dependencies of a fork, which were copied from its parent cluster."""
+    return ClusterDependencies(
+        state.clock, state.store, state.ids, state.table, state.credentials.known, state.credentials.token
+    )
+
+
+async def _tokens(options: ServeOptions, store: Store) -> tuple[dict[bytes, User] | None, str]:
+    if options.token_file is not None:
+        tokens = read_tokens(options.token_file)
+        return tokens, token_to_show(tokens, options).decode()
+    if options.tls:
+        token = await administrator_token(store)
+        return {token.encode(): ADMIN}, token
+    return None, ""
+
+
+async def tls_of(options: ServeOptions, store: Store) -> tuple[ssl.SSLContext | None, bytes | None]:
+    """(None without TLS, the certificate by which clients know the server, PEM)."""
+    from kube32_sim.apiserver.server import tls
+
+    context, ca = None, None
+    if options.tls_self_signed:
+        # the other side looks at its own clock, whatever time it is in here
+        now = RealClock().now()
+        authority = await own_authority(store, now)
+        context, ca = tls.self_signed_context(served_hosts(options.host, options.allowed_hosts), now, authority)
+    elif options.tls_cert is not None and options.tls_key is not None:
+        context, ca = tls.context_from_files(options.tls_cert, options.tls_key)
+    if context is not None:
+        prepare(context, options.client_ca_file)
+    return context, ca

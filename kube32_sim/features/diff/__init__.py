@@ -1,0 +1,1 @@
+"""Compare the placements, nodes and objects of two cluster states."""

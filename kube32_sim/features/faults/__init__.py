@@ -1,0 +1,1 @@
+"""Inject errors, delays and broken watches into API requests."""

@@ -1,0 +1,1 @@
+"""Copy a running cluster into an independent one with a virtual clock."""

@@ -1,0 +1,1 @@
+"""Record client writes and pod placements, and replay them in a private cluster."""

@@ -1,0 +1,1 @@
+"""Validate and store the objects of a snapshot, bypassing admission."""

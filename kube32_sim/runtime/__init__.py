@@ -1,1 +1,0 @@
-"""What control loops stand on: actions, views, the loop runner."""

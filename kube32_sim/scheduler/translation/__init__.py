@@ -1,0 +1,1 @@
+"""Convert Kubernetes nodes and pods to Kestrel's models, and report unsupported fields."""

@@ -1,1 +1,0 @@
-"""The HTTP server: the only user of the web framework's server side."""

@@ -1,0 +1,1 @@
+"""Parse YAML scenarios and run them on a virtual clock (docs/scenarios.md)."""
