@@ -35,7 +35,9 @@ async def own_authority(store: Store, now: float) -> Authority:
         certificate = await store.keep(
             f"authority-certificate-{number}", lambda: certificate_authority.certificate_of(key, now)
         )
-        if certificate_authority.outlasts_a_server(certificate, now):
+        if certificate_authority.outlasts_a_server(certificate, now) and certificate_authority.has_key_usage(
+            certificate
+        ):
             return certificate_authority.Authority(certificate, key)
     raise AssertionError("counting has no end")
 

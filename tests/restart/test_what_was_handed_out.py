@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
 
 from kube32_sim.apimachinery.util.clock import RealClock, VirtualClock
 from kube32_sim.apis.builtin import builtin_table
@@ -116,6 +117,25 @@ async def test_an_authority_is_renewed_in_time_for_the_same_key() -> None:
         leaf.verify_directly_issued_by(x509.load_pem_x509_certificate(authority.certificate))
         ssl.create_default_context(cadata=authority.certificate.decode())
     assert leaf.not_valid_after_utc <= x509.load_pem_x509_certificate(later.certificate).not_valid_after_utc
+
+
+async def test_stored_ca_without_key_usage_is_reissued_with_the_same_key() -> None:
+    now = RealClock().now()
+    original = await own_authority(store(), now)
+    ca = x509.load_pem_x509_certificate(original.certificate)
+    builder = x509.CertificateBuilder(
+        ca.issuer, ca.subject, ca.public_key(), 1, ca.not_valid_before_utc, ca.not_valid_after_utc
+    )
+    legacy = builder.sign(serialization.load_pem_private_key(original.key, None), hashes.SHA256())
+    upgraded = store()
+    await upgraded.keep("authority", lambda: original.key)
+    await upgraded.keep("authority-certificate-1", lambda: legacy.public_bytes(serialization.Encoding.PEM))
+
+    reissued = await own_authority(upgraded, now)
+
+    assert reissued.key == original.key
+    extensions = x509.load_pem_x509_certificate(reissued.certificate).extensions
+    assert extensions.get_extension_for_class(x509.KeyUsage).value.key_cert_sign
 
 
 async def test_names_and_uids_of_a_restart_are_new_and_the_same_every_time(tmp_path: Path) -> None:

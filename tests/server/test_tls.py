@@ -38,6 +38,7 @@ from tests.support.waiting import NEVER, PATIENCE
 
 def fetch(url: str, authority: bytes | None, token: str = "") -> Any:
     context = ssl.create_default_context(cadata=authority.decode() if authority is not None else None)
+    context.verify_flags |= ssl.VERIFY_X509_STRICT  # The default since Python 3.13.
     request = urllib.request.Request(url, headers={"Authorization": f"Bearer {token}"} if token else {})
     with urllib.request.urlopen(request, context=context, timeout=PATIENCE) as answer:
         return json.load(answer)

@@ -22,6 +22,19 @@ NAME = "kube32-sim-ca"
 OWN_DAYS, SERVER_DAYS = 3650, 365
 """How long certificates are good: the authority's and a server's."""
 
+# Strict X.509 verification, the default since Python 3.13, rejects a CA certificate without this extension.
+_CA_KEY_USAGE = x509.KeyUsage(
+    digital_signature=True,
+    content_commitment=False,
+    key_encipherment=False,
+    data_encipherment=False,
+    key_agreement=False,
+    key_cert_sign=True,
+    crl_sign=False,
+    encipher_only=False,
+    decipher_only=False,
+)
+
 
 @dataclass(frozen=True, slots=True)
 class Authority:
@@ -48,6 +61,7 @@ def certificate_of(key: bytes, now: float) -> bytes:
     made = (
         _certificate(NAME, own.public_key(), now, OWN_DAYS)
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
+        .add_extension(_CA_KEY_USAGE, critical=True)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(own.public_key()), critical=False)
         .sign(own, hashes.SHA256())
     )
@@ -58,6 +72,12 @@ def outlasts_a_server(certificate: bytes, now: float) -> bool:
     """Whether an authority's certificate is good for as long as a server certificate that is made now."""
     end = x509.load_pem_x509_certificate(certificate).not_valid_after_utc
     return end >= _moment(now) + datetime.timedelta(days=SERVER_DAYS)
+
+
+def has_key_usage(certificate: bytes) -> bool:
+    """Return whether a CA certificate has the key usage extension, which earlier versions omitted."""
+    extensions = x509.load_pem_x509_certificate(certificate).extensions
+    return any(isinstance(extension.value, x509.KeyUsage) for extension in extensions)
 
 
 def server_certificate(hosts: Sequence[str], now: float, authority: Authority) -> tuple[bytes, bytes]:
