@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 import pytest_asyncio
-from hypothesis import HealthCheck, settings
+from hypothesis import HealthCheck, given, settings, strategies
 
 from tests.support.etcd import Etcd, running_etcd
 from tests.support.http import Http
@@ -42,8 +42,17 @@ def pytest_sessionstart() -> None:
         signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
+@given(strategies.none())
+def _initialize_hypothesis(_: None) -> None:
+    """Make Hypothesis register its random generator. Call this before `gc.freeze()`.
+
+    Registration warns if `gc.get_referrers()` finds no owner of the generator, and that function skips frozen objects.
+    """
+
+
 def pytest_collection_finish() -> None:
     """What collecting made stays to the end: spare the garbage collector looking at it, an eighth of all CPU time."""
+    _initialize_hypothesis()
     gc.collect()
     gc.freeze()
     gc.set_threshold(20_000, 20, 50)
