@@ -67,6 +67,8 @@ COMMANDS = "serve, kubelet, preview, clock, snapshot, fork, diff"
             "preview -f x --profile kestral",
             'invalid value "kestral" for --profile: must be one of kube32, kestrel; did you mean "kestrel"?',
         ),
+        ("--context dev top", f"--context must come after the subcommand ({KNOWN})"),
+        ("clock --kubeconfig=file show", "--kubeconfig must come after the subcommand (show, advance)"),
         ("clock show -o wide", 'invalid value "wide" for --output: must be one of json, yaml'),
     ],
 )

@@ -6,8 +6,9 @@ import argparse
 import difflib
 import os
 import re
+import sys
 import textwrap
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias
 
 from kube32_sim.apimachinery.util.durations import parse_duration
@@ -30,6 +31,14 @@ class Parser(argparse.ArgumentParser):
         super().__init__(**settings)
         # Treat "-5s" as a value rather than an option, as Python 3.14 does.
         self._negative_number_matcher = re.compile(r"-\.?\d")
+
+    def parse_known_args(self, args: Iterable[str] | None = None, namespace: Any = None) -> tuple[Any, list[str]]:
+        arguments = list(sys.argv[1:] if args is None else args)
+        # kubectl accepts these options before the subcommand. argparse would report their value as an unknown command.
+        option = arguments[0].partition("=")[0] if arguments else ""
+        if option in ("--context", "--kubeconfig", "--server") and (subcommands := ", ".join(self._subcommands())):
+            self.error(f"{option} must come after the subcommand ({subcommands})")
+        return super().parse_known_args(arguments, namespace)
 
     def print_help(self, file: Any = None) -> None:
         # argparse ignores write errors, so the exit code for a closed pipe would depend on the length of the help.
