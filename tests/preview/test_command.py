@@ -90,7 +90,7 @@ def test_integers_of_any_size_and_odd_names_survive(tmp_path: Path, capsys: pyte
 @pytest.mark.parametrize(
     ("content", "message"),
     [
-        (b"[[1,]]", "is not JSON: Expecting value (line 1, column 5)"),
+        (b"[[1,?]]", "is not JSON: Expecting value (line 1, column 5)"),
         (b"{}", 'not a list of operations, such as [["pending"]]'),
         (b"\xff", "is not UTF-8"),
         (b"[" * 100_000, "is nested too deeply"),
