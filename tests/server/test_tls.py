@@ -64,8 +64,9 @@ def test_a_self_signed_server_is_trusted_by_its_kubeconfig(
         assert fetch(f"{server.url}/version", authority)["major"] == "1"
         assert fetch(f"{server.url}/api/v1/nodes", authority, token)["items"] == []
         assert fetch(f"{server.url}/api/v1/nodes".replace("127.0.0.1", "localhost"), authority, token)["items"] == []
-        with pytest.raises(urllib.error.HTTPError, match="403"):
+        with pytest.raises(urllib.error.HTTPError, match="403") as rejected:
             fetch(f"{server.url}/api/v1/nodes", authority)
+        rejected.value.close()
         home = tmp_path / "home"
         home.mkdir()
         kubectl = Kubectl(server.kubeconfig, home)
@@ -102,8 +103,9 @@ async def test_given_files_are_used(tmp_path: Path) -> None:
         assert (await asyncio.to_thread(fetch, f"{cluster.url}/version", authority))["major"] == "1"
         async with HttpClient(Access(cluster.url, cluster.access.token, authority)) as client:
             assert (await client.list(NODES)).items == []
-        with pytest.raises(urllib.error.HTTPError, match="401"):
+        with pytest.raises(urllib.error.HTTPError, match="401") as rejected:
             await asyncio.to_thread(fetch, f"{cluster.url}/api/v1/nodes", authority, "made-up")
+        rejected.value.close()
 
 
 @pytest.mark.parametrize(
