@@ -369,6 +369,8 @@ def _error(response: aiohttp.ClientResponse, content: bytes) -> ApiError:
 def _tls(access: Access) -> ssl.SSLContext:
     authorities = access.ca.decode() if access.ca is not None else None
     context = ssl.create_default_context(cadata=authorities)
+    # Strict checks, the default since Python 3.13, reject cluster CAs that kubectl accepts.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     if access.insecure:
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE

@@ -96,6 +96,21 @@ async def test_the_certificate_is_good_today_whatever_the_virtual_clock_says() -
     assert abs(datetime.now(UTC) - made) < timedelta(hours=2)
 
 
+async def test_client_accepts_a_ca_without_key_usage(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    add_extension = x509.CertificateBuilder.add_extension
+
+    def add_unless_key_usage(builder: Any, extension: Any, critical: bool) -> Any:
+        return builder if isinstance(extension, x509.KeyUsage) else add_extension(builder, extension, critical)
+
+    monkeypatch.setattr(x509.CertificateBuilder, "add_extension", add_unless_key_usage)
+    cert, key, authority = certificate_files(tmp_path)
+    async with (
+        Cluster(nodes=0, controllers="none", tls_cert=cert, tls_key=key) as cluster,
+        HttpClient(Access(cluster.url, cluster.access.token, authority)) as client,
+    ):
+        assert (await client.list(NODES)).items == []
+
+
 async def test_given_files_are_used(tmp_path: Path) -> None:
     cert, key, authority = certificate_files(tmp_path)
     options = ServeOptions(port=0, nodes=0, controllers="none", tls_cert=cert, tls_key=key)
