@@ -424,9 +424,9 @@ async def test_a_clock_that_is_set_back_postpones_no_stage():
 
 async def test_a_healthy_node_is_planned_once_a_lease_duration(monkeypatch):
     planned = []
-    plan = NodeLifecycle.plan
+    plan = NodeLifecycle.reconcile
     monkeypatch.setattr(
-        NodeLifecycle, "plan", lambda self, key, view, now: planned.append(now) or plan(self, key, view, now)
+        NodeLifecycle, "reconcile", lambda self, key, view, now: planned.append(now) or plan(self, key, view, now)
     )
     async with control_plane() as plane:
         board = Board(plane)
