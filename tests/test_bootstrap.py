@@ -10,8 +10,14 @@ import pytest_asyncio
 
 from kube32_sim.apis.rbac.bootstrap import bootstrap_objects
 from kube32_sim.apiserver import bootstrap as bootstrapping
-from kube32_sim.apiserver.bootstrap import API_SERVER, API_SERVICES, FLOW_SCHEMAS, PRIORITY_LEVELS
-from kube32_sim.apiserver.bootstrap_objects import own_address, own_slice
+from kube32_sim.apiserver.bootstrap import (
+    API_SERVER,
+    API_SERVICES,
+    FLOW_SCHEMAS,
+    PRIORITY_LEVELS,
+    own_address,
+    own_slice,
+)
 from kube32_sim.client import DEPLOYMENTS, EVENTS, NAMESPACES, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions

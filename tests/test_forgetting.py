@@ -7,8 +7,7 @@ from dataclasses import replace
 import pytest
 
 from kube32_sim.apimachinery.resources import MOST_GONE
-from kube32_sim.apimachinery.util.clock import EPOCH, VirtualClock
-from kube32_sim.apimachinery.util.timer_queue import CALLED_OFF, TimerQueue
+from kube32_sim.apimachinery.util.clock import CALLED_OFF, EPOCH, TimerQueue, VirtualClock
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.client.runtime.recorder import TTL, Recorder
 from kube32_sim.storage.interface import CompactedError

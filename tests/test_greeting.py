@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from cryptography import x509
 
-from kube32_sim.apimachinery.util import interfaces
+from kube32_sim.apimachinery.util import hosts as interfaces
 from kube32_sim.apimachinery.util.hosts import address_of, bracketed
 from kube32_sim.apiserver.server import tls
 from kube32_sim.cli import banner

@@ -67,7 +67,7 @@ ALLOWED = {
     "kube32_sim/client/runtime/leader_election.py": {"asyncio.timeout"},
     "kube32_sim/storage/etcd/guards.py": {"asyncio.timeout"},
     "kube32_sim/storage/etcd/watcher.py": {"time", "asyncio.timeout"},
-    "kube32_sim/storage/etcd/timeouts.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/storage/etcd/connection.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/storage/sqlite/journal.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/features/snapshot/importer/resource.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/features/preview/resource.py": {"kube32_sim.apimachinery.util.clock.RealClock"},

@@ -25,14 +25,14 @@ _MODULES = (
     "core.strategy",
     "core.volume.strategy",
     "discovery.strategy",
-    "flowcontrol.strategy",
-    "networking.strategy",
+    "flowcontrol",
+    "networking",
     "node",
-    "policy.strategy",
+    "policy",
     "rbac.strategy",
-    "resource.strategy",
+    "resource",
     "scheduling",
-    "storage.strategy",
+    "storage",
 )
 
 

@@ -5,8 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from kube32_sim.apimachinery.util.hosts import address_of, bracketed
-from kube32_sim.apimachinery.util.interfaces import is_every_address, own_addresses, reachable
+from kube32_sim.apimachinery.util.hosts import address_of, bracketed, is_every_address, own_addresses, reachable
 from kube32_sim.cli.arguments import PROGRAM
 from kube32_sim.options import ServeOptions
 

@@ -25,8 +25,7 @@ from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.users import service_account
 from kube32_sim.apimachinery.util.durations import format_duration, seconds_of
-from kube32_sim.apimachinery.util.hosts import bracketed
-from kube32_sim.apimachinery.util.interfaces import reachable
+from kube32_sim.apimachinery.util.hosts import bracketed, reachable
 from kube32_sim.apimachinery.util.metrics import Meters
 from kube32_sim.apis.apiextensions.naming import DEFINITIONS
 from kube32_sim.apiserver.admission.webhook.dispatcher import Dispatcher
@@ -42,11 +41,9 @@ from kube32_sim.apiserver.metrics.collector import Metrics
 from kube32_sim.apiserver.metrics.requests import Traffic
 from kube32_sim.apiserver.registry.allocation import Allocators
 from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED, ComputedEndpoints
-from kube32_sim.apiserver.registry.crd_recovery import UnfinishedTypes
-from kube32_sim.apiserver.registry.custom_types import CustomTypes
+from kube32_sim.apiserver.registry.custom_types import CustomTypes, UnfinishedTypes
 from kube32_sim.apiserver.registry.hooks import WriteHooks
-from kube32_sim.apiserver.registry.policies import AdmissionPolicies
-from kube32_sim.apiserver.registry.policy_status import POLICIES, catch_up, policy_status
+from kube32_sim.apiserver.registry.policies import POLICIES, AdmissionPolicies, catch_up, policy_status
 from kube32_sim.apiserver.registry.rbac import AGGREGATOR, CLUSTER_ROLES, Aggregation, make_authorizer
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.tokens import Tokens

@@ -16,8 +16,7 @@ from kube32_controllers.pod_garbage_collector import CHECK_PERIOD, PodGarbageCol
 from kube32_controllers.resource_quota import ResourceQuotaController
 from kube32_controllers.scheduler import COMPONENT as SCHEDULING
 from kube32_controllers.scheduler import Scheduler
-from kube32_controllers.serviceaccount import ServiceAccountController
-from kube32_controllers.serviceaccount_token import ServiceAccountTokenController
+from kube32_controllers.serviceaccount import ServiceAccountController, ServiceAccountTokenController
 from kube32_controllers.volume_protection import VolumeProtection
 
 from kube32_sim.apimachinery.resources import ResourceTable

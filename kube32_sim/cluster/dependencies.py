@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.apimachinery.util.clock import Clock, RealClock, VirtualClock
+from kube32_sim.apimachinery.util.hosts import served_hosts
 from kube32_sim.apimachinery.util.ids import Ids
-from kube32_sim.apimachinery.util.interfaces import served_hosts
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.apiserver.authentication.authenticator import read_tokens, token_to_show
 from kube32_sim.apiserver.authentication.client_certificates import prepare

@@ -10,7 +10,8 @@ import pytest
 from kube32_sim.apimachinery.paths import parse, resolve
 from kube32_sim.apimachinery.schema import all_definitions, json_type
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.apiserver.endpoints.openapi import OpenAPI, enums
+from kube32_sim.apiserver.endpoints.openapi import OpenAPI
+from kube32_sim.apiserver.endpoints.openapi import schemas as enums
 
 TABLE = builtin_table()
 OPENAPI = OpenAPI(TABLE)

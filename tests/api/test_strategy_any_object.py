@@ -13,17 +13,16 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.schema import json_type, properties, reference
 from kube32_sim.apimachinery.serializer.decode import decode_value
+from kube32_sim.apis import policy, storage
 from kube32_sim.apis.apps import strategy as workloads
 from kube32_sim.apis.core import config_strategy
 from kube32_sim.apis.core.service import strategy as services
-from kube32_sim.apis.policy import strategy
-from kube32_sim.apis.storage import strategy as storage
 from kube32_sim.apiserver.registry.allocation import Allocators
 from kube32_sim.apiserver.registry.service_allocation import allocate
 
 JsonObject = dict[str, Any]
 
-AREAS = (config_strategy, strategy, services, storage, workloads)
+AREAS = (config_strategy, policy, services, storage, workloads)
 OWN = {key for area in AREAS for key in area.STRATEGIES}
 ROWS = [row for row in TABLE if row.stored and (row.group, row.kind) in OWN]
 TEXTS = (

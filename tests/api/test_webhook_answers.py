@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as some
 
 from kube32_sim.apiserver.admission.webhook import review
-from kube32_sim.apiserver.admission.webhook.compiled import VERSIONS, webhooks_of
+from kube32_sim.apiserver.admission.webhook.configuration import VERSIONS, webhooks_of
 
 JSON = some.recursive(
     some.none() | some.booleans() | some.integers(-5, 700) | some.text(max_size=4),

@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.client.references import read_reference
-from kube32_sim.cluster.sync.conditions import read_condition
+from kube32_sim.cluster.sync.wait import read_condition
 
 WEB: dict[str, Any] = {
     "metadata": {"name": "web", "generation": 2},

@@ -1,7 +1,7 @@
 """How long a Job waits before it replaces pods that fail again and again."""
 
 import pytest
-from kube32_controllers.job.backoff import AT_ONCE, WHOLE_JOB, resting
+from kube32_controllers.job.policies import AT_ONCE, WHOLE_JOB, resting
 from test_job import job_pod, make_job, of, step
 from workload_objects import NOW
 

@@ -5,8 +5,15 @@ from __future__ import annotations
 import base64
 from typing import Any
 
-from kube32_controllers.serviceaccount import SERVICE_ACCOUNTS
-from kube32_controllers.serviceaccount_token import NAME, SECRETS, TYPE, UID, ServiceAccountTokenController, plan_token
+from kube32_controllers.serviceaccount import (
+    NAME,
+    SECRETS,
+    SERVICE_ACCOUNTS,
+    TYPE,
+    UID,
+    ServiceAccountTokenController,
+    plan_token,
+)
 from workload_objects import NOW, FakeView
 
 from kube32_sim.apis.core.service_account_tokens import claims_of

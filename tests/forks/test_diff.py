@@ -15,8 +15,7 @@ from kube32_sim.cli import main
 from kube32_sim.client import CLOCKS, DAEMONSETS, DEPLOYMENTS, NODES, PODS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.features.diff.comparison import Comparison, compare
-from kube32_sim.features.diff.objects import MOST_FIELDS, differing
+from kube32_sim.features.diff.comparison import MOST_FIELDS, Comparison, compare, differing
 from kube32_sim.features.diff.printer import lines
 from kube32_sim.features.diff.states import State, is_kubeconfig, of_file, of_server
 from tests.support.objects import MAPS, config_map, node, pod

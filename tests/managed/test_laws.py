@@ -8,15 +8,12 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.apimachinery.managedfields.apply import ApplyConflictError, applied
+from kube32_sim.apimachinery.managedfields.apply import ApplyConflictError, applied, merged, removed
 from kube32_sim.apimachinery.managedfields.compare import compared, owned, with_structs
 from kube32_sim.apimachinery.managedfields.entries import Manager, Owners
 from kube32_sim.apimachinery.managedfields.fieldset import difference, intersection, ordered, paths, read, union
-from kube32_sim.apimachinery.managedfields.merge import merged, removed
-from kube32_sim.apimachinery.managedfields.reconcile import reconciled
-from kube32_sim.apimachinery.managedfields.reset_fields import Told
 from kube32_sim.apimachinery.managedfields.shapes import FREE, KEYED, MAP, SET, Shape, shape_of
-from kube32_sim.apimachinery.managedfields.update import Write, updated
+from kube32_sim.apimachinery.managedfields.update import Told, Write, reconciled, updated
 from kube32_sim.apimachinery.managedfields.validation import faults
 from tests.properties.making import trying
 

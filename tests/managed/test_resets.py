@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apimachinery.managedfields.fieldset import paths, text
-from kube32_sim.apimachinery.managedfields.reset_fields import told
+from kube32_sim.apimachinery.managedfields.update import told
 from tests.managed.managing import TABLE, row_of
 
 META = {"f:annotations": {}, "f:deletionTimestamp": {}, "f:labels": {}, "f:ownerReferences": {}}

@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim.apimachinery.managedfields.entries import APPLY, UPDATE, Manager, Owned
 from kube32_sim.apimachinery.managedfields.fieldset import paths, text
-from kube32_sim.apiserver.registry.scale_fields import of_parent, of_scale, path_of
+from kube32_sim.apiserver.registry.field_manager import of_parent, of_scale, path_of
 
 APPS, SCALE = "apps/v1", "autoscaling/v1"
 REPLICAS_PATH = path_of(("spec", "replicas"))

@@ -7,8 +7,8 @@ import pytest
 
 from kube32_sim.apimachinery.managedfields.compare import compared
 from kube32_sim.apimachinery.managedfields.fieldset import ordered
-from kube32_sim.apimachinery.managedfields.reset_fields import told
 from kube32_sim.apimachinery.managedfields.shapes import shape_of_definition
+from kube32_sim.apimachinery.managedfields.update import told
 from tests.managed.managing import T0, T1, T2, bare, changed, config_map, new, owners, row_of, times
 
 

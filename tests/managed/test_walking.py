@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from kube32_sim.apimachinery.managedfields.apply import merged, removed
 from kube32_sim.apimachinery.managedfields.compare import compared, owned
-from kube32_sim.apimachinery.managedfields.merge import merged, removed
-from kube32_sim.apimachinery.managedfields.reconcile import reconciled
 from kube32_sim.apimachinery.managedfields.shapes import shape_of, shape_of_definition
+from kube32_sim.apimachinery.managedfields.update import reconciled
 
 POD = shape_of_definition("io.k8s.api.core.v1.PodSpec")
 META = shape_of_definition("io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta")

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.apiserver.registry import crd_recovery
+from kube32_sim.apiserver.registry import custom_types
 from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
@@ -23,7 +23,7 @@ async def test_a_definition_goes_though_its_end_was_undone_once(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(journal, "RETRY", 0.02)
-    monkeypatch.setattr(crd_recovery, "LOOK_EVERY", 0.3)
+    monkeypatch.setattr(custom_types, "LOOK_EVERY", 0.3)
     async with Cluster(port=0, nodes=0, store=f"sqlite:{tmp_path / 'store'}") as cluster:
         store = cluster.store
         assert isinstance(store, SqliteStore)

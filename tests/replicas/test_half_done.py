@@ -11,7 +11,7 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.apis.apiextensions.naming import is_true
-from kube32_sim.apiserver.registry import crd_recovery
+from kube32_sim.apiserver.registry import custom_types
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
@@ -30,7 +30,7 @@ async def pair(
     etcd: Etcd, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
 ) -> AsyncIterator[list[Cluster]]:
     """The leader and another."""
-    monkeypatch.setattr(crd_recovery, "LOOK_EVERY", 0.1)
+    monkeypatch.setattr(custom_types, "LOOK_EVERY", 0.1)
     options = ServeOptions(port=0, nodes=0, store=f"{etcd.url}/{request.node.name}", election=ELECTION)
     async with Cluster(options) as leader:
         assert leader.candidate is not None

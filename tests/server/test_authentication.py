@@ -8,8 +8,7 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from kube32_sim.apiserver.authentication.authenticator import TokenFileError, read_tokens
-from kube32_sim.apiserver.authentication.token_file import LineError, records
+from kube32_sim.apiserver.authentication.authenticator import LineError, TokenFileError, read_tokens, records
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import OptionError, ServeOptions

@@ -12,7 +12,7 @@ import yaml
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer import protobuf, yamltext
-from kube32_sim.apiserver.endpoints.encodings import to_yaml
+from kube32_sim.apiserver.endpoints.responses import to_yaml
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.wire import Wire, connected

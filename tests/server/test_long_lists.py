@@ -157,7 +157,7 @@ async def test_failure_in_a_streamed_list_closes_the_connection(
         raise error
 
     monkeypatch.setattr("kube32_sim.apiserver.endpoints.list_stream.LONG", 0)
-    monkeypatch.setattr("kube32_sim.apiserver.endpoints.encodings.pieces", fail)
+    monkeypatch.setattr("kube32_sim.apiserver.endpoints.responses.pieces", fail)
     await wire.ask("GET", f"{LIST}?pretty=true", Connection="close")
     assert (await wire.begin()).status == 200
     body = await wire.rest()

@@ -13,7 +13,7 @@ import pytest
 import pytest_asyncio
 from aiohttp import web
 
-from kube32_sim.apiserver.admission.webhook.connection import Resolver, WebhookUnreachableError
+from kube32_sim.apiserver.admission.webhook.client import Resolver, WebhookUnreachableError
 from kube32_sim.apiserver.admission.webhook.review import LONGEST
 from kube32_sim.apiserver.registry.admission_runner import ATTEMPTS
 from kube32_sim.client import DEPLOYMENTS, NAMESPACES, SERVICES, Resource

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.storage.etcd.resync import Found, missed
+from kube32_sim.storage.etcd.cache import Found, missed
 
 MAPS = ("", "configmaps")
 

@@ -15,7 +15,7 @@ import pytest
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.storage.interface import StoreError
-from kube32_sim.storage.sqlite.header import FORMAT, MARK
+from kube32_sim.storage.sqlite.file import FORMAT, MARK
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.storage.test_store_model import Model, step
 from tests.support.seeds import seeds
@@ -116,7 +116,7 @@ async def test_a_file_without_permission(tmp_path: Path, monkeypatch: pytest.Mon
     def denied(*arguments: Any) -> None:
         raise PermissionError(13, "Permission denied", str(path))
 
-    monkeypatch.setattr("kube32_sim.storage.sqlite.header._head", denied)  # root may read everything
+    monkeypatch.setattr("kube32_sim.storage.sqlite.file._head", denied)  # root may read everything
     assert "Permission denied" in refused(path)
 
 

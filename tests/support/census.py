@@ -31,7 +31,7 @@ BOUNDED = re.compile(
     "|".join(
         re.escape(name)
         for name in (
-            "kube32_sim.apimachinery.util.timer_queue.TimerQueue._",  # what was cancelled, while it is the smaller part
+            "kube32_sim.apimachinery.util.clock.TimerQueue._",  # what was cancelled, while it is the smaller part
             "kube32_sim.kestrel.nodes.NodeTable._journal",  # 1,024, and some for each node
             "kube32_sim.apimachinery.managedfields.shapes.Shape.elements",  # comparing.ELEMENTS
             "kube32_sim.apimachinery.resources.ResourceTable._gone",  # resources.MOST_GONE

@@ -15,8 +15,7 @@ from kube32_sim.apimachinery.field_selectors import parse_fields
 from kube32_sim.apimachinery.managedfields import fieldset
 from kube32_sim.apimachinery.serializer import jsontext, negotiation, yamltext
 from kube32_sim.apimachinery.util.durations import parse_duration
-from kube32_sim.apis.apiextensions.structural.pattern_errors import PatternError
-from kube32_sim.apis.apiextensions.structural.patterns import searcher
+from kube32_sim.apis.apiextensions.structural.patterns import PatternError, searcher
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.apis.cel.environment import Environment
 from kube32_sim.apis.cel.messages import CompileError

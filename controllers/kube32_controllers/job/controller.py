@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 
-from kube32_controllers.job.backoff import WHOLE_JOB, resting
 from kube32_controllers.job.completion import JobCounts, JobOutcome, count, deadline, true_condition, verdict
 from kube32_controllers.job.indexes import Indexes, indexes_of
 from kube32_controllers.job.pods import (
@@ -29,7 +28,7 @@ from kube32_controllers.job.pods import (
     waits_for_failure,
     withdrawn,
 )
-from kube32_controllers.job.policies import FAILURES, index_failures, per_index
+from kube32_controllers.job.policies import FAILURES, WHOLE_JOB, index_failures, per_index, resting
 from kube32_controllers.util.pod_control import (
     BURST,
     controlled,

@@ -1,15 +1,143 @@
-"""What any write but an apply does to managedFields: who changes a field owns it, who else did loses it."""
+"""Update managedFields after a write other than an apply, or after a schema change."""
 
 from __future__ import annotations
 
+from functools import cache
 from typing import NamedTuple, Protocol
 
 from kube32_sim.apimachinery.managedfields.compare import compared
 from kube32_sim.apimachinery.managedfields.entries import UPDATE, Manager, Owned, Owners, capped, without_empty
-from kube32_sim.apimachinery.managedfields.fieldset import FieldSet, difference, intersection, ordered, union
-from kube32_sim.apimachinery.managedfields.reset_fields import Told
-from kube32_sim.apimachinery.managedfields.shapes import Shape
+from kube32_sim.apimachinery.managedfields.fieldset import (
+    NOTHING,
+    FieldSet,
+    difference,
+    field,
+    intersection,
+    ordered,
+    union,
+    within,
+    without,
+)
+from kube32_sim.apimachinery.managedfields.shapes import FREE, FREE_SHAPE, KEYED, LEAF, MAP, SET, Shape
+from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
+
+# Fields that nobody comes to own by a write, because the server sets them itself or the endpoint leaves them alone.
+# Upstream calls the latter a strategy's reset fields: the status at the object's own address, the spec at that of its
+# status. Two endpoints of pods say the other way round what alone they change.
+
+_OF_THE_SERVER = (
+    "name",
+    "namespace",
+    "creationTimestamp",
+    "selfLink",
+    "uid",
+    "clusterName",
+    "generation",
+    "managedFields",
+    "resourceVersion",
+)
+STRIPPED: FieldSet = {
+    field("apiVersion"): {},
+    field("kind"): {},
+    field("metadata"): {field(name): {} for name in _OF_THE_SERVER},
+}
+
+
+_STATUS: FieldSet = {field("status"): {}}
+_SPEC: FieldSet = {field("spec"): {}}
+_SPEC_AND_METADATA: FieldSet = {**_SPEC, field("metadata"): {}}
+
+_EXCEPT: dict[tuple[tuple[str, str], str], FieldSet] = {
+    (("", "pods"), "status"): {
+        **_SPEC,
+        field("metadata"): {field("deletionTimestamp"): {}, field("ownerReferences"): {}},
+    },
+    (("", "namespaces"), "finalize"): _STATUS,
+    (("apps", "deployments"), "status"): {**_SPEC, field("metadata"): {field("labels"): {}}},
+    (("certificates.k8s.io", "certificatesigningrequests"), ""): {**_SPEC, **_STATUS},
+    (("certificates.k8s.io", "certificatesigningrequests"), "status"): {
+        **_SPEC,
+        field("status"): {field("conditions"): {}},
+    },
+    (("certificates.k8s.io", "certificatesigningrequests"), "approval"): {
+        **_SPEC,
+        field("status"): {field("certificate"): {}},
+    },
+    (("admissionregistration.k8s.io", "validatingadmissionpolicies"), "status"): _SPEC_AND_METADATA,
+    (("apiextensions.k8s.io", "customresourcedefinitions"), "status"): _SPEC_AND_METADATA,
+    (("apiregistration.k8s.io", "apiservices"), "status"): _SPEC_AND_METADATA,
+    (("flowcontrol.apiserver.k8s.io", "flowschemas"), "status"): _SPEC_AND_METADATA,
+    (("flowcontrol.apiserver.k8s.io", "prioritylevelconfigurations"), "status"): _SPEC_AND_METADATA,
+    (("storage.k8s.io", "volumeattachments"), "status"): _SPEC_AND_METADATA,
+    (("networking.k8s.io", "servicecidrs"), ""): {},
+    (("networking.k8s.io", "servicecidrs"), "status"): {},
+}
+"""(storage, subresource) -> what is left alone there, where it is not just the status or the spec."""
+
+_OF_CONTAINERS: FieldSet = {"*": {field("resources"): {}, field("resizePolicy"): {}}}
+_ONLY: dict[str, FieldSet] = {
+    "ephemeralcontainers": {field("spec"): {field("ephemeralContainers"): {}}},
+    "resize": {field("spec"): {field("containers"): _OF_CONTAINERS, field("initContainers"): _OF_CONTAINERS}},
+}
+"""Subresources by which nothing else than these fields comes to be owned."""
+
+
+class Told(NamedTuple):
+    """What of a set of fields a write counts for: nothing of `never`, and of `only` where that is not empty."""
+
+    never: FieldSet
+    only: FieldSet = NOTHING
+
+    def of(self, fields: FieldSet) -> FieldSet:
+        if not fields:
+            return fields
+        left = without(fields, self.never)
+        return within(left, self.only) if self.only else left
+
+
+def told(row: ResourceType, subresource: str) -> Told:
+    """What counts of a write through an endpoint."""
+    endpoint = (row.storage, subresource)
+    return _told(subresource, endpoint if endpoint in _EXCEPT else None, row.subresource("status") is not None)
+
+
+@cache  # not by rows: those of custom types come and go
+def _told(subresource: str, endpoint: tuple[tuple[str, str], str] | None, has_status: bool) -> Told:
+    if subresource in _ONLY:
+        return Told(STRIPPED, _ONLY[subresource])
+    if endpoint is not None:
+        return Told(union(STRIPPED, _EXCEPT[endpoint]))
+    reset = _SPEC if subresource == "status" else _STATUS if has_status else {}
+    return Told(union(STRIPPED, reset))
+
+
+# Sets of fields that were written under another schema, or by hand, brought in line with the schema there is. What used
+# to be managed field by field and is now managed as a whole belongs to whoever had any of it; the other way round
+# nothing is done (as upstream): it counts as if it had always been managed field by field.
+
+
+def reconciled(shape: Shape, fields: FieldSet) -> FieldSet:
+    """The set itself where there is nothing to do."""
+    if shape.kind == FREE or (shape.kind == MAP and shape.item is FREE_SHAPE and not shape.fields):
+        return fields
+    made: FieldSet = {}
+    for element, node in fields.items():
+        inner = _inside(shape, element)
+        made[element] = node if inner is None or not node else _below(inner, node)
+    return fields if all(made[element] is node for element, node in fields.items()) else made
+
+
+def _inside(shape: Shape, element: str) -> Shape | None:
+    if element[:2] == "f:":
+        return shape.child(element[2:]) if shape.kind == MAP else None
+    return shape.item if shape.kind in (KEYED, SET) else None
+
+
+def _below(shape: Shape, node: FieldSet) -> FieldSet:
+    if shape.kind == LEAF:
+        return NOTHING if shape.expects in ("list", "map") else node
+    return reconciled(shape, node)
 
 
 class Versions(Protocol):

@@ -1,13 +1,181 @@
-"""The rows of the table that a CustomResourceDefinition makes: one a served version, the stored version's first."""
+"""Build the resource types of a CustomResourceDefinition, with their printer columns and write strategy."""
 
 from __future__ import annotations
 
+import re
+from collections.abc import Callable, Sequence
+from decimal import Decimal
+from typing import Any
+
+import orjson
+
+from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.resources import ResourceType, Subresource
+from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.tables import Age, Cell, ColumnDefinition, Columns
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.apiextensions.columns import columns_of
-from kube32_sim.apis.apiextensions.custom_strategy import CustomStrategy
+from kube32_sim.apimachinery.validation.meta import finalizer_warnings
+from kube32_sim.apis.apiextensions.jsonpath import JSONPath, PathError
 from kube32_sim.apis.apiextensions.naming import names_of
 from kube32_sim.apis.apiextensions.version import CustomType, CustomVersion, paths_of
+from kube32_sim.apis.printers.helpers import NAME, name_of
+
+_RFC3339 = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d([.,]\d+)?(Z|[+-]\d\d:\d\d)")
+_CREATED = ".metadata.creationTimestamp"
+_AGE: JsonObject = {
+    "name": "Age",
+    "type": "date",
+    "description": "CreationTimestamp is a timestamp representing the server time when this object was created.",
+    "jsonPath": _CREATED,
+}
+
+
+def columns_of(version: JsonObject) -> Columns:
+    """Of one entry of spec.versions."""
+    definitions, readers = [NAME], []
+    for column in version.get("additionalPrinterColumns") or [_AGE]:
+        try:
+            readers.append(_reader(column))
+        except PathError:  # validation lets more through than can be read: upstream shows the columns before it
+            break
+        definitions.append(_definition(column))
+
+    def cells(obj: JsonObject) -> Sequence[Cell]:
+        return [name_of(obj), *(read(obj) for read in readers)]
+
+    return Columns(tuple(definitions), cells)
+
+
+def _definition(column: JsonObject) -> ColumnDefinition:
+    path = column["jsonPath"]
+    described = column.get("description") or f"Custom resource definition column (in JSONPath format): {path}"
+    return ColumnDefinition(
+        column["name"], described, column["type"], column.get("format", ""), column.get("priority", 0)
+    )
+
+
+def _reader(column: JsonObject) -> Callable[[JsonObject], Cell]:
+    path = JSONPath(column["jsonPath"])
+    convert = _CONVERT.get(column["type"], _text)
+
+    def read(obj: JsonObject) -> Cell:
+        found = path.find(obj)
+        return convert(found[0]) if found else None
+
+    return read
+
+
+def _text(value: Any) -> str:
+    """As Go prints the value, or its JSON where it has parts."""
+    if isinstance(value, str):
+        return value
+    if value is None:
+        return "<no value>"
+    if isinstance(value, float):
+        return _shortest(value)
+    if isinstance(value, bool):
+        return "true" if value else "false"
+    text = orjson.dumps(value, option=orjson.OPT_SORT_KEYS).decode()
+    return text.replace("<", "\\u003c").replace(">", "\\u003e").replace("&", "\\u0026")
+
+
+def _shortest(value: float) -> str:
+    """A float64 as `%v` writes it: no more digits than tell it from others, an exponent below -4 and from 6 on."""
+    exact = Decimal(repr(value)).normalize()
+    if -4 <= exact.adjusted() < 6:
+        return f"{exact:f}"
+    mantissa, _, power = f"{exact:e}".partition("e")
+    return f"{mantissa}e{int(power):+03}"
+
+
+def _integer(value: Any) -> Cell:
+    if isinstance(value, bool):
+        return None
+    return int(value) if isinstance(value, int | float) else None
+
+
+def _number(value: Any) -> Cell:
+    is_number = isinstance(value, int | float) and not isinstance(value, bool)
+    return float(value) if is_number else None
+
+
+def _boolean(value: Any) -> Cell:
+    return value if isinstance(value, bool) else None
+
+
+def _date(value: Any) -> Cell:
+    """How long ago it was."""
+    if not isinstance(value, str):
+        return None
+    if value in ("", "null"):
+        return Age("")
+    return Age(value) if _RFC3339.fullmatch(value) else "<invalid>"
+
+
+_CONVERT: dict[str, Callable[[Any], Cell]] = {
+    "integer": _integer,
+    "number": _number,
+    "boolean": _boolean,
+    "date": _date,
+}
+
+
+TERMINATING = "create not allowed while custom resource definition is terminating"
+
+
+class CustomStrategy(Strategy):
+    """Of one version."""
+
+    unconditional_update = False
+
+    def __init__(self, version: CustomVersion) -> None:
+        self._version = version
+
+    def default(self, obj: JsonObject) -> None:
+        self._version.fill(obj)
+
+    def reset_status(self, obj: JsonObject) -> None:
+        obj.pop("status", None)
+
+    def check_served(self, context: Context) -> None:
+        kind = self._version.type
+        if kind.gone:
+            raise errors.path_not_found()
+        if kind.terminating:
+            raise errors.terminating_definition(context.row.group, context.row.plural, TERMINATING)
+
+    def prepare_create(self, obj: JsonObject, context: Context) -> None:
+        self.check_served(context)
+        super().prepare_create(obj, context)
+
+    def spec_of(self, obj: JsonObject) -> JsonObject:
+        """All but the metadata, and the status where that is written by itself."""
+        left = ("metadata", "status") if self._version.has_status else ("metadata",)
+        return {key: value for key, value in obj.items() if key not in left}
+
+    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+        """Only the status changes: of the metadata nothing but who manages it."""
+        super().prepare_status_update(obj, old, context)
+        written = obj["metadata"]
+        kept = dict(old["metadata"])
+        for name in ("managedFields", "resourceVersion"):
+            if name in written:
+                kept[name] = written[name]
+        obj["metadata"] = kept
+
+    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+        return self._version.validate(obj, None)
+
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+        return self._version.validate(obj, old)
+
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+        return self._version.validate(obj, old, only_status=True)
+
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
+        return finalizer_warnings(obj["metadata"], old["metadata"] if old else {})
+
 
 VERBS = ("delete", "deletecollection", "get", "list", "patch", "create", "update", "watch")
 _CHANGES = ("get", "patch", "update")

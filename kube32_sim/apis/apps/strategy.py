@@ -13,14 +13,14 @@ from kube32_sim.apimachinery.errors import NOT_NEGATIVE, FieldError, invalid_val
 from kube32_sim.apimachinery.strategy import Context, Strategy
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import dns1123_label
-from kube32_sim.apis.apps import status_validation as status
+from kube32_sim.apis.apps import validation
 from kube32_sim.apis.apps import validation as apps
 from kube32_sim.apis.apps.rollouts import keep_notes
 from kube32_sim.apis.base_strategies import SpecStrategy
 from kube32_sim.apis.core.pod.defaults import default_pod_template
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template
 from kube32_sim.apis.core.pod.validation.warnings import name_warning, pod_template_warnings
-from kube32_sim.apis.core.volume.volume_validation import claim_warnings
+from kube32_sim.apis.core.volume.validation import claim_warnings
 from kube32_sim.apis.validation import immutable, selector_value
 
 _TEMPLATE_GENERATION = "deprecated.daemonset.template.generation"
@@ -52,7 +52,7 @@ class Workload(SpecStrategy):
     #: pods take their names from it: one that is no DNS label is warned about.
     names_pods = False
     #: what its status may say.
-    counts = status.Counts(())
+    counts = validation.Counts(())
 
     def default(self, obj: JsonObject) -> None:
         spec = obj.setdefault("spec", {})
@@ -75,14 +75,14 @@ class Workload(SpecStrategy):
         return found + pod_template_warnings(obj["spec"].get("template") or {}, "spec.template")
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
-        return status.validate_counts(obj.get("status") or {}, old.get("status") or {}, self.counts)
+        return validation.validate_counts(obj.get("status") or {}, old.get("status") or {}, self.counts)
 
 
 class Deployment(Workload):
     status_locks = ("labels",)
     annotations_count = True
     names_pods = True
-    counts = status.DEPLOYMENT
+    counts = validation.DEPLOYMENT
 
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
         keep_notes(obj["metadata"], old["metadata"])
@@ -106,7 +106,7 @@ class ReplicaSet(Workload):
     counters = ("replicas",)
     checks_of_update = 2
     names_pods = True
-    counts = status.REPLICA_SET
+    counts = validation.REPLICA_SET
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("replicas", 1)
@@ -122,7 +122,7 @@ class ReplicationController(Workload):
     fixed_selector = False
     checks_of_update = 2
     names_pods = True
-    counts = status.REPLICATION_CONTROLLER
+    counts = validation.REPLICATION_CONTROLLER
     orphans_by_default = True
 
     def default(self, obj: JsonObject) -> None:
@@ -152,7 +152,7 @@ class DaemonSet(Workload):
 
     counters = ("currentNumberScheduled", "numberMisscheduled", "desiredNumberScheduled", "numberReady")
     checks_of_update = 2
-    counts = status.DAEMON_SET
+    counts = validation.DAEMON_SET
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("revisionHistoryLimit", 10)
@@ -194,7 +194,7 @@ def _set_template_generation(obj: JsonObject, generation: int) -> None:
 
 class StatefulSet(Workload):
     counters = ("replicas", "availableReplicas")
-    counts = status.STATEFUL_SET
+    counts = validation.STATEFUL_SET
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("replicas", 1)

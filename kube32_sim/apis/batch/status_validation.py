@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from kube32_sim.apimachinery.errors import FieldError, duplicate, invalid_value, required
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.batch.policy_validation import count_indexes, intervals
+from kube32_sim.apis.batch.validation import count_indexes, intervals
 from kube32_sim.apis.validation import non_negative
 
 _COUNTS = ("active", "succeeded", "failed", "ready", "terminating")

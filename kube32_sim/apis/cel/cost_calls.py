@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from kube32_sim.apis.cel.cost_range import MOST, NOTHING, ONE, UNKNOWN, Range, fixed
+from kube32_sim.apis.cel.cost_sizes import MOST, NOTHING, ONE, UNKNOWN, Range, fixed
 from kube32_sim.apis.cel.tree import DYN, Constant, Expr, Type
 
 TRAVERSAL = 0.1

@@ -21,12 +21,11 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from kube32_sim.apis.cel import library
+from kube32_sim.apis.cel.checks import check_literals, forbid_hidden, may_have_faults
 from kube32_sim.apis.cel.descriptors import all_objects
 from kube32_sim.apis.cel.functions.authorizer import AuthorizerValue
 from kube32_sim.apis.cel.functions.declarations import Special
-from kube32_sim.apis.cel.literals import check_literals, may_have_faults
 from kube32_sim.apis.cel.messages import CompileError, EvaluationError, compile_message
-from kube32_sim.apis.cel.optional_checks import forbid_hidden
 from kube32_sim.apis.cel.rewrite import Optional, prepared
 from kube32_sim.apis.cel.tree import Tree, decode
 from kube32_sim.apis.cel.types import CelType, parse_type

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 
-from kube32_sim.apis.apiextensions.structural.pattern_errors import refusal
+from kube32_sim.apis.apiextensions.structural.patterns import refusal
 
 LIMIT_EXCEEDED = "operation cancelled: actual cost limit exceeded"
 """What cel-go says when an expression has used up what a single one may cost."""

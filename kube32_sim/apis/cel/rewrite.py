@@ -11,9 +11,8 @@ from dataclasses import fields
 from typing import Any, NamedTuple
 
 from kube32_sim.apis.cel.functions import OVERLOADS
-from kube32_sim.apis.cel.tree import Call, Comprehension, Constant, Entry, Expr, Ident, ListExpr, Tree, decode
+from kube32_sim.apis.cel.tree import Call, Comprehension, Constant, Entry, Expr, Ident, ListExpr, Tree, decode, walk
 from kube32_sim.apis.cel.tree_encoder import encode
-from kube32_sim.apis.cel.walk import walk
 
 _OPTIONAL_FUNCTIONS = frozenset(each.name for each in OVERLOADS if each.returns.startswith("optional_type"))
 

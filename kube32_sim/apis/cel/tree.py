@@ -1,4 +1,4 @@
-"""The syntax tree of a compiled CEL expression, read from what the CEL library serializes, and written back.
+"""Decode and traverse CEL syntax trees.
 
 The library (cel-expr-python) shows no tree of its own, but `Expression.serialize()` gives a `google.protobuf.Any` with
 a `cel.expr.CheckedExpr`, or with a `cel.expr.ParsedExpr` where it was told not to check types.  The numbers of fields
@@ -8,8 +8,8 @@ below are those of `cel/expr/syntax.proto` and `checked.proto`. `tree_encoder` s
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field, fields
 from functools import lru_cache
 
 from kube32_sim.apimachinery.serializer.protobuf.wire import Message, read, real, signed, varints
@@ -299,3 +299,17 @@ _EXPRESSIONS: dict[int, Callable[[int, Message], Expr]] = {
     8: _struct,
     9: _comprehension,
 }
+
+
+def walk(expr: Expr) -> Iterator[Expr]:
+    """An expression and all that is in it."""
+    yield expr
+    for each in fields(expr):
+        value = getattr(expr, each.name)
+        for item in value if isinstance(value, list) else (value,):
+            if isinstance(item, Entry):
+                for part in (item.key, item.value):
+                    if isinstance(part, Expr):
+                        yield from walk(part)
+            elif isinstance(item, Expr):
+                yield from walk(item)

@@ -19,7 +19,7 @@ from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis import conversion
-from kube32_sim.apiserver.endpoints.encodings import Listing, protobuf_frame
+from kube32_sim.apiserver.endpoints.responses import Listing, protobuf_frame
 from kube32_sim.apiserver.registry.field_manager import empty
 from kube32_sim.apiserver.registry.lists import Page
 from kube32_sim.storage.objects import StoredObject

@@ -18,10 +18,9 @@ from multidict import CIMultiDict
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer.negotiation import Accepted
 from kube32_sim.apimachinery.util.clock import yield_to_loop
-from kube32_sim.apiserver.endpoints import encodings
-from kube32_sim.apiserver.endpoints.encodings import Listing
+from kube32_sim.apiserver.endpoints import responses
 from kube32_sim.apiserver.endpoints.formats import JsonFormat, ResponseFormat, listing
-from kube32_sim.apiserver.endpoints.responses import answer, compressing, takes_gzip, wants_pretty
+from kube32_sim.apiserver.endpoints.responses import Listing, answer, compressing, takes_gzip, wants_pretty
 from kube32_sim.apiserver.registry.lists import Page
 
 LONG = 1 << 20
@@ -95,7 +94,7 @@ async def _send_made(
         headers.add("Vary", "Accept-Encoding")
     response = web.StreamResponse(headers=headers)
     await response.prepare(request)
-    async for piece in _protobuf(made) if encoding == "protobuf" else _gathered(encodings.pieces(made, encoding)):
+    async for piece in _protobuf(made) if encoding == "protobuf" else _gathered(responses.pieces(made, encoding)):
         await response.write(piece if compressor is None else compressor.compress(piece))
     if compressor is not None:
         await response.write(compressor.flush())

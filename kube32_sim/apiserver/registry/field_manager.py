@@ -1,4 +1,4 @@
-"""What the registry asks about managedFields: all that it needs to know of `apimachinery/managedfields/`.
+"""Track managedFields for registry writes, including writes through the scale subresource.
 
 An object's managedFields travel with it as part of its metadata; here they are taken off, brought up to date and put
 back.  Objects are without apiVersion and kind, in the form they are stored in (`conversion`), unless said otherwise.
@@ -13,21 +13,32 @@ from typing import Any, NamedTuple
 import orjson
 
 from kube32_sim.apimachinery import errors, schema
-from kube32_sim.apimachinery.managedfields import reset_fields
+from kube32_sim.apimachinery.managedfields import update
 from kube32_sim.apimachinery.managedfields.apply import ApplyConflictError, applied, beyond, conflict_error
 from kube32_sim.apimachinery.managedfields.compare import child_of, compared, owned, present
 from kube32_sim.apimachinery.managedfields.entries import (
     BEFORE_FIRST_APPLY,
+    Manager,
+    Owned,
     Owners,
     decoded,
     encoded,
     is_reset,
     sorted_fields,
+    without_empty,
 )
-from kube32_sim.apimachinery.managedfields.fieldset import MEMBER, NOTHING, FieldSet, difference, field, ordered
-from kube32_sim.apimachinery.managedfields.reconcile import reconciled
+from kube32_sim.apimachinery.managedfields.fieldset import (
+    MEMBER,
+    NOTHING,
+    FieldSet,
+    difference,
+    field,
+    has,
+    ordered,
+    single,
+)
 from kube32_sim.apimachinery.managedfields.shapes import LEAF, Shape, custom_shape, shape_of_definition
-from kube32_sim.apimachinery.managedfields.update import Write, created, updated
+from kube32_sim.apimachinery.managedfields.update import Write, created, reconciled, updated
 from kube32_sim.apimachinery.managedfields.validation import faults
 from kube32_sim.apimachinery.redaction import KINDS, without_values
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
@@ -35,11 +46,74 @@ from kube32_sim.apimachinery.serializer.decode import decode_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import conversion
 from kube32_sim.apis.autoscaling.scale import replicas_path
-from kube32_sim.apiserver.registry import scale_fields
+
+# Who manages the replicas of an object that is written through its Scale. The Scale has managedFields of its own for
+# the moment: of all that manage the replicas of the object. Afterwards who is no longer among them has lost the
+# replicas of the object, and who is new has them through the subresource `scale`.
+
+VERSION = "autoscaling/v1"
+SUBRESOURCE = "scale"
+Path = tuple[str, ...]
+
+
+def path_of(names: Path) -> Path:
+    """Where the replicas are, as FieldsV1 names it; names: of the fields that lead there."""
+    return tuple(map(field, names))
+
+
+_SCALE_REPLICAS = path_of(("spec", "replicas"))
+
+
+class ScaleVersions:
+    """Scales are of one version."""
+
+    def shape(self, version: str) -> Shape | None:
+        return scale_shape() if version == VERSION else None
+
+    def convert(self, obj: JsonObject, source: str, target: str) -> JsonObject:
+        return obj
+
+
+def scale_shape() -> Shape:
+    return shape_of_definition("io.k8s.api.autoscaling.v1.Scale")
+
+
+def of_scale(owners: Owners, path: Path) -> Owners:
+    """The owners of the replicas (at a path of the object), as owners of those of the Scale."""
+    replicas = single(_SCALE_REPLICAS)
+    return {
+        _there(manager): Owned(replicas, VERSION, owned.time)
+        for manager, owned in owners.items()
+        if has(owned.fields, path)
+    }
+
+
+def _there(manager: Manager) -> Manager:
+    """Who a manager of the object is among those of the Scale."""
+    return manager._replace(version=manager.version and VERSION)
+
+
+def of_parent(owners: Owners, scale_owners: Owners, version: str, path: Path) -> Owners:
+    """The owners of the object after a write of its Scale; version: the object's own.  path: of its replicas."""
+    replicas = single(path)
+    left: Owners = {}
+    new = dict(scale_owners)
+    for manager, owned in owners.items():
+        if has(owned.fields, path) and new.pop(_there(manager), None) is None:
+            left[manager] = owned._replace(fields=difference(owned.fields, replicas))
+        else:
+            left[manager] = owned
+    for manager in new:
+        if not has(new[manager].fields, _SCALE_REPLICAS):
+            continue  # it says something of the Scale, but not how many there are to be
+        kept = manager.version and version
+        left[Manager(manager.name, manager.operation, kept, manager.subresource)] = Owned(replicas, version)
+    return without_empty(left)
+
 
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _METADATA = field("metadata")
-_BY_SERVER = reset_fields.STRIPPED[_METADATA]
+_BY_SERVER = update.STRIPPED[_METADATA]
 _OBJECT_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 _LABEL_SELECTOR = "io.k8s.apimachinery.pkg.apis.meta.v1.LabelSelector"
 KUBECTL = "kubectl"
@@ -225,7 +299,7 @@ class FieldManager:
             writer.now,
             row.api_version,
             shape_of_row(row),
-            reset_fields.told(row, writer.subresource),
+            update.told(row, writer.subresource),
             TableVersions(self._table, row),
         )
 
@@ -287,18 +361,18 @@ class FieldManager:
         owners = decoded(obj["metadata"].get("managedFields"), trusted=True)
         if owners:
             write = _scale_write(writer)
-            left = updated(write, scale_fields.of_scale(owners, _replicas(writer)), before, after)
-            _put(obj, scale_fields.of_parent(owners, left, writer.row.api_version, _replicas(writer)))
+            left = updated(write, of_scale(owners, _replicas(writer)), before, after)
+            _put(obj, of_parent(owners, left, writer.row.api_version, _replicas(writer)))
 
     def scale_applied(
         self, writer: Writer, obj: JsonObject, before: JsonObject, config: JsonObject, *, force: bool
     ) -> JsonObject:
         """The Scale that an apply makes of another; sets the managedFields of the object.  Raises ApiError."""
         write = _scale_write(writer)
-        _check(write.shape, scale_fields.VERSION, "Scale", config)
+        _check(write.shape, VERSION, "Scale", config)
         owners = decoded(obj["metadata"].get("managedFields"), trusted=True)
-        made, left = self._settled(write, scale_fields.of_scale(owners, _replicas(writer)), before, config, force=force)
-        _put(obj, scale_fields.of_parent(owners, left, writer.row.api_version, _replicas(writer)))
+        made, left = self._settled(write, of_scale(owners, _replicas(writer)), before, config, force=force)
+        _put(obj, of_parent(owners, left, writer.row.api_version, _replicas(writer)))
         return before if made is None else made
 
     def _settled(
@@ -325,18 +399,18 @@ class FieldManager:
 
 
 def _replicas(writer: Writer) -> tuple[str, ...]:
-    return scale_fields.path_of(replicas_path(writer.row))
+    return path_of(replicas_path(writer.row))
 
 
 def _scale_write(writer: Writer) -> Write:
     return Write(
         writer.manager or UNKNOWN,
-        scale_fields.SUBRESOURCE,
+        SUBRESOURCE,
         writer.now,
-        scale_fields.VERSION,
-        scale_fields.scale_shape(),
-        reset_fields.Told(reset_fields.STRIPPED),
-        scale_fields.ScaleVersions(),
+        VERSION,
+        scale_shape(),
+        update.Told(update.STRIPPED),
+        ScaleVersions(),
     )
 
 

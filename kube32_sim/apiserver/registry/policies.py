@@ -1,4 +1,4 @@
-"""The admission policies that are stored: compiled once per revision, and asked for what a write concerns.
+"""Cache compiled admission policies, and maintain the status of ValidatingAdmissionPolicies.
 
 What they say is `apiserver/admission/policy`' business; where in a write they are asked, `dynamic_admission`'s.
 """
@@ -18,6 +18,14 @@ from kube32_sim.storage.objects import Event, StoredObject
 
 if TYPE_CHECKING:  # what is behind takes time, and most clusters have no policy
     from kube32_sim.apiserver.admission.policy.compiled import Binding, Bound, Policy
+
+
+import logging
+from collections.abc import Awaitable
+
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apiserver.registry.interfaces import WriteRequest
+from kube32_sim.apiserver.registry.registry import Registry
 
 _GROUP = "admissionregistration.k8s.io"
 _VALIDATING = ((_GROUP, "validatingadmissionpolicies"), (_GROUP, "validatingadmissionpolicybindings"))
@@ -165,3 +173,47 @@ class AdmissionPolicies:
 
     def _concerned(self, kind: _Kind, row: ResourceType, subresource: str, operation: str) -> tuple[Bound, ...]:
         return kind.concerned(row, subresource, operation, self._table, self._equivalents) if kind.active else ()
+
+
+log = logging.getLogger(__name__)
+
+POLICIES: Storage = ("admissionregistration.k8s.io", "validatingadmissionpolicies")
+MANAGER = "validatingadmissionpolicy-status-controller"
+
+
+async def catch_up(registry: Registry) -> None:
+    """Look at the policies that nobody has looked at: an earlier run ended before it could."""
+    follow = policy_status(registry)
+    for stored in registry.store.list(POLICIES):
+        try:
+            await follow(stored)
+        except ApiError as error:
+            log.warning("the policy %s is not looked at at the start: %s", stored.name, error.message)
+
+
+def policy_status(registry: Registry) -> Callable[[StoredObject], Awaitable[None]]:
+    """What is to be called after every write of a policy."""
+
+    async def follow(stored: StoredObject) -> None:
+        current = registry.store.get(POLICIES, stored.key)
+        if current is None or current.deleting:
+            return
+        generation = current.object()["metadata"].get("generation")
+        if (current.object().get("status") or {}).get("observedGeneration") == generation:
+            return
+        from kube32_sim.apiserver.admission.policy.typechecking import type_warnings  # with all that knows CEL
+
+        asked = WriteRequest(
+            registry.table.by_storage(POLICIES), "", stored.name, subresource="status", manager=MANAGER
+        )
+
+        warnings = type_warnings(current.object(), registry.table)
+        checked = {"expressionWarnings": warnings} if warnings else {}
+
+        def changed(obj: JsonObject) -> JsonObject:
+            seen = {"observedGeneration": generation, "typeChecking": checked}
+            return {**obj, "metadata": dict(obj["metadata"]), "status": {**(obj.get("status") or {}), **seen}}
+
+        await registry.patch(asked, changed)
+
+    return follow

@@ -9,8 +9,7 @@ from collections.abc import Iterator
 
 from kube32_sim.apimachinery.errors import FieldError, invalid, invalid_value
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.service.cluster_ips import NO_IP, is_headless
-from kube32_sim.apis.core.service.validation import needs_health_check
+from kube32_sim.apis.core.service.validation import NO_IP, is_headless, needs_health_check
 from kube32_sim.apis.ip_validation import is_ipv6
 from kube32_sim.apiserver.registry.allocation import Allocators, node_ports
 

@@ -1,4 +1,4 @@
-"""One request: who asks, what for, and every failure as a Status.
+"""Authenticate and route each request, and convert errors to a Status.
 
 The way of a request is written here once: path -> user -> row -> its verb (`apiserver.endpoints.verbs`) -> answer.
 """
@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import sys
+import traceback
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
@@ -15,6 +17,7 @@ from aiohttp import web
 from kube32_sim.apimachinery import errors, paths
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.paths import Query, RequestInfo
+from kube32_sim.apimachinery.redaction import is_about_secrets
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.util.metrics import stopwatch
 from kube32_sim.apis.builtin import deprecation
@@ -31,11 +34,22 @@ from kube32_sim.apiserver.filters.inflight import Inflight, Work
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.metrics.requests import Traffic
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.apiserver.server.internal_errors import tell_accident
 from kube32_sim.apiserver.ui import is_page, page
 from kube32_sim.options import DEFAULT_LIMITS, Limits, flag
 from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.watch import WatchBroadcaster
+
+
+def tell_accident(log: logging.Logger, request: web.BaseRequest) -> None:
+    """Log the exception that is being handled; about Secrets and tokens without its message, which may quote them."""
+    what = f"{request.method} {request.rel_url.raw_path} failed"
+    kind, _, trace = sys.exc_info()
+    if kind is None or not is_about_secrets(request.path):
+        log.exception("%s", what)
+        return
+    frames = "".join(traceback.format_tb(trace))
+    log.error("%s\nTraceback (most recent call last):\n%s%s: <message not shown>", what, frames, kind.__name__)
+
 
 log = logging.getLogger(__name__)
 

@@ -26,9 +26,8 @@ from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import EVENTS, NODES
 from kube32_sim.client.manifest_sources import Manifests, objects
 from kube32_sim.client.references import DEFAULT_NAMESPACE, Reference, find_type, read_named, read_reference
-from kube32_sim.cluster.sync.diagnostics import moment, of_event, section
 from kube32_sim.cluster.sync.matching import differences, told
-from kube32_sim.cluster.sync.wait import Running, Wait, in_real_time
+from kube32_sim.cluster.sync.wait import Running, Wait, in_real_time, moment, of_event, section
 
 Objects = list[JsonObject]
 MANAGER = "kube32-test"

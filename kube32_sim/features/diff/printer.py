@@ -6,9 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import format_table, printable
-from kube32_sim.features.diff.comparison import Comparison
-from kube32_sim.features.diff.objects import Kind
-from kube32_sim.features.diff.placements import REPLACED
+from kube32_sim.features.diff.comparison import REPLACED, Comparison, Kind
 
 NONE = "<none>"
 Row = Sequence[str]

@@ -16,8 +16,8 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
+from kube32_sim.apimachinery.util.hosts import reachable
 from kube32_sim.apimachinery.util.ids import Ids
-from kube32_sim.apimachinery.util.interfaces import reachable
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.apiserver.server.app import ApiServer

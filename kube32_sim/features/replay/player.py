@@ -1,11 +1,12 @@
-"""Plays a recording in a private cluster, and follows where its pods go."""
+"""Replay a recording in a private cluster, and track where and why its pods are placed."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager
-from dataclasses import dataclass, field
-from typing import Any, Protocol, TypeVar
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import Any, NamedTuple, Protocol, TypeVar
 from urllib.parse import parse_qsl, quote, unquote
 
 from kube32_sim.apimachinery.errors import ApiError
@@ -19,14 +20,44 @@ from kube32_sim.client.kubeconfig import Access
 from kube32_sim.features.replay.audit import METHODS, Entry
 from kube32_sim.features.replay.buffer import creation
 from kube32_sim.features.replay.files import Recording
-from kube32_sim.features.replay.history import Placements, Step
-from kube32_sim.features.replay.reasons import Taken, explained
+from kube32_sim.features.replay.history import BOUND, GONE, Placements, Step
 from kube32_sim.features.snapshot import load
-from kube32_sim.features.why.journal import Journal
+from kube32_sim.features.why import JournalIndex, causal_chain
+from kube32_sim.features.why.journal import CREATED, Journal, JournalEntry
 from kube32_sim.kubelet.imported_nodes import description
 from kube32_sim.options import OptionError, ServeOptions
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
+
+
+class Taken(NamedTuple):
+    """A step, the uid of the pod that took it, and the revision of the write that it was taken with."""
+
+    step: Step
+    uid: str
+    revision: int
+
+
+def explained(taken: Sequence[Taken], journal: Iterable[JournalEntry]) -> list[Step]:
+    """The steps, with why they were taken where neither the pod nor the journal is silent about it."""
+    notes = JournalIndex(journal)
+    return [one.step if one.step.why else replace(one.step, why=_why(notes, one)) for one in taken]
+
+
+def _why(notes: JournalIndex, taken: Taken) -> str:
+    mine = notes.of(taken.uid)
+    placed = next((one for one in mine if one.noted.revision == taken.revision), None)
+    if taken.step.what == GONE and (placed is None or not placed.noted.first):  # it was asked for before
+        placed = next((one for one in mine if one.noted.first), placed)
+    if placed is None:
+        return ""
+    noted = placed.noted
+    placement = noted.placement or (noted.cause.placement if noted.cause is not None else None)
+    if taken.step.what == BOUND and placement is not None:
+        return causal_chain.rank(placement)
+    told = causal_chain.of_placement if noted.did == CREATED else partial(causal_chain.of_write, predecessor=None)
+    return told(noted)[2]
+
 
 PODS = ("", "pods")
 PROGRAM = "kube32-sim-replay"

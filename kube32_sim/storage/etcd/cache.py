@@ -1,4 +1,4 @@
-"""The cache: objects in memory under etcd's revisions, changed only by what etcd tells.
+"""Cache etcd objects in memory by revision, and resynchronize after missed events.
 
 Nothing here speaks to etcd.  `load` and `learn_anew` take in what was read at one revision, `hear` what a watch tells,
 and `written` what etcd answers to a write of our own: where that is the very next revision there is nothing else to
@@ -10,7 +10,8 @@ from __future__ import annotations
 import asyncio
 import heapq
 import logging
-from collections.abc import Callable, Collection, Iterable
+import math
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextvars import copy_context
 from itertools import count
 from typing import Any, NamedTuple
@@ -20,14 +21,56 @@ import orjson
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
-from kube32_sim.storage.etcd import timeouts
+from kube32_sim.storage.etcd import connection
 from kube32_sim.storage.etcd.guards import Guards
 from kube32_sim.storage.etcd.keys import Keys
 from kube32_sim.storage.etcd.requests import Message
-from kube32_sim.storage.etcd.resync import Found, Place, missed
 from kube32_sim.storage.interface import Storage, StoreError
 from kube32_sim.storage.memory import Bucket, MemoryStore
 from kube32_sim.storage.objects import Decoded, StoredObject
+
+# What a cache has missed, told as events: for when etcd no longer knows the history that would tell it. Each event
+# needs a revision of its own. What is there has one; what has gone went at a revision that nobody knows, but it was one
+# of those in between which no key that is there was last written at.
+
+Place = tuple[Storage, str]
+
+
+class Found(NamedTuple):
+    """What etcd has now.  created, revision: of the key's first write since it is there, and of its last."""
+
+    content: bytes
+    created: int
+    revision: int
+
+
+class Missed(NamedTuple):
+    """An event.  content: None where the object has gone."""
+
+    revision: int
+    place: Place
+    content: bytes | None
+
+
+def missed(known: Mapping[Place, int], found: Mapping[Place, Found], since: int) -> list[Missed]:
+    """What has happened after the revision `since` so that from `known` (place -> revision) it came to `found`."""
+    written = [Missed(new.revision, place, new.content) for place, new in found.items() if new.revision > since]
+    free = _free(since, {event.revision for event in written})
+    gone = [(math.inf, place) for place in known if place not in found]
+    gone += [(found[place].created, place) for place in known if place in found and found[place].created > since]
+    gone.sort()
+    ended = [Missed(next(free), place, None) for _, place in gone]
+    return sorted([*written, *ended])
+
+
+def _free(since: int, taken: Iterable[int]) -> Iterator[int]:
+    taken = set(taken)
+    revision = since
+    while True:
+        revision += 1
+        if revision not in taken:
+            yield revision
+
 
 log = logging.getLogger(__name__)
 
@@ -253,7 +296,7 @@ class Cache(MemoryStore):
             return True
         future = asyncio.get_running_loop().create_future()
         heapq.heappush(self._waiting, (revision, next(self._numbers), future))
-        if await timeouts.patient(future, seconds):
+        if await connection.patient(future, seconds):
             return True
         self._waiting = [entry for entry in self._waiting if not entry[2].done()]
         heapq.heapify(self._waiting)
@@ -261,11 +304,11 @@ class Cache(MemoryStore):
 
     async def until(self, condition: Callable[[], bool], seconds: float) -> bool:
         """Wait until something has been heard that makes a condition true; False where it is not in time."""
-        end = timeouts.now() + seconds
+        end = connection.now() + seconds
         while not condition():
             future = asyncio.get_running_loop().create_future()
             self._curious.append(future)
-            if not await timeouts.patient(future, end - timeouts.now()):
+            if not await connection.patient(future, end - connection.now()):
                 self._curious = [other for other in self._curious if not other.done()]
                 return condition()
         return True

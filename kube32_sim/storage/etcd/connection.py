@@ -1,4 +1,4 @@
-"""etcd's members: whom to ask, how long to wait, and what a failure means.
+"""Connect to etcd members, with failover, real-time timeouts and error translation.
 
 One member is asked until it fails, then the next.  Failures are `StoreUnavailableError`, which says whether something
 may have been written nevertheless.
@@ -6,6 +6,7 @@ may have been written nevertheless.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -14,8 +15,40 @@ import grpc
 from aetcd import rpc
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.storage.etcd.requests import OPTIONS, Message
 from kube32_sim.storage.interface import StoreError, StoreUnavailableError
+
+_CLOCK = RealClock()
+
+
+def now() -> float:
+    """Seconds since 1970."""
+    return _CLOCK.now()
+
+
+async def patient(future: asyncio.Future[None], seconds: float) -> bool:
+    """Wait for a future; False where it is not done in time (it is cancelled then)."""
+
+    def give_up() -> None:
+        future.cancel()
+
+    stop = _CLOCK.call_at(_CLOCK.now() + seconds, give_up)
+    try:
+        await future
+    except asyncio.CancelledError:
+        task = asyncio.current_task()
+        if task is not None and task.cancelling():
+            raise
+        return False
+    finally:
+        stop()
+    return True
+
+
+async def pause(seconds: float) -> None:
+    await _CLOCK.sleep(seconds)
+
 
 PATIENCE = 5.0
 """Seconds for one call."""

@@ -23,13 +23,13 @@ from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
 from kube32_sim.apimachinery.util.ids import Ids
-from kube32_sim.storage.etcd import requests, timeouts
-from kube32_sim.storage.etcd.cache import Cache, Pending, Written
+from kube32_sim.storage.etcd import connection as timeouts
+from kube32_sim.storage.etcd import requests
+from kube32_sim.storage.etcd.cache import Cache, Pending, Place, Written
 from kube32_sim.storage.etcd.connection import Connection, TlsConfig
 from kube32_sim.storage.etcd.guards import Block, block
 from kube32_sim.storage.etcd.keys import FORMAT, ORIGIN, Keys
 from kube32_sim.storage.etcd.requests import Message, Transaction
-from kube32_sim.storage.etcd.resync import Place
 from kube32_sim.storage.etcd.watcher import EtcdWatcher
 from kube32_sim.storage.fencing import LEADING, TAKING, LeadershipLostError
 from kube32_sim.storage.interface import (

@@ -16,7 +16,8 @@ from aetcd import rpc
 from grpc import aio
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.storage.etcd import requests, timeouts
+from kube32_sim.storage.etcd import connection as timeouts
+from kube32_sim.storage.etcd import requests
 from kube32_sim.storage.etcd.connection import Connection
 from kube32_sim.storage.etcd.keys import Keys
 from kube32_sim.storage.etcd.requests import Message

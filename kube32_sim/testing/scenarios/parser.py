@@ -285,7 +285,7 @@ def _some(fields: _Fields, name: str) -> Iterator[str]:
 
 
 def _check_condition(text: str, where: str) -> None:
-    from kube32_sim.cluster.sync.conditions import read_condition
+    from kube32_sim.cluster.sync.wait import read_condition
 
     try:
         read_condition(text)

@@ -6,8 +6,7 @@ from itertools import count
 from typing import Any
 
 from kube32_sim.apis.cel.cost import estimate
-from kube32_sim.apis.cel.cost_range import Range
-from kube32_sim.apis.cel.cost_sizes import SizedType, sized_type
+from kube32_sim.apis.cel.cost_sizes import Range, SizedType, sized_type
 from kube32_sim.apis.cel.environment import Environment
 from kube32_sim.apis.cel.tree import Tree, decode
 from kube32_sim.apis.cel.types import (

@@ -8,8 +8,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apis.cel.cost import estimate
-from kube32_sim.apis.cel.cost_range import Range
-from kube32_sim.apis.cel.cost_sizes import sized_type
+from kube32_sim.apis.cel.cost_sizes import Range, sized_type
 from kube32_sim.apis.cel.tree import Comprehension
 from tests.api.cel.estimating import estimated, tree_of
 

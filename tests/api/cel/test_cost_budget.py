@@ -6,8 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apis.cel.cost_budget import Cardinality, CostBudget
-from kube32_sim.apis.cel.cost_sizes import SizedType, sized_type
+from kube32_sim.apis.cel.cost_sizes import Cardinality, CostBudget, SizedType, sized_type
 
 _HINT = (
     "(try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings are "

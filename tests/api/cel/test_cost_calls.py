@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apis.cel.cost_calls import CallCost, Operand, call_cost
-from kube32_sim.apis.cel.cost_range import MOST, ONE, UNKNOWN, Range, fixed
+from kube32_sim.apis.cel.cost_sizes import MOST, ONE, UNKNOWN, Range, fixed
 from kube32_sim.apis.cel.tree import Constant, Type
 from tests.api.cel.estimating import estimated
 

@@ -6,8 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apis.cel.cost_range import MOST, Range
-from kube32_sim.apis.cel.cost_sizes import SizedType, escape, sized_type
+from kube32_sim.apis.cel.cost_sizes import MOST, Range, SizedType, escape, sized_type
 
 _REQUEST = 3 * 1024 * 1024
 

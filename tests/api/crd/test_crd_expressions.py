@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apis.apiextensions.validation.expressions import check_schema_rules
-from kube32_sim.apis.cel.field_paths import normalized
+from kube32_sim.apis.cel.rules import normalized
 
 JsonObject = dict[str, Any]
 

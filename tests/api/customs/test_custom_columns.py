@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.tables import Age
-from kube32_sim.apis.apiextensions.columns import columns_of
+from kube32_sim.apis.apiextensions.resource_types import columns_of
 
 OBJ = {
     "metadata": {"name": "a", "creationTimestamp": "2026-01-01T00:00:00Z"},

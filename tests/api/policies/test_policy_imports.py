@@ -8,7 +8,7 @@ import sys
 QUIET = """
 import sys
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.apiserver.admission.policy.conditions import Conditions
+from kube32_sim.apiserver.admission.policy.evaluation import Conditions
 from kube32_sim.apis.admissionregistration.expressions import Scope
 from kube32_sim.apiserver.registry import policies, policy_status
 

@@ -11,8 +11,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.apis.rbac.aggregation import aggregated
 from kube32_sim.apis.rbac.authorizer import RbacAuthorizer
-from kube32_sim.apis.rbac.coverage import described, uncovered
-from kube32_sim.apis.rbac.escalation import check_binding, check_role
+from kube32_sim.apis.rbac.escalation import check_binding, check_role, described, uncovered
 from tests.support.rbac import binding, rule
 
 JsonObject = dict[str, Any]

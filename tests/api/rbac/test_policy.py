@@ -8,8 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, AlwaysDeny, Attributes, Chain, Decision, refusal_text
 from kube32_sim.apimachinery.users import ADMIN, ANONYMOUS, User
-from kube32_sim.apis.rbac.authorizer import MOST_USERS, RbacAuthorizer
-from kube32_sim.apis.rbac.grants import WIDEST, Grants
+from kube32_sim.apis.rbac.authorizer import MOST_USERS, WIDEST, Grants, RbacAuthorizer
 from tests.support.rbac import binding, rule
 
 JsonObject = dict[str, Any]

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.errors import MOST_FAILURE_TEXT, MOST_FAILURES
-from kube32_sim.apis.apiextensions.structural.enums import Enum
 from kube32_sim.apis.apiextensions.structural.validation import MOST_LOOKS, explain
+from kube32_sim.apis.apiextensions.structural.values import Enum
 
 NAMES = [f"name-{number}" for number in range(20_000)]
 

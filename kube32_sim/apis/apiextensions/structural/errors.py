@@ -20,7 +20,7 @@ from kube32_sim.apimachinery.errors import (
     too_many,
 )
 from kube32_sim.apimachinery.managedfields.gotext import quoted
-from kube32_sim.apis.apiextensions.structural.enums import Enum as Enumeration
+from kube32_sim.apis.apiextensions.structural.values import Enum as Enumeration
 from kube32_sim.apis.apiextensions.structural.values import shown
 
 NOWHERE = "<nil>"

@@ -12,14 +12,13 @@ from functools import lru_cache
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.apiextensions.structural.enums import Enum
 from kube32_sim.apis.apiextensions.structural.formats import format_check
 from kube32_sim.apis.apiextensions.structural.patterns import PatternError, searcher
-from kube32_sim.apis.apiextensions.structural.scalars import number_demands, number_faults, string_demands
-from kube32_sim.apis.apiextensions.structural.validation import repeats
+from kube32_sim.apis.apiextensions.structural.validation import number_demands, number_faults, repeats, string_demands
 from kube32_sim.apis.apiextensions.structural.values import (
     LEAST_INT64,
     MOST_INT64,
+    Enum,
     additional,
     format_of,
     items_of,

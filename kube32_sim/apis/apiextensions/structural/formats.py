@@ -6,12 +6,72 @@ import re
 import unicodedata
 from collections.abc import Callable
 from datetime import date
+from functools import cache
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.validation.names import byte_length
-from kube32_sim.apis.apiextensions.structural.mail import is_address
-from kube32_sim.apis.apiextensions.structural.uris import is_request_uri
 from kube32_sim.apis.ip_validation import sloppy_cidr, sloppy_ip
+
+_ATOM = r"[A-Za-z0-9!#$%&'*+\-/=?^_`{|}~\u0080-\U0010ffff]++"
+_QUOTED = r'"(?:[^"\\\x00-\x08\x0a-\x1f\x7f]|\\[\x21-\x7e \t\u0080-\U0010ffff])*"'
+_LOCAL = rf"(?:{_ATOM}(?:\.{_ATOM})*|{_QUOTED})"
+_DOMAIN = rf"(?:{_ATOM}(?:\.{_ATOM})*|\[[0-9A-Fa-f.:]+\])"
+_MAIL_SPACE = r"[ \t]*"
+_PHRASE = rf"(?:(?>{_ATOM}(?:\.++{_ATOM})*\.*|{_QUOTED}){_MAIL_SPACE})*+"
+_ADDRESS = rf"{_MAIL_SPACE}(?:{_LOCAL}{_MAIL_SPACE}@{_MAIL_SPACE}{_DOMAIN}|{_PHRASE}<{_LOCAL}@{_DOMAIN}>){_MAIL_SPACE}"
+
+
+@cache
+def _address() -> re.Pattern[str]:
+    """Compiled when first asked for: that takes longer than all else that schemas need."""
+    return re.compile(_ADDRESS)
+
+
+def is_address(text: str) -> bool:
+    return _address().fullmatch(text) is not None
+
+
+_SCHEME = re.compile(r"([a-zA-Z][a-zA-Z0-9+.-]*):")
+_BAD_ESCAPE = re.compile("%(?![0-9a-fA-F]{2})")
+_PORT = re.compile(r":[0-9]*")
+_USER = re.compile(r"[A-Za-z0-9\-._:~!$&'()*+,;=%@]*")
+_HOST_FORBIDDEN = re.compile(r'[\x00-\x20"<>\\^`{|}#/?@]')
+_HOST_ESCAPES = re.compile("%(?!25)[0-7]")
+
+
+def is_request_uri(text: str) -> bool:
+    """An absolute URI, or an absolute path."""
+    if not text or any(ord(char) < 0x20 or ord(char) == 0x7F for char in text):
+        return False
+    if text == "*":
+        return True
+    scheme = _SCHEME.match(text)
+    if scheme is None and (text[0] == ":" or not text.startswith("/")):
+        return False
+    rest = text[scheme.end() :] if scheme else text
+    rest = rest.partition("?")[0]
+    if scheme and not rest.startswith("/"):
+        return True  # opaque, as in mailto:someone
+    if not rest.startswith("/"):
+        return False
+    if rest.startswith("//") and (scheme or not rest.startswith("///")):
+        authority, slash, path = rest[2:].partition("/")
+        return _is_authority(authority) and not _BAD_ESCAPE.search(slash + path)
+    return not _BAD_ESCAPE.search(rest)
+
+
+def _is_authority(text: str) -> bool:
+    user, at, host = text.rpartition("@")
+    if at and (not _USER.fullmatch(user) or _BAD_ESCAPE.search(user)):
+        return False
+    if host.startswith("["):
+        inside, bracket, port = host.rpartition("]")
+        return bool(bracket and inside) and (not port or _PORT.fullmatch(port) is not None)
+    colon = host.rfind(":")
+    if colon >= 0 and not _PORT.fullmatch(host[colon:]):
+        return False
+    return not (_HOST_FORBIDDEN.search(host) or _BAD_ESCAPE.search(host) or _HOST_ESCAPES.search(host))
+
 
 _UUID = "[0-9a-fA-F]{8}-?[0-9a-fA-F]{4}-?%s[0-9a-fA-F]{3}-?%s[0-9a-fA-F]{3}-?[0-9a-fA-F]{12}"
 _ANY = "[0-9a-fA-F]"

@@ -1,21 +1,306 @@
-"""A CustomResourceDefinition as a whole: its spec, in upstream's order, its status, and what of it may change."""
+"""Validate a CustomResourceDefinition's spec, status and updates, in upstream's order."""
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.errors import FieldError, invalid_value, not_supported, required
+import unicodedata
+from collections.abc import Callable, Mapping
+from enum import Enum
+from typing import Any, NamedTuple
+from urllib.parse import urlsplit
+
+from kube32_sim.apimachinery.errors import FieldError, forbidden_field, go_value, invalid_value, not_supported, required
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
+from kube32_sim.apis.admissionregistration.webhook_validation import client_config
+from kube32_sim.apis.apiextensions.naming import APPROVED as ANNOTATION
 from kube32_sim.apis.apiextensions.naming import is_true
-from kube32_sim.apis.apiextensions.validation.approval import approval_faults
-from kube32_sim.apis.apiextensions.validation.conversion import conversion_faults
 from kube32_sim.apis.apiextensions.validation.formatting import shown_version
-from kube32_sim.apis.apiextensions.validation.internal import InternalSpec, internal
 from kube32_sim.apis.apiextensions.validation.nodes import nodes, schemas_of
-from kube32_sim.apis.apiextensions.validation.ratchet import Ratchet, ratchet_of, schemas_by_version
+from kube32_sim.apis.apiextensions.validation.openapi import TYPES, Options, is_loose_set, key_faults
 from kube32_sim.apis.apiextensions.validation.schemas import schema_faults
 from kube32_sim.apis.apiextensions.validation.selectable import selectable_faults
-from kube32_sim.apis.apiextensions.validation.versions import column_faults, deprecation_faults, subresource_faults
 from kube32_sim.apis.validation import immutable
+
+# A definition's spec the way upstream's internal type has it, which is the one that is validated. What all versions
+# have in common stands there once, beside `versions` and not in them; paths in messages follow from it
+# (`spec.validation.openAPIV3Schema` and not `spec.versions[0].schema.openAPIV3Schema`).
+
+_MOVABLE = ("schema", "subresources", "additionalPrinterColumns", "selectableFields")
+_LISTS = ("additionalPrinterColumns", "selectableFields")
+
+
+class InternalSpec(NamedTuple):
+    """spec: as it was sent.  versions: without what stands beside them.  version: the name of the first."""
+
+    spec: JsonObject
+    versions: list[JsonObject]
+    version: str
+    validation: JsonObject | None
+    subresources: JsonObject | None
+    columns: list[JsonObject]
+    selectable: list[JsonObject]
+
+    def subresources_of(self, version: JsonObject) -> JsonObject | None:
+        """The subresources that count for one of `versions`."""
+        if any(each.get("subresources") is not None for each in self.versions):
+            return version.get("subresources")
+        return self.subresources
+
+
+def internal(spec: JsonObject) -> InternalSpec:
+    versions = spec.get("versions") or []
+    common = _shared_fields(versions)
+    return InternalSpec(
+        spec,
+        [{key: value for key, value in each.items() if key not in common} for each in versions],
+        versions[0].get("name", "") if versions else "",
+        common.get("schema"),
+        common.get("subresources"),
+        common.get("additionalPrinterColumns") or [],
+        common.get("selectableFields") or [],
+    )
+
+
+def _shared_fields(versions: list[JsonObject]) -> JsonObject:
+    """What is the same in all versions, by field; selectable fields move only along with the schema."""
+    found: JsonObject = {}
+    for field in _MOVABLE if versions else ():
+        value = _value(versions[0], field)
+        if all(_value(each, field) == value for each in versions[1:]):
+            found[field] = value
+    if "schema" not in found:
+        found.pop("selectableFields", None)
+    return found
+
+
+def _value(version: JsonObject, field: str) -> Any:
+    """An empty list is as good as none."""
+    return version.get(field) or None if field in _LISTS else version.get(field)
+
+
+# Definitions in Kubernetes' own groups: they need an annotation that says where the API was approved, or why not. The
+# condition KubernetesAPIApprovalPolicyConformant says the same of what is stored.
+
+_SEE = "see https://github.com/kubernetes/enhancements/pull/1111"
+_APPROVAL_PATH = f"metadata.annotations[{ANNOTATION}]"
+
+
+class Approval(Enum):
+    INVALID = "Invalid"
+    APPROVED = "Approved"
+    BYPASSED = "Bypassed"
+    MISSING = "Missing"
+
+
+def is_protected(group: str) -> bool:
+    """Whether a group is Kubernetes' own."""
+    return group in ("k8s.io", "kubernetes.io") or group.endswith((".k8s.io", ".kubernetes.io"))
+
+
+def approval(annotations: JsonObject | None) -> tuple[Approval, str]:
+    """What the annotation says, and the reason that upstream gives."""
+    text = (annotations or {}).get(ANNOTATION, "")
+    if not text:
+        return Approval.MISSING, f"protected groups must have approval annotation {go_value(ANNOTATION)}, {_SEE}"
+    if text.startswith("unapproved"):
+        return Approval.BYPASSED, f"not approved: {go_value(text)}"
+    if _is_url(text):
+        return Approval.APPROVED, f"approved in {text}"
+    either = 'with either a URL or a reason starting with "unapproved"'
+    return Approval.INVALID, f"protected groups must have approval annotation {go_value(ANNOTATION)} {either}, {_SEE}"
+
+
+def _is_url(text: str) -> bool:
+    try:
+        parts = urlsplit(text)
+    except ValueError:
+        return False
+    return bool(parts.scheme and parts.netloc) and text.isprintable() and " " not in text
+
+
+def approval_faults(obj: JsonObject, old: JsonObject | None) -> list[FieldError]:
+    """Who does not change what the annotation says is not asked to."""
+    if not is_protected(obj["spec"].get("group", "")):
+        return []
+    annotations = obj["metadata"].get("annotations")
+    state, why = approval(annotations)
+    if old is not None and approval(old["metadata"].get("annotations"))[0] is state:
+        return []
+    if state is Approval.MISSING:
+        return [required(_APPROVAL_PATH, why)]
+    return (
+        [invalid_value(_APPROVAL_PATH, annotations[ANNOTATION], why)]
+        if annotations and state is Approval.INVALID
+        else []
+    )
+
+
+_CONVERSION_PATH = "spec.conversion"
+_STRATEGIES = ("None", "Webhook")
+_REVIEWS = ("v1", "v1beta1")
+_ONLY_WEBHOOKS = "should not be set when strategy is not set to Webhook"
+_REFUSED = "kube32-sim converts with strategy None only and calls no conversion webhooks"
+
+
+def conversion_faults(conversion: JsonObject | None, *, preserves: bool) -> list[FieldError]:
+    """preserves: spec.preserveUnknownFields."""
+    if conversion is None:
+        return []
+    strategy, webhook = conversion.get("strategy", ""), conversion.get("webhook") or {}
+    found: list[FieldError] = []
+    if preserves and strategy != "None":
+        why = "must be None if spec.preserveUnknownFields is true"
+        found.append(invalid_value(f"{_CONVERSION_PATH}.strategy", strategy, why))
+    if not strategy:
+        found.append(required(f"{_CONVERSION_PATH}.strategy"))
+    elif strategy not in _STRATEGIES:
+        found.append(not_supported(f"{_CONVERSION_PATH}.strategy", strategy, _STRATEGIES))
+    if strategy == "Webhook":
+        found += _webhook(webhook)
+        return found or [invalid_value(f"{_CONVERSION_PATH}.strategy", strategy, _REFUSED)]
+    if webhook.get("clientConfig") is not None:
+        found.append(forbidden_field(f"{_CONVERSION_PATH}.webhookClientConfig", _ONLY_WEBHOOKS))
+    if webhook.get("conversionReviewVersions"):
+        found.append(forbidden_field(f"{_CONVERSION_PATH}.conversionReviewVersions", _ONLY_WEBHOOKS))
+    return found
+
+
+def _webhook(webhook: JsonObject) -> list[FieldError]:
+    config, at = webhook.get("clientConfig"), f"{_CONVERSION_PATH}.webhookClientConfig"
+    lacking = [required(at, "required when strategy is set to Webhook")]
+    found = lacking if config is None else client_config(config, at)
+    return found + _review_versions(webhook.get("conversionReviewVersions") or [])
+
+
+def _review_versions(versions: list[str]) -> list[FieldError]:
+    path = f"{_CONVERSION_PATH}.conversionReviewVersions"
+    if not versions:
+        return [required(path)]
+    found: list[FieldError] = []
+    for index, version in enumerate(versions):
+        reasons = ["duplicate version"] if version in versions[:index] else names.dns1035(version)
+        found += [invalid_value(f"{path}[{index}]", version, why) for why in reasons]
+    if not any(version in _REVIEWS for version in versions):
+        found.append(invalid_value(path, versions, f"must include at least one of {', '.join(_REVIEWS)}"))
+    return found
+
+
+_COLUMN_TYPES = ("boolean", "date", "integer", "number", "string")
+_COLUMN_FORMATS = ("byte", "date", "date-time", "double", "float", "int32", "int64", "password")
+_LONGEST_WARNING = 256
+
+
+def deprecation_faults(version: JsonObject, path: str) -> list[FieldError]:
+    """Of `deprecationWarning`."""
+    text = version.get("deprecationWarning")
+    if text is None:
+        return []
+    misplaced = ["can only be set for deprecated versions"]
+    reasons = _warning(text) if version.get("deprecated") else misplaced
+    return [invalid_value(f"{path}.deprecationWarning", text, why) for why in reasons]
+
+
+def _warning(text: str) -> list[str]:
+    raw = text.encode("utf-8", "surrogatepass")
+    reasons = ["must be <= 256 characters long"] if len(raw) > _LONGEST_WARNING else []
+    if not text:
+        reasons.append("must not be an empty string")
+    bad = next((index for index, letter in enumerate(text) if not _is_print(letter)), None)
+    if bad is not None:
+        where = len(text[:bad].encode("utf-8", "surrogatepass"))
+        what = f"non-printable character found at index {where}"
+        reasons.append(f"must only contain printable UTF-8 characters; {what}")
+    return reasons
+
+
+def _is_print(letter: str) -> bool:
+    """Go's unicode.IsPrint: letters, marks, numbers, punctuation, symbols, and the ASCII space."""
+    return letter == " " or unicodedata.category(letter)[0] in "LMNPS"
+
+
+def column_faults(columns: list[JsonObject], path: str) -> list[FieldError]:
+    """Of `additionalPrinterColumns`."""
+    found: list[FieldError] = []
+    for index, column in enumerate(columns):
+        found += _column(column, f"{path}[{index}]")
+    return found
+
+
+def _column(column: JsonObject, path: str) -> list[FieldError]:
+    found = [] if column.get("name") else [required(f"{path}.name")]
+    kind, form, target = (column.get(each, "") for each in ("type", "format", "jsonPath"))
+    why = f"must be one of {','.join(_COLUMN_TYPES)}"
+    if not kind:
+        found.append(required(f"{path}.type", why))
+    elif kind not in _COLUMN_TYPES:
+        found.append(invalid_value(f"{path}.type", kind, why))
+    if form and form not in _COLUMN_FORMATS:
+        found.append(invalid_value(f"{path}.format", form, f"must be one of {','.join(_COLUMN_FORMATS)}"))
+    if not target:
+        return [*found, required(f"{path}.JSONPath")]
+    return found + _json_path(target, f"{path}.JSONPath")
+
+
+def _json_path(text: str, path: str) -> list[FieldError]:
+    if text.startswith("."):
+        return []
+    return [invalid_value(path, text, "must be a simple json path starting with .")]
+
+
+def subresource_faults(subresources: JsonObject | None, path: str) -> list[FieldError]:
+    """Of `subresources`, where only scale has fields."""
+    scale = (subresources or {}).get("scale")
+    if scale is None:
+        return []
+    found = _scale_path(scale, "specReplicasPath", path, ".spec.")
+    found += _scale_path(scale, "statusReplicasPath", path, ".status.")
+    if scale.get("labelSelectorPath"):
+        found += _scale_path(scale, "labelSelectorPath", path, ".spec.", ".status.")
+    return found
+
+
+def _scale_path(scale: JsonObject, field: str, path: str, *under: str) -> list[FieldError]:
+    at, text = f"{path}.scale.{field}", scale.get(field, "")
+    if not text:
+        return [required(at)]
+    found = _json_path(text, at)
+    if found or text.startswith(under):
+        return found
+    where = "either .spec or .status" if len(under) > 1 else under[0].rstrip(".")
+    return [invalid_value(at, text, f"should be a json path under {where}")]
+
+
+class Ratchet(NamedTuple):
+    """schemas: every version must have one.  old: the schemas before, by version."""
+
+    options: Options = Options()
+    schemas: bool = True
+    old: Mapping[str, JsonObject] = {}
+
+
+def ratchet_of(spec: JsonObject) -> Ratchet:
+    """What is asked of a change of a definition with this spec."""
+    old = schemas_by_version(spec)
+    return Ratchet(
+        Options(
+            types=not _any(spec, lambda node: bool(node.get("type")) and node["type"] not in TYPES),
+            atomic_sets=not _any(spec, is_loose_set),
+            map_keys=not _any(spec, lambda node: bool(key_faults(node, ""))),
+        ),
+        schemas=len(old) == len(spec.get("versions") or ()),
+        old=old,
+    )
+
+
+def schemas_by_version(spec: JsonObject) -> dict[str, JsonObject]:
+    versions = spec.get("versions") or ()
+    found = {each.get("name", ""): (each.get("schema") or {}).get("openAPIV3Schema") for each in versions}
+    return {name: schema for name, schema in found.items() if schema is not None}
+
+
+def _any(spec: JsonObject, is_so: Callable[[JsonObject], bool]) -> bool:
+    return any(is_so(node) for schema in schemas_of(spec) for node in nodes(schema))
+
 
 _SCOPES = ("Cluster", "Namespaced")
 _PRESERVES = "cannot set to true, set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema instead"

@@ -13,11 +13,9 @@ from kube32_sim.apimachinery.errors import FieldError, invalid_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.validation.formatting import shown_rule
 from kube32_sim.apis.cel.cost import estimate
-from kube32_sim.apis.cel.cost_budget import Cardinality, CostBudget
-from kube32_sim.apis.cel.cost_sizes import SizedType, sized_type
+from kube32_sim.apis.cel.cost_sizes import Cardinality, CostBudget, SizedType, sized_type
 from kube32_sim.apis.cel.environment import CompileError, Environment
-from kube32_sim.apis.cel.rule_plan import EMBEDDED, RULES
-from kube32_sim.apis.cel.rules import validate_value
+from kube32_sim.apis.cel.rules import EMBEDDED, RULES, validate_value
 from kube32_sim.apis.cel.schema_types import checked_type
 from kube32_sim.apis.cel.tree import Tree
 from kube32_sim.apis.cel.types import BOOL, STRING, CelType, optional_of

@@ -7,10 +7,8 @@ from kube32_sim.apis.cel.functions import (
     authorizer,
     comparisons,
     formats,
-    jsonpatches,
     lists,
     quantities,
-    regexes,
     semvers,
     strings,
     urls,
@@ -23,14 +21,12 @@ OVERLOADS: list[Overload] = [
         comparisons,
         strings,
         lists,
-        regexes,
         urls,
         addresses,
         quantities,
         semvers,
         formats,
         authorizer,
-        jsonpatches,
     )
     for overload in module.OVERLOADS
 ]

@@ -14,7 +14,7 @@ from datetime import date, datetime
 
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.cel.functions.declarations import FORMAT, Overload, Special, function, method
-from kube32_sim.apis.cel.functions.gourls import parse_request_uri
+from kube32_sim.apis.cel.functions.urls import parse_request_uri
 
 _UUID = re.compile(r"(?i)[0-9a-f]{8}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{12}")
 _DATE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")

@@ -1,4 +1,4 @@
-"""cel-go's extended strings, version 2: declared here, done by the library.
+"""CEL string functions: cel-go's extended strings, `kubernetes.regex` and `jsonpatch.escapeKey`.
 
 Its own declarations cannot be used: `indexOf` and `lastIndexOf` are Kubernetes' functions of lists too, and a function
 may be declared only once.
@@ -6,9 +6,26 @@ may be declared only once.
 
 from __future__ import annotations
 
+from kube32_sim.apis.apiextensions.structural.patterns import PatternError, find_all
 from kube32_sim.apis.cel.functions.declarations import Overload, function, method
 
 _S, _I, _STRINGS = "string", "int", "list<string>"
+
+
+def _find_all(text: str, pattern: str, most: int = -1) -> list[str]:
+    try:
+        return find_all(pattern, text, most)
+    except PatternError as error:
+        raise ValueError(f"Illegal regex: {error}") from None
+
+
+def _find(text: str, pattern: str) -> str:
+    return next(iter(_find_all(text, pattern, 1)), "")
+
+
+def _escape_key(key: str) -> str:
+    return key.replace("~", "~0").replace("/", "~1")
+
 
 OVERLOADS: list[Overload] = [
     method("charAt", "string_char_at_int", (_S, _I), _S, None),
@@ -29,4 +46,8 @@ OVERLOADS: list[Overload] = [
     method("trim", "string_trim", (_S,), _S, None),
     method("upperAscii", "string_upper_ascii", (_S,), _S, None),
     function("strings.quote", "strings_quote", (_S,), _S, None),
+    method("find", "string_find_string", ("string", "string"), "string", _find),
+    method("findAll", "string_find_all_string", ("string", "string"), "list<string>", _find_all),
+    method("findAll", "string_find_all_string_int", ("string", "string", "int"), "list<string>", _find_all),
+    function("jsonpatch.escapeKey", "string_jsonpatch_escapeKey_string", ("string",), "string", _escape_key),
 ]

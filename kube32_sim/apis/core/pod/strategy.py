@@ -15,11 +15,10 @@ from kube32_sim.apis.base_strategies import keep_all_but_status
 from kube32_sim.apis.core.pod.defaults import default_pod
 from kube32_sim.apis.core.pod.prepare import merge_label_keys, profiles_from_annotations
 from kube32_sim.apis.core.pod.qos import qos_class
-from kube32_sim.apis.core.pod.validation.resize import validate_resize
 from kube32_sim.apis.core.pod.validation.spec import validate_pod
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template as validate_pod_template
 from kube32_sim.apis.core.pod.validation.status import pod_status_warnings, validate_pod_status
-from kube32_sim.apis.core.pod.validation.update import validate_ephemeral_update, validate_pod_update
+from kube32_sim.apis.core.pod.validation.update import validate_ephemeral_update, validate_pod_update, validate_resize
 from kube32_sim.apis.core.pod.validation.warnings import pod_template_warnings as pod_template_warnings
 from kube32_sim.apis.core.pod.validation.warnings import pod_warnings
 

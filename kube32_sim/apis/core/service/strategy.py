@@ -8,11 +8,11 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import dns1123_label
 from kube32_sim.apis.base_strategies import SpecStrategy
 from kube32_sim.apis.core.service import warnings
-from kube32_sim.apis.core.service.cluster_ips import validate_addresses
 from kube32_sim.apis.core.service.validation import (
     asks_twice_for_a_node_port,
     is_externally_accessible,
     needs_health_check,
+    validate_addresses,
     validate_service,
     validate_service_status,
     validate_service_update,

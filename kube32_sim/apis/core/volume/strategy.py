@@ -7,8 +7,7 @@ from kube32_sim.apimachinery.strategy import Context, Strategy
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.base_strategies import SpecStrategy
 from kube32_sim.apis.core.pod.defaults import default_volume
-from kube32_sim.apis.core.volume import claim_validation as claims
-from kube32_sim.apis.core.volume import volume_validation as volumes
+from kube32_sim.apis.core.volume import validation
 
 
 class PersistentVolume(SpecStrategy):
@@ -36,13 +35,13 @@ class PersistentVolume(SpecStrategy):
             status.setdefault("lastPhaseTransitionTime", before["lastPhaseTransitionTime"])
 
     def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
-        return volumes.validate_persistent_volume(obj)
+        return validation.validate_persistent_volume(obj)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
-        return self.validate(obj, context) + volumes.persistent_volume_fixed(obj, old)
+        return self.validate(obj, context) + validation.persistent_volume_fixed(obj, old)
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
-        return [] if context.subresource else volumes.volume_warnings(obj)
+        return [] if context.subresource else validation.volume_warnings(obj)
 
 
 def _with_phase(status: JsonObject) -> JsonObject:
@@ -64,27 +63,27 @@ class PersistentVolumeClaim(SpecStrategy):
 
     def prepare_create(self, obj: JsonObject, context: Context) -> None:
         super().prepare_create(obj, context)
-        claims.agree_on_source(obj["spec"], None)
+        validation.agree_on_source(obj["spec"], None)
 
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
         super().prepare_update(obj, old, context)
-        claims.agree_on_source(obj["spec"], old["spec"])
+        validation.agree_on_source(obj["spec"], old["spec"])
 
     def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
         super().prepare_status_update(obj, old, context)
         obj["status"] = _with_phase(obj["status"])
 
     def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
-        return claims.validate_claim(obj["spec"])
+        return validation.validate_claim(obj["spec"])
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
-        return self.validate(obj, context) + claims.claim_fixed(obj, old)
+        return self.validate(obj, context) + validation.claim_fixed(obj, old)
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
-        return claims.validate_claim_status(obj.get("status") or {})
+        return validation.validate_claim_status(obj.get("status") or {})
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
-        return [] if context.subresource else claims.deprecated_class(obj) + claims.claim_warnings(obj["spec"])
+        return [] if context.subresource else validation.deprecated_class(obj) + validation.claim_warnings(obj["spec"])
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {

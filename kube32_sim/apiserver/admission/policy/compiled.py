@@ -1,4 +1,4 @@
-"""Policies and bindings made ready once per revision, and which of them a request invokes.
+"""Compile admission policies and bindings, match them to requests and resolve their parameters.
 
 What both kinds of policies have in common; what they do is `validating`'s and `mutating`'s business.
 """
@@ -10,13 +10,69 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.errors import ApiError, forbidden
-from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.groupkinds import split_version
+from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
+from kube32_sim.apimachinery.selectors import label_selector
+from kube32_sim.apimachinery.strategy import Lookup
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis import conversion
 from kube32_sim.apis.admissionregistration.expressions import Expression, Scope
 from kube32_sim.apiserver.admission.matching import Equivalents, RequestMatcher, namespace_name, of_policy
-from kube32_sim.apiserver.admission.policy.conditions import Conditions
-from kube32_sim.apiserver.admission.policy.params import PolicyConfigurationError, find_params, params_row
+from kube32_sim.apiserver.admission.policy.evaluation import Conditions
 from kube32_sim.apiserver.admission.request import AdmissionRequest
+
+# The objects of parameters that a policy is evaluated with: what its paramKind and the paramRef of a binding mean.
+# Upstream's `apiserver/pkg/admission/plugin/policy/generic`.
+
+
+class PolicyConfigurationError(ValueError):
+    """A policy or binding that cannot be used as it is, in upstream's words."""
+
+
+def params_row(kind: JsonObject, table: ResourceTable) -> ResourceType:
+    """The type that a paramKind names; raises Misconfigured."""
+    group, version = split_version(kind["apiVersion"])
+    row = table.by_kind(group, version, kind["kind"])
+    if row is None or not row.stored:
+        named = f"{group}/{version}, Kind={kind['kind']}"
+        raise PolicyConfigurationError(f"failed to find resource referenced by paramKind: '{named}'")
+    return row
+
+
+def find_params(
+    row: ResourceType, reference: JsonObject, namespace: str, cluster: Lookup
+) -> Sequence[JsonObject | None]:
+    """The objects that a paramRef means, with apiVersion and kind; raises Misconfigured.
+
+    namespace: of the request.  No objects: there are none, and the binding allows that.
+    """
+    where = _namespace(row, reference, namespace)
+    found = _found(row, reference, where, cluster)
+    if not found and reference.get("parameterNotFoundAction") == "Deny":
+        raise PolicyConfigurationError("no params found for policy binding with `Deny` parameterNotFoundAction")
+    return [{"apiVersion": row.api_version, "kind": row.kind, **conversion.to_view(row, obj)} for obj in found]
+
+
+def _namespace(row: ResourceType, reference: JsonObject, namespace: str) -> str:
+    given: str = reference.get("namespace") or ""
+    if not row.namespaced:
+        if given:
+            raise PolicyConfigurationError("paramRef.namespace must not be provided for a cluster-scoped `paramKind`")
+        return ""
+    if not (given or namespace):
+        raise PolicyConfigurationError(
+            "cannot use namespaced paramRef in policy binding that matches cluster-scoped resources"
+        )
+    return given or namespace
+
+
+def _found(row: ResourceType, reference: JsonObject, namespace: str, cluster: Lookup) -> Sequence[JsonObject]:
+    if reference.get("name"):
+        one = cluster.get(row.storage, namespace, reference["name"])
+        return [] if one is None else [one]
+    selector = label_selector(reference.get("selector"))
+    everything = cluster.list(row.storage, namespace)
+    return [one for one in everything if selector.matches(one["metadata"].get("labels") or {})]
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""A request as the variables of CEL expressions, and the evaluation of one policy with them.
+"""Evaluate CEL expressions and matchConditions against an admission request.
 
 Variables of a policy (`variables.x`) are evaluated when the first expression that may ask for them is; one that goes
 wrong is missing, and told of only where an expression really asks for it.
@@ -28,6 +28,12 @@ if TYPE_CHECKING:
     from kube32_sim.apis.cel.environment import Activation
     from kube32_sim.apis.cel.functions.authorizer import AuthorizerValue
 
+
+from collections.abc import Sequence
+
+from kube32_sim.apimachinery.errors import aggregate
+from kube32_sim.apis.admissionregistration.expressions import Scope
+from kube32_sim.apis.cel.types import BOOL
 
 MOST_EXTENT, PART_EXTENT = 10_000_000, 32
 """Of a variable: so many characters at most, of which each value that is in it counts as some."""
@@ -174,3 +180,34 @@ def _too_large(value: Any) -> bool:
         elif isinstance(found, list | tuple):
             inside.extend(found)
     return left < 0
+
+
+# matchConditions: whether a webhook or policy that a request matches wants to hear of it. Upstream's
+# `apiserver/pkg/admission/plugin/webhook/matchconditions`.
+
+
+class Conditions:
+    """Those of one webhook or policy, compiled.
+
+    params: whether it has parameters.  ignore: of its failurePolicy; what cannot be evaluated is no match then.
+    """
+
+    def __init__(self, conditions: Sequence[JsonObject], *, params: bool = False, ignore: bool = False) -> None:
+        scope = Scope(params=params)
+        self._ignore = ignore
+        self._expressions: list[Expression] = [
+            scope.compile(condition["expression"], returns=(BOOL,)) for condition in conditions
+        ]
+
+    def match(self, run: Run) -> bool:
+        """Whether all are true.  One that is false decides, whatever becomes of others; else raises Fault."""
+        faults: list[str] = []
+        for expression in self._expressions:
+            try:
+                if run.value(expression) is False:
+                    return False
+            except ExpressionError as fault:
+                faults.append(str(fault))
+        if faults and not self._ignore:
+            raise ExpressionError(aggregate(faults))
+        return not faults

@@ -22,10 +22,8 @@ from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import Ids
 from kube32_sim.apiserver.admission.request import AdmissionRequest
 from kube32_sim.apiserver.admission.webhook import review
-from kube32_sim.apiserver.admission.webhook.client import WebhookClient
-from kube32_sim.apiserver.admission.webhook.compiled import Webhook
-from kube32_sim.apiserver.admission.webhook.configuration import MUTATING, VALIDATING, WebhookConfigurations
-from kube32_sim.apiserver.admission.webhook.connection import WebhookUnreachableError
+from kube32_sim.apiserver.admission.webhook.client import WebhookClient, WebhookUnreachableError
+from kube32_sim.apiserver.admission.webhook.configuration import MUTATING, VALIDATING, Webhook, WebhookConfigurations
 from kube32_sim.storage.interface import Store
 
 log = logging.getLogger(__name__)

@@ -18,8 +18,7 @@ from kube32_sim.apimachinery.serializer.negotiation import JSON
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.endpoints.discovery import groups_in_order
 from kube32_sim.apiserver.endpoints.openapi.custom import Kind, Published, definitions_of, of_row, published
-from kube32_sim.apiserver.endpoints.openapi.descriptions import group_words, tag_of
-from kube32_sim.apiserver.endpoints.openapi.operations import PRODUCED, RESOURCE_LIST, Operations
+from kube32_sim.apiserver.endpoints.openapi.operations import PRODUCED, RESOURCE_LIST, Operations, group_words, tag_of
 from kube32_sim.apiserver.endpoints.openapi.protobuf import encode
 from kube32_sim.apiserver.endpoints.openapi.schemas import Flavour, definitions, has_definition, references
 from kube32_sim.version import GIT_VERSION

@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Iterator
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.validation.mounts import validate_descending
-from kube32_sim.apis.core.pod.validation.windows import all_containers
+from kube32_sim.apis.core.pod.validation.security import all_containers
 
 MIRROR = "kubernetes.io/config.mirror"
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"

@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.validation.names import (
     qualified_name,
 )
 from kube32_sim.apis.core.pod.validation.mounts import validate_no_backsteps
-from kube32_sim.apis.core.pod.validation.windows import all_containers
+from kube32_sim.apis.core.pod.validation.security import all_containers
 
 _SOURCES = ("fieldRef", "resourceFieldRef", "configMapKeyRef", "secretKeyRef", "fileKeyRef")
 ENV_FIELDS = (

@@ -45,9 +45,13 @@ from kube32_sim.apis.core.pod.validation.scheduling import (
     validate_spread,
     validate_tolerations,
 )
-from kube32_sim.apis.core.pod.validation.security import validate_host_users, validate_pod_security
+from kube32_sim.apis.core.pod.validation.security import (
+    validate_host_process,
+    validate_host_users,
+    validate_operating_system,
+    validate_pod_security,
+)
 from kube32_sim.apis.core.pod.validation.volumes import validate_volumes
-from kube32_sim.apis.core.pod.validation.windows import validate_host_process, validate_operating_system
 from kube32_sim.apis.ip_validation import ip_errors
 
 MAX_INT32 = 2**31 - 1

@@ -20,8 +20,8 @@ from kube32_sim.apimachinery.validation.names import dns1123_label, dns1123_subd
 from kube32_sim.apis.core.pod.validation.env import validate_field_reference, validate_resource_reference
 from kube32_sim.apis.core.pod.validation.mounts import validate_file_path
 from kube32_sim.apis.core.pod.validation.volume_sources import DISKS, portal_too_long
-from kube32_sim.apis.core.volume.claim_validation import validate_claim
 from kube32_sim.apis.core.volume.sources import driver_name
+from kube32_sim.apis.core.volume.validation import validate_claim
 
 _PULL_POLICIES = ("Always", "IfNotPresent", "Never")
 VOLUME_FIELDS = (

@@ -18,8 +18,8 @@ from kube32_sim.apis.core.pod.validation.annotations import (
     SECCOMP_POD,
     annotated_profiles,
 )
-from kube32_sim.apis.core.pod.validation.windows import all_containers
-from kube32_sim.apis.core.volume.claim_validation import claim_warnings
+from kube32_sim.apis.core.pod.validation.security import all_containers
+from kube32_sim.apis.core.volume.validation import claim_warnings
 from kube32_sim.apis.ip_validation import ip_warnings
 
 _DEPRECATED_ANNOTATIONS = {

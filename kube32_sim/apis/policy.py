@@ -1,10 +1,13 @@
-"""Validate PodDisruptionBudgets."""
+"""Validation and write strategy for PodDisruptionBudget."""
 
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import FieldError, invalid_value, not_supported
+from kube32_sim.apimachinery.strategy import Context, Strategy
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.conditions import validate_conditions
+from kube32_sim.apimachinery.validation.names import path_segment
+from kube32_sim.apis.base_strategies import Unversioned
 from kube32_sim.apis.validation import (
     at_most_all,
     int_or_percent,
@@ -41,3 +44,21 @@ def validate_disruption_budget(spec: JsonObject) -> list[FieldError]:
 def validate_disruption_status(status: JsonObject) -> list[FieldError]:
     found = validate_conditions(status.get("conditions"), "status.conditions")
     return found + non_negative(status, "status", *_BUDGET_COUNTS)
+
+
+class PodDisruptionBudget(Unversioned):
+    counters = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods")
+
+    def validate_name(self, name: str, *, prefix: bool) -> list[str]:
+        return path_segment(name, prefix=prefix)
+
+    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+        return validate_disruption_budget(obj["spec"])
+
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+        return validate_disruption_status(obj.get("status") or {})
+
+
+STRATEGIES: dict[tuple[str, str], Strategy] = {
+    ("policy", "PodDisruptionBudget"): PodDisruptionBudget(),
+}

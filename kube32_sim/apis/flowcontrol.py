@@ -1,7 +1,4 @@
-"""Validation of API priority and fairness: FlowSchema and PriorityLevelConfiguration.
-
-Rules, order and words are upstream's `pkg/apis/flowcontrol/validation`.
-"""
+"""Validation and write strategies for FlowSchema and PriorityLevelConfiguration."""
 
 from __future__ import annotations
 
@@ -15,9 +12,14 @@ from kube32_sim.apimachinery.errors import (
     not_supported,
     required,
 )
+from kube32_sim.apimachinery.strategy import Context, Strategy
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
+from kube32_sim.apis.base_strategies import ALL_METADATA, SpecStrategy
 from kube32_sim.apis.validation import only_wildcard
+
+# Validation of API priority and fairness: FlowSchema and PriorityLevelConfiguration. Rules, order and words are
+# upstream's `pkg/apis/flowcontrol/validation`.
 
 _VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "proxy", "update", "watch")
 _METHODS = ("ByNamespace", "ByUser")
@@ -250,3 +252,50 @@ def _queuing(queuing: JsonObject, path: str) -> list[FieldError]:
         why = f"required entropy bits of deckSize {queues} and handSize {hand} should not be greater than {_HASH_BITS}"
         found.append(invalid_value(at, hand, why))
     return found
+
+
+class FlowSchema(SpecStrategy):
+    status_locks = (*ALL_METADATA, "uid", "deletionGracePeriodSeconds")
+
+    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+        if not spec.get("matchingPrecedence"):
+            spec["matchingPrecedence"] = 1000
+
+    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+        return validate_flow_schema(obj)
+
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+        return validate_flow_status(obj)
+
+
+class PriorityLevelConfiguration(SpecStrategy):
+    status_locks = (*ALL_METADATA, "uid", "deletionGracePeriodSeconds")
+
+    def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
+        exempt, limited = spec.get("exempt"), spec.get("limited")
+        if exempt is not None:
+            exempt.setdefault("nominalConcurrencyShares", 0)
+            exempt.setdefault("lendablePercent", 0)
+        if limited is not None:
+            limited.setdefault("nominalConcurrencyShares", 30)
+            limited.setdefault("lendablePercent", 0)
+            queuing = (limited.get("limitResponse") or {}).get("queuing")
+            if queuing is not None:
+                for field, value in (("queues", 64), ("queueLengthLimit", 50), ("handSize", 8)):
+                    if not queuing.get(field):
+                        queuing[field] = value
+
+    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+        return validate_priority_level(obj)
+
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+        return validate_flow_status(obj)
+
+
+_FLOW = "flowcontrol.apiserver.k8s.io"
+
+
+STRATEGIES: dict[tuple[str, str], Strategy] = {
+    (_FLOW, "FlowSchema"): FlowSchema(),
+    (_FLOW, "PriorityLevelConfiguration"): PriorityLevelConfiguration(),
+}

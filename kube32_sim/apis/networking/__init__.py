@@ -1,1 +1,0 @@
-"""networking.k8s.io: Ingress, IngressClass, NetworkPolicy, IPAddress and ServiceCIDR."""

@@ -1,1 +1,0 @@
-"""resource.k8s.io: dynamic resource allocation."""

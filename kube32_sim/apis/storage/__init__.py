@@ -1,1 +1,0 @@
-"""storage.k8s.io: storage classes, CSI objects and volume attachments."""
