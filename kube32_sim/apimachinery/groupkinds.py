@@ -6,7 +6,7 @@ Only for messages about bodies whose apiVersion or kind is not the one the path 
 from __future__ import annotations
 
 from kube32_sim.apimachinery import schema
-from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError, bad_request
 
 #: Where a "no kind is registered" message says it looked.
 _SCHEME = "pkg/api/legacyscheme/scheme.go:30"
@@ -81,8 +81,6 @@ def not_registered(api_version: str, kind: str) -> str:
 
 def other_version(api_version: str, expected: str) -> ApiError:
     """400 for a body in another version than the path's."""
-    from kube32_sim.apimachinery.errors import bad_request
-
     return bad_request(
         f"the API version in the data ({api_version}) does not match the expected API version ({expected})"
     )

@@ -19,6 +19,7 @@ from kube32_sim.apimachinery.util.ids import Ids
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.apiserver.authentication.authenticator import read_tokens, token_to_show
 from kube32_sim.apiserver.authentication.client_certificates import prepare
+from kube32_sim.apiserver.server import tls
 from kube32_sim.apiserver.server.exposure import warn_of_readers
 from kube32_sim.cluster.credentials import administrator_token, own_authority, reached
 from kube32_sim.cluster.store_factory import open_store
@@ -100,8 +101,6 @@ async def _tokens(options: ServeOptions, store: Store) -> tuple[dict[bytes, User
 
 async def tls_of(options: ServeOptions, store: Store) -> tuple[ssl.SSLContext | None, bytes | None]:
     """(None without TLS, the certificate by which clients know the server, PEM)."""
-    from kube32_sim.apiserver.server import tls
-
     context, ca = None, None
     if options.tls_self_signed:
         # the other side looks at its own clock, whatever time it is in here

@@ -24,6 +24,9 @@ from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.client.runtime.leader_election import BORROWS, LeaderElector, Rules
 from kube32_sim.client.runtime.recorder import Recorder
 from kube32_sim.cluster.controller_manager import ControllerManager, make_recorder
+from kube32_sim.kubelet.kubelet import HeartbeatConfig
+from kube32_sim.kubelet.process import PROGRAM as KUBELET
+from kube32_sim.kubelet.process import KubeletGroup
 from kube32_sim.options import Election, ServeOptions
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
@@ -87,10 +90,6 @@ class LocalKubelets:
     def _made(self) -> KubeletGroup:
         """What boards are made of is dear to import, and may never be needed."""
         if self._boards is None:
-            from kube32_sim.kubelet.kubelet import HeartbeatConfig
-            from kube32_sim.kubelet.process import PROGRAM as KUBELET
-            from kube32_sim.kubelet.process import KubeletGroup
-
             options, client = self._options, self._client
             pace = HeartbeatConfig(options.node_lease_duration_seconds, options.node_status_update_frequency)
             self._boards = KubeletGroup(

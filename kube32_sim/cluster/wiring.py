@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apimachinery.util.special_files import read_patiently
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.endpoints.request_context import RequestContext
@@ -102,7 +103,6 @@ def made_faults(options: ServeOptions, clock: Clock) -> FaultScenarios:
     """Faults of the API: none, unless a file has a scenario.  Raises OptionError, which names what is wrong with it."""
     faults = FaultScenarios(clock)
     if options.faults is not None:
-        from kube32_sim.apimachinery.util.special_files import read_patiently
         from kube32_sim.features.faults.scenario import decoded, problem
 
         try:

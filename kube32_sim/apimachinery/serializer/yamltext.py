@@ -6,6 +6,7 @@ what aliases expand to, and which does not say where a key occurs twice.
 
 from __future__ import annotations
 
+import base64
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
@@ -233,8 +234,6 @@ def _scalar(event: Any) -> Any:
 
 
 def _binary(text: str) -> str:
-    import base64
-
     try:
         return base64.b64decode("".join(text.split()), validate=True).decode("utf-8", "replace")
     except ValueError:

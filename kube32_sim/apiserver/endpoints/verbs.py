@@ -19,6 +19,7 @@ from kube32_sim.apimachinery.resources import ResourceType, Subresource
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.serializer.field_validation import STRICT
 from kube32_sim.apimachinery.serializer.negotiation import Accepted
+from kube32_sim.apimachinery.tables import parse_include
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers import columns_for
 from kube32_sim.apiserver.endpoints import bodies, reviews
@@ -109,8 +110,6 @@ class Verbs:
         if accepted.form == "object":
             return self._json
         if accepted.form == "table":
-            from kube32_sim.apimachinery.tables import parse_include
-
             include = parse_include((call.query.get("includeObject") or ("",))[0])
             return TableFormat(self._shapes, self._registry.clock, include, accepted.version)
         negotiation.check_form(accepted, call.row, is_list=is_list)

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Callable, Coroutine
 from pathlib import Path
 
-from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError, invalid
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.special_files import read_patiently
 from kube32_sim.apimachinery.util.terminal import format_table
@@ -71,7 +71,6 @@ def _set(parsed: argparse.Namespace) -> Work:
 
 def _scenario(file: str) -> JsonObject:
     """Of a file, looked at before it is sent.  Raises OptionError, which names what is wrong."""
-    from kube32_sim.apimachinery.errors import invalid
     from kube32_sim.features.faults.scenario import decoded, problem, read
 
     try:

@@ -6,6 +6,7 @@ import argparse
 import asyncio
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+from xml.etree import ElementTree
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
@@ -105,8 +106,6 @@ def _item(report: Report) -> JsonObject:
 
 def junit(reports: Sequence[Report]) -> str:
     """The report as CI systems read it: a case a scenario."""
-    from xml.etree import ElementTree
-
     failures = sum(bool(report.failed) for report in reports)
     took = sum(report.took for report in reports)
     counts = {"tests": str(len(reports)), "failures": str(failures), "errors": "0", "time": f"{took:.3f}"}

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import errno
 import os
+import socket
 from collections.abc import Callable, Coroutine
 from typing import Any
 
@@ -41,8 +42,6 @@ def _prepare(parsed: argparse.Namespace) -> Callable[[], Coroutine[Any, Any, Non
         except (StoreError, StoreUnavailableError) as error:
             raise CommandError(str(error)) from error
         except OSError as error:
-            import socket
-
             if error.errno not in NO_LISTENING and not isinstance(error, socket.gaierror):
                 raise
             why = error.strerror if isinstance(error, socket.gaierror) else os.strerror(error.errno or 0)
@@ -54,8 +53,6 @@ def _prepare(parsed: argparse.Namespace) -> Callable[[], Coroutine[Any, Any, Non
 
 def _check_name(host: str) -> None:
     """A name that means nothing here is told as that, before anything else is said of the address."""
-    import socket
-
     try:
         socket.getaddrinfo(host, None)
     except (OSError, UnicodeError) as error:

@@ -13,6 +13,7 @@ from kube32_sim.apis.sim import API_VERSION
 from kube32_sim.apis.sim.annotations import FAULT_FORMS
 from kube32_sim.apis.sim.annotations import fault as read_fault
 from kube32_sim.client.references import DEFAULT_NAMESPACE
+from kube32_sim.cluster.sync.wait import read_condition
 from kube32_sim.options import CommandError, OptionError, ServeOptions
 from kube32_sim.testing.scenarios import steps
 from kube32_sim.testing.scenarios.steps import Action, Check, Scenario, Step
@@ -285,8 +286,6 @@ def _some(fields: _Fields, name: str) -> Iterator[str]:
 
 
 def _check_condition(text: str, where: str) -> None:
-    from kube32_sim.cluster.sync.wait import read_condition
-
     try:
         read_condition(text)
     except ValueError as error:

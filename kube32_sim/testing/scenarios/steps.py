@@ -7,10 +7,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Protocol
 
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.client.manifest_sources import objects
 from kube32_sim.client.references import DEFAULT_NAMESPACE
+from kube32_sim.cluster.sync.matching import differences, told
 from kube32_sim.cluster.sync.operations import ClusterOperations
 
 
@@ -200,8 +202,6 @@ class Absent:
         return f"no {self.reference}"
 
     async def look(self, acts: ClusterOperations, namespace: str) -> None:
-        from kube32_sim.apimachinery.errors import ApiError
-
         try:
             await acts.get(self.reference, namespace)
         except ApiError as error:
@@ -231,8 +231,6 @@ class Many:
         return f"{self.kind} {self.labels}".strip()
 
     async def look(self, acts: ClusterOperations, namespace: str) -> None:
-        from kube32_sim.cluster.sync.matching import differences, told
-
         found = await acts.list(self.kind, namespace, labels=self.labels)
         problems = []
         if self.count is not None and len(found) != self.count:

@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from enum import StrEnum
 
+import orjson
+
 from kube32_sim.apis.apiextensions.naming import DEFINITIONS
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
 from kube32_sim.storage.interface import Storage
@@ -79,6 +81,4 @@ def _gives_way(there: StoredObject, played: Collection[str]) -> bool:
 
 
 def _same_spec(new: ValidatedObject, there: StoredObject) -> bool:
-    import orjson
-
     return bool(orjson.loads(new.raw).get("spec") == there.object().get("spec"))
