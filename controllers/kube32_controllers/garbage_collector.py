@@ -19,7 +19,7 @@ from itertools import islice
 from typing import Any, Protocol
 
 from kube32_controllers.util.pod_control import BURST
-from kube32_controllers.util.source import AllTypes
+from kube32_controllers.util.source import AllTypes, resource_of
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, Ref
@@ -226,7 +226,7 @@ class GarbageCollector(SweepingLoop):
         elif FOREGROUND in held:
             policy = "Foreground"
         cause = _why_deleted(stored, (owners.waiting or owners.dangling)[0], awaited=awaited)
-        return Delete(_resource(row), stored.namespace, stored.name, stored.uid, propagation=policy, cause=cause)
+        return Delete(resource_of(row), stored.namespace, stored.name, stored.uid, propagation=policy, cause=cause)
 
     def _owners(self, stored: Stored, row: ResourceType) -> Owners:
         owners = Owners()
@@ -285,14 +285,10 @@ def _unblocking(stored: Stored, row: ResourceType) -> Patch:
     return _metadata_patch(stored, row, {"ownerReferences": owners})
 
 
-def _resource(row: ResourceType) -> Resource:
-    return Resource(row.group, row.version, row.plural)
-
-
 def _metadata_patch(stored: Stored, row: ResourceType, changes: JsonObject) -> Patch:
     """A patch that only applies to the revision that was looked at."""
     metadata = {"uid": stored.uid, "resourceVersion": str(stored.revision), **changes}
-    return Patch(_resource(row), stored.namespace, stored.name, {"metadata": metadata})
+    return Patch(resource_of(row), stored.namespace, stored.name, {"metadata": metadata})
 
 
 def _disowned(stored: Stored, row: ResourceType, uids: set[str]) -> Patch:

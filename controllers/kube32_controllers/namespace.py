@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from kube32_controllers.util.source import AllTypes
+from kube32_controllers.util.source import AllTypes, resource_of
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ref
@@ -52,7 +52,7 @@ def plan_namespace(namespace: JsonObject, content: Sequence[Content], now: float
     cause = Cause(COMPONENT, "NamespaceDeleted", f"namespace {name} is being deleted", ref("Namespace", namespace))
     deletes: list[Action] = [
         Delete(
-            _resource(kind.row), name, obj["metadata"]["name"], obj["metadata"]["uid"], others_go_on=True, cause=cause
+            resource_of(kind.row), name, obj["metadata"]["name"], obj["metadata"]["uid"], others_go_on=True, cause=cause
         )
         for kind in content
         for obj in kind.objects
@@ -66,10 +66,6 @@ def plan_namespace(namespace: JsonObject, content: Sequence[Content], now: float
     if conditions == old:
         return ReconcileResult()
     return ReconcileResult((Patch(NAMESPACES, "", name, {"status": {"conditions": conditions}}, "status"),))
-
-
-def _resource(row: ResourceType) -> Resource:
-    return Resource(row.group, row.version, row.plural)
 
 
 def _finalized(namespace: JsonObject) -> Update:

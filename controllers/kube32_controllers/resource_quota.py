@@ -11,13 +11,11 @@ from typing import Any
 
 from kube32_controllers.util.source import AllTypes
 from kube32_sim.apimachinery.resources import ResourceTable
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 from kube32_sim.apis.core.quota_usage import counted_in, hard_limits, share, total
 from kube32_sim.client import Resource
 from kube32_sim.client.runtime.controller import Lister, ReconcileResult, SweepingLoop, Update
 from kube32_sim.client.runtime.lister import Store
-
-Storage = tuple[str, str]
 
 QUOTAS = Resource("", "v1", "resourcequotas")
 STORAGE = ("", "resourcequotas")

@@ -78,3 +78,20 @@ def field_reader(row: ResourceType) -> Callable[[JsonObject], tuple[str, ...]]:
 
 def _event_source(event: JsonObject) -> str:
     return field_text(at(event, "source.component")) or field_text(event.get("reportingComponent"))
+
+
+def conditions_of(obj: JsonObject) -> list[JsonObject]:
+    return (obj.get("status") or {}).get("conditions") or []
+
+
+def name_of(obj: JsonObject) -> str:
+    name: str = obj["metadata"].get("name", "")
+    return name
+
+
+def annotations_of(obj: JsonObject) -> JsonObject:
+    return obj["metadata"].get("annotations") or {}
+
+
+def managed_fields_of(obj: JsonObject | None) -> Any:
+    return ((obj or {}).get("metadata") or {}).get("managedFields")

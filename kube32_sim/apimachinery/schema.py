@@ -16,6 +16,8 @@ import orjson
 
 from kube32_sim.apimachinery.types import JsonObject
 
+OBJECT_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
+
 _FILE = "kubernetes-json-schema/v1.36.0-local/_definitions.json"
 _REFERENCE = len("#/$defs/")
 _KINDS = "x-kubernetes-group-version-kind"

@@ -18,11 +18,9 @@ from typing import NamedTuple, Protocol
 
 from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Authorizer
 from kube32_sim.apimachinery.errors import FieldError
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.apimachinery.validation.names import dns1123_subdomain
-
-Storage = tuple[str, str]
 
 
 class Lookup(Protocol):

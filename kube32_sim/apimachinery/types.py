@@ -1,5 +1,9 @@
 """Type aliases shared by all packages."""
 
+from collections.abc import Callable, Coroutine
 from typing import Any
 
 JsonObject = dict[str, Any]
+Storage = tuple[str, str]
+"""(group, plural) of a type, such as ("", "pods")."""
+Work = Callable[[], Coroutine[Any, Any, None]]

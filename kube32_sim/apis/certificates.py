@@ -17,6 +17,7 @@ from kube32_sim.apimachinery.errors import (
     required,
     too_long,
 )
+from kube32_sim.apimachinery.meta import conditions_of
 from kube32_sim.apimachinery.strategy import Context, Strategy
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
@@ -182,13 +183,13 @@ class CertificateSigningRequest(SpecStrategy):
         super().prepare_update(obj, old, context)
         obj["spec"] = old["spec"]
         if context.subresource == "approval":
-            timed = _timed(conditions, _conditions(old), context.now)
+            timed = _timed(conditions, conditions_of(old), context.now)
             obj["status"] = {**(old.get("status") or {}), "conditions": timed}
 
     def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
         super().prepare_status_update(obj, old, context)
-        if conditions := _conditions(obj):
-            timed = _timed(conditions, _conditions(old), context.now)
+        if conditions := conditions_of(obj):
+            timed = _timed(conditions, conditions_of(old), context.now)
             obj["status"] = {**obj["status"], "conditions": timed}
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
@@ -202,10 +203,6 @@ class CertificateSigningRequest(SpecStrategy):
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
         return self.validate_update(obj, old, context)
-
-
-def _conditions(obj: JsonObject) -> list[JsonObject]:
-    return (obj.get("status") or {}).get("conditions") or []
 
 
 def _timed(conditions: list[JsonObject], before: list[JsonObject], now: str) -> list[JsonObject]:

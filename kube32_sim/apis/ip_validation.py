@@ -9,11 +9,11 @@ from __future__ import annotations
 import ipaddress
 
 from kube32_sim.apimachinery.errors import FieldError, go_value, invalid_value
+from kube32_sim.apimachinery.util.hosts import Address
 
 BAD_IP = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"
 BAD_CIDR = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)"
 
-Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 

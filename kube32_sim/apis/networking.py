@@ -16,6 +16,7 @@ from kube32_sim.apimachinery.errors import (
 from kube32_sim.apimachinery.strategy import Context, Strategy
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
+from kube32_sim.apimachinery.validation.meta import IMMUTABLE
 from kube32_sim.apis.base_strategies import ALL_METADATA, SpecStrategy
 from kube32_sim.apis.core.service import warnings
 from kube32_sim.apis.core.service.validation import balancer_host_errors
@@ -29,7 +30,7 @@ from kube32_sim.apis.ip_validation import (
     sloppy_cidr,
     sloppy_ip,
 )
-from kube32_sim.apis.validation import IMMUTABLE, domain_prefixed_path, immutable, one_of, validate_label_selector
+from kube32_sim.apis.validation import domain_prefixed_path, immutable, one_of, validate_label_selector
 
 # Validation of networking.k8s.io: Ingress, NetworkPolicy and kin. Rules, order and words are upstream's
 # `pkg/apis/networking/validation`.

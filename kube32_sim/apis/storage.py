@@ -17,12 +17,13 @@ from kube32_sim.apimachinery.errors import (
 from kube32_sim.apimachinery.strategy import Context, Strategy
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
+from kube32_sim.apimachinery.validation.meta import IMMUTABLE
 from kube32_sim.apis.base_strategies import ALL_METADATA, Unversioned
 from kube32_sim.apis.core import node_labels
 from kube32_sim.apis.core.quota_validation import non_negative_quantity
 from kube32_sim.apis.core.volume.sources import driver_name
 from kube32_sim.apis.core.volume.validation import class_name, validate_inline
-from kube32_sim.apis.validation import IMMUTABLE, immutable, selector_value, validate_label_selector
+from kube32_sim.apis.validation import immutable, selector_value, validate_label_selector
 
 _BINDING = ("Immediate", "WaitForFirstConsumer")
 _MOST_PARAMETERS = 512

@@ -20,8 +20,8 @@ from kube32_sim.apimachinery.errors import (
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
+from kube32_sim.apimachinery.validation.meta import IMMUTABLE
 
-IMMUTABLE = "field is immutable"
 PROTOCOLS = ("SCTP", "TCP", "UDP")
 _PATH = r"[A-Za-z0-9/\-._~%!$&'()*+,;=:]+"
 _DIGITS = 18

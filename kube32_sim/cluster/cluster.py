@@ -23,6 +23,7 @@ from kube32_controllers.scheduler import Scheduler
 
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.resources import ResourceTable
+from kube32_sim.apimachinery.types import Storage
 from kube32_sim.apimachinery.users import service_account
 from kube32_sim.apimachinery.util.durations import format_duration, seconds_of
 from kube32_sim.apimachinery.util.hosts import bracketed, reachable
@@ -71,7 +72,7 @@ from kube32_sim.cluster.wiring import (
 from kube32_sim.features.replay.buffer import RecordingBuffer
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.options import ServeOptions
-from kube32_sim.storage.interface import Storage, StoreUnavailableError
+from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.watch import WatchBroadcaster
 
 if TYPE_CHECKING:

@@ -9,11 +9,12 @@ from __future__ import annotations
 import asyncio
 import logging
 import socket
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 from contextvars import Context, copy_context
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
+from kube32_sim.apimachinery.types import Work
 from kube32_sim.apimachinery.users import node
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import Ids
@@ -38,7 +39,6 @@ log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 Begin = Callable[[], Awaitable[None]]
-Work = Callable[[], Coroutine[Any, Any, None]]
 
 NODE_STORAGE = ("", "nodes")
 _RUNS_AS = RUNS_AS.encode()

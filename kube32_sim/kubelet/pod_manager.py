@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import annotations_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.core.pod.requests import Amounts
@@ -169,7 +170,7 @@ class PodManager:
             entry = self._entries[_key(pod)] = Entry(pod, pod_requests(pod))
         elif entry.pod["metadata"].get("generation") != pod["metadata"].get("generation"):
             entry.requests = pod_requests(pod)  # it was resized
-        if entry.life is not None and _annotations(entry.pod) != _annotations(pod):
+        if entry.life is not None and annotations_of(entry.pod) != annotations_of(pod):
             self._follow(entry, entry.life)  # what it was told before holds until now
         entry.pod, entry.due = pod, 0.0
 
@@ -279,10 +280,6 @@ def _complain(entry: Entry) -> None:
 
 def _key(pod: JsonObject) -> Key:
     return pod["metadata"]["namespace"], pod["metadata"]["name"]
-
-
-def _annotations(pod: JsonObject) -> JsonObject:
-    return pod["metadata"].get("annotations") or {}
 
 
 def _uid(pod: JsonObject) -> str:

@@ -9,9 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 from kube32_sim.apimachinery.util.clock import Clock
-from kube32_sim.storage.interface import Storage
 from kube32_sim.storage.memory import Bucket, MemoryStore
 
 

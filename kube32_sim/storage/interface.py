@@ -18,14 +18,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 
 if TYPE_CHECKING:
     from kube32_sim.apimachinery.resources import ResourceType
     from kube32_sim.storage.objects import EncodedObject, Event, Heartbeat, StoredObject
-
-Storage = tuple[str, str]
-"""(group, plural) of a type, such as ("", "pods")."""
 
 
 class KeyExistsError(Exception):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterable
 
-from kube32_sim.storage.interface import Storage
+from kube32_sim.apimachinery.types import Storage
 from kube32_sim.storage.objects import Event
 
 log = logging.getLogger(__name__)

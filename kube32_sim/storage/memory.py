@@ -16,7 +16,7 @@ from sortedcontainers import SortedDict
 
 from kube32_sim.apimachinery.meta import field_reader
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.storage.interface import (
     Change,
@@ -24,7 +24,6 @@ from kube32_sim.storage.interface import (
     KeyExistsError,
     KeyNotFoundError,
     Remove,
-    Storage,
     Store,
     Updater,
 )

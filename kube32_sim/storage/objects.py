@@ -17,7 +17,7 @@ from typing import Any, Literal, NamedTuple
 
 import orjson
 
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 
 _HEAD = b'{"metadata":{"resourceVersion":"%d",'
 _BARE_HEAD = b'{"metadata":{'
@@ -27,7 +27,6 @@ _MANAGED, _TIME = b'"managedFields":[', b'"time":"'
 BEAT_SIZE = 256
 """Bytes that a heartbeat in the history takes, roughly."""
 
-Storage = tuple[str, str]
 EventType = Literal["ADDED", "MODIFIED", "DELETED"]
 
 

@@ -20,8 +20,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
+from kube32_sim.apimachinery.types import Storage
 from kube32_sim.apimachinery.util.clock import ActiveTaskCounter
-from kube32_sim.storage.interface import Storage, Store
+from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 
 log = logging.getLogger(__name__)

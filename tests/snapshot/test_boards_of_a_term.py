@@ -8,12 +8,11 @@ from typing import Any
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.client import NODES
 from kube32_sim.cluster.leadership import LocalKubelets
 from kube32_sim.storage.fencing import LEADING, leading
-from kube32_sim.storage.interface import Storage
 from kube32_sim.storage.memory import MemoryStore
 from tests.support.waiting import eventually
 

@@ -28,7 +28,7 @@ from kube32_controllers.node_lifecycle.taint_eviction import (
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ref
-from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
+from kube32_sim.apimachinery.util.clock import parse_optional_time, rfc3339
 from kube32_sim.client import LEASES, NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -82,13 +82,6 @@ class Observed:
     pods: Sequence[JsonObject] = ()
 
 
-def _seconds(text: object) -> float | None:
-    try:
-        return parse_time(text) if isinstance(text, str) and text else None
-    except ValueError:
-        return None
-
-
 def _conditions(node: JsonObject) -> Sequence[JsonObject]:
     return (node.get("status") or {}).get("conditions") or ()
 
@@ -121,7 +114,7 @@ def is_down(node: JsonObject) -> bool:
 
 def time_added(node: JsonObject) -> float | None:
     """When the NoExecute taint was put on the node; None where it has none (or one without a time)."""
-    return _seconds((unreachable_taint(node, NO_EXECUTE) or {}).get("timeAdded"))
+    return parse_optional_time((unreachable_taint(node, NO_EXECUTE) or {}).get("timeAdded"))
 
 
 # decisions
@@ -201,7 +194,7 @@ def _time_added(taint: JsonObject | None, due: float, now: float) -> float:
     """
     if taint is None:
         return inf
-    added = _seconds(taint.get("timeAdded"))
+    added = parse_optional_time(taint.get("timeAdded"))
     if added is None:
         return now
     return due if added < due < added + 1 else added
@@ -239,7 +232,7 @@ def reconcile(seen: Observed, eviction_timeout: float, now: float) -> ReconcileR
     actions = (*(() if unknown else (_give_up(node, seen.expires, now),)), *_taint_patch(node, taints, cause))
     if not unknown:
         actions += (_event(node, "NodeNotReady"),)
-    told = _seconds(ready_condition(node).get("lastTransitionTime")) if unknown else None
+    told = parse_optional_time(ready_condition(node).get("lastTransitionTime")) if unknown else None
     added = _time_added(taints.get(NO_EXECUTE), due, now)
     of_pods, following = _pods(seen, added, now if told is None else told, now)
     again = following if NO_EXECUTE in taints else due
@@ -305,7 +298,7 @@ class NodeLifecycle(Controller):
         if old is not None and time in ("", old.time):
             self._renewals[name] = old._replace(duration=duration)
         else:
-            self._renewals[name] = Renewal(time, duration, self._moment(_seconds(time)), self._begun)
+            self._renewals[name] = Renewal(time, duration, self._moment(parse_optional_time(time)), self._begun)
 
     def _moment(self, said: float | None) -> float:
         """When a renewal seen just now took place: as the board says, where that is plausible, for it is more exact."""
@@ -375,7 +368,7 @@ class NodeLifecycle(Controller):
             memory.lost_at = max(expires, now - self._timeouts.interval)
         since = memory.lost_at
         if since is None:
-            since = _seconds(ready_condition(node).get("lastTransitionTime"))
+            since = parse_optional_time(ready_condition(node).get("lastTransitionTime"))
         pods = view.by_field(PODS, "spec.nodeName", key) if lost or down else ()
         plan = reconcile(Observed(node, expires, since, pods), self._timeouts.eviction, now)
         memory.watched, memory.deadline = down or lost, inf if plan.requeue_at is None else plan.requeue_at
@@ -388,7 +381,7 @@ class NodeLifecycle(Controller):
         clock was set back: we could not have seen its renewals.  One that is Unknown has to renew under our eyes.
         """
         name = node["metadata"]["name"]
-        created = _seconds(node["metadata"].get("creationTimestamp"))
+        created = parse_optional_time(node["metadata"].get("creationTimestamp"))
         signs = [] if created is None or created > now else [created]
         renewal = self._renewals.get(name)
         if not unknown:

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
+from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.client import Resource
 from kube32_sim.client.runtime.lister import Event, Store, StoreLister
 
@@ -48,3 +49,7 @@ class AllTypes(StoreLister):
             done += 1
             if done % STRIDE == 0:
                 yield None
+
+
+def resource_of(row: ResourceType) -> Resource:
+    return Resource(row.group, row.version, row.plural)

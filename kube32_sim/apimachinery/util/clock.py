@@ -440,3 +440,10 @@ class VirtualClock(Clock):
             await self.gauge.at_rest()
         else:
             await yield_to_loop()
+
+
+def parse_optional_time(text: object) -> float | None:
+    try:
+        return parse_time(text) if isinstance(text, str) and text else None
+    except ValueError:
+        return None

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import bad_request, invalid, invalid_value
 from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.schema import OBJECT_META
 from kube32_sim.apimachinery.serializer.decode import DecodeError, cannot_be_handled, decode_value
 from kube32_sim.apimachinery.types import JsonObject
-
-_OBJECT_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 
 
 def decode_custom(value: JsonObject, kind: str, row: ResourceType) -> tuple[JsonObject, list[str]]:
@@ -16,7 +15,7 @@ def decode_custom(value: JsonObject, kind: str, row: ResourceType) -> tuple[Json
     if metadata is not None and not isinstance(metadata, dict):
         raise bad_request("metadata must be an object")
     try:
-        typed, unknown = decode_value(metadata or {}, _OBJECT_META)
+        typed, unknown = decode_value(metadata or {}, OBJECT_META)
     except DecodeError as error:
         raise cannot_be_handled(row.kind, row.version, row.kind, str(error)) from None
     if kind and kind != row.kind:

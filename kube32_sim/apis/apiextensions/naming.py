@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.errors import aggregate
+from kube32_sim.apimachinery.meta import conditions_of
 from kube32_sim.apimachinery.types import JsonObject
 
 DEFINITIONS = ("apiextensions.k8s.io", "customresourcedefinitions")
@@ -58,10 +59,6 @@ def _kind_names(names: JsonObject) -> list[str]:
 def is_true(crd: JsonObject, kind: str) -> bool:
     """Whether the condition of that type is."""
     return any(each["type"] == kind and each["status"] == "True" for each in conditions_of(crd))
-
-
-def conditions_of(crd: JsonObject) -> list[JsonObject]:
-    return (crd.get("status") or {}).get("conditions") or []
 
 
 def names_of(crd: JsonObject) -> JsonObject:

@@ -11,6 +11,7 @@ import orjson
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import FieldError
+from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.resources import ResourceType, Subresource
 from kube32_sim.apimachinery.strategy import Context, Strategy
 from kube32_sim.apimachinery.tables import Age, Cell, ColumnDefinition, Columns
@@ -19,7 +20,7 @@ from kube32_sim.apimachinery.validation.meta import finalizer_warnings
 from kube32_sim.apis.apiextensions.jsonpath import JSONPath, PathError
 from kube32_sim.apis.apiextensions.naming import names_of
 from kube32_sim.apis.apiextensions.version import CustomType, CustomVersion, paths_of
-from kube32_sim.apis.printers.helpers import NAME, name_of
+from kube32_sim.apis.printers.helpers import NAME
 
 _RFC3339 = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d([.,]\d+)?(Z|[+-]\d\d:\d\d)")
 _CREATED = ".metadata.creationTimestamp"

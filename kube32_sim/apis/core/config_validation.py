@@ -6,18 +6,18 @@ import base64
 import re
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value, required, too_long
+from kube32_sim.apimachinery.redaction import REDACTED
 from kube32_sim.apimachinery.serializer import jsontext
 from kube32_sim.apimachinery.serializer.decode.diagnose import describe
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.validation.meta import IMMUTABLE
 from kube32_sim.apimachinery.validation.names import byte_length, config_map_key
-from kube32_sim.apis.validation import IMMUTABLE
 
 MOST_BYTES = 1024 * 1024
 """Of all values of a ConfigMap or Secret together."""
 
 ACCOUNT_NAME = "kubernetes.io/service-account.name"
 LOCKED = "field is immutable when `immutable` is set"
-_REDACTED = "<secret contents redacted>"
 
 
 def encoded_size(value: str) -> int:
@@ -83,11 +83,11 @@ def _docker_config(data: JsonObject, key: str) -> list[FieldError]:
     try:
         config = jsontext.loads(base64.b64decode(data[key]))
     except jsontext.JsonError as error:
-        return [invalid_value(f"data[{key}]", _REDACTED, str(error))]
+        return [invalid_value(f"data[{key}]", REDACTED, str(error))]
     if config is None or isinstance(config, dict):
         return []
     why = f"json: cannot unmarshal {describe(config)} into Go value of type map[string]interface {{}}"
-    return [invalid_value(f"data[{key}]", _REDACTED, why)]
+    return [invalid_value(f"data[{key}]", REDACTED, why)]
 
 
 def secret_type_fixed(new: JsonObject, old: JsonObject) -> list[FieldError]:

@@ -10,12 +10,9 @@ from typing import Any
 
 from kube32_sim.apimachinery.errors import qualified
 from kube32_sim.apimachinery.quantity import NANO, Quantity, add, from_nanos, parse, parse_all
-from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.resources import pod_totals
+from kube32_sim.apimachinery.types import JsonObject, Storage
+from kube32_sim.apis.core.pod.resources import Amounts, pod_totals
 from kube32_sim.apis.default_classes import storage_class_of
-
-Storage = tuple[str, str]
-Amounts = dict[str, Quantity]
 
 PODS = ("", "pods")
 CLAIMS = ("", "persistentvolumeclaims")

@@ -9,9 +9,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.tables import Cell, ColumnDefinition, Columns
 from kube32_sim.apis.printers import access, autoscaling, config, network, nodes, pods, sim, storage, workloads
-from kube32_sim.apis.printers.helpers import NAME, name_of
+from kube32_sim.apis.printers.helpers import NAME
 
 
 def _default(obj: dict[str, Any]) -> Sequence[Cell]:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.tables import Cell, ColumnDefinition, Columns
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, integer, name_of, number, section, text
+from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, integer, number, section, text
 
 _SHOWN = 2
 _FIELDS = {

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.tables import Age, Cell, ColumnDefinition, Columns
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, name_of, section, text
+from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, name_and_age, section, text
 
 
 def _config_map(obj: JsonObject) -> Sequence[Cell]:
@@ -15,10 +16,6 @@ def _config_map(obj: JsonObject) -> Sequence[Cell]:
 
 def _secret(obj: JsonObject) -> Sequence[Cell]:
     return name_of(obj), obj.get("type", ""), len(section(obj, "data")), age_of(obj)
-
-
-def _service_account(obj: JsonObject) -> Sequence[Cell]:
-    return name_of(obj), age_of(obj)
 
 
 def _resource_quota(obj: JsonObject) -> Sequence[Cell]:
@@ -87,7 +84,7 @@ COLUMNS = {
     ("", "Secret"): Columns(
         (NAME, text("Type", "What kind of secret it is."), text("Data", "How many entries there are."), AGE), _secret
     ),
-    ("", "ServiceAccount"): Columns((NAME, AGE), _service_account),
+    ("", "ServiceAccount"): Columns((NAME, AGE), name_and_age),
     ("", "ResourceQuota"): Columns(
         (
             NAME,

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from kube32_sim.apimachinery.tables import Age, ColumnDefinition
+from kube32_sim.apimachinery.meta import name_of
+from kube32_sim.apimachinery.tables import Age, Cell, ColumnDefinition
 from kube32_sim.apimachinery.types import JsonObject
 
 NAME = ColumnDefinition("Name", "The object's name, unique among its kind in its namespace.", format="name")
@@ -27,17 +28,8 @@ def boolean(name: str, description: str) -> ColumnDefinition:
     return ColumnDefinition(name, description, type="boolean")
 
 
-def name_of(obj: JsonObject) -> str:
-    name: str = obj["metadata"].get("name", "")
-    return name
-
-
 def age_of(obj: JsonObject) -> Age:
     return Age(obj["metadata"].get("creationTimestamp") or "")
-
-
-def deleting(obj: JsonObject) -> bool:
-    return "deletionTimestamp" in obj["metadata"]
 
 
 def section(obj: Mapping[str, Any], *path: str) -> JsonObject:
@@ -106,3 +98,7 @@ def yes_no(value: bool | None) -> str:
     if value is None:
         return "<unset>"
     return "True" if value else "False"
+
+
+def name_and_age(obj: JsonObject) -> Sequence[Cell]:
+    return name_of(obj), age_of(obj)

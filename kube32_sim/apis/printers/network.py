@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.tables import Cell, Columns
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers.helpers import (
@@ -12,7 +13,6 @@ from kube32_sim.apis.printers.helpers import (
     SELECTOR,
     age_of,
     labels_text,
-    name_of,
     section,
     selector_or_none,
     shortened,

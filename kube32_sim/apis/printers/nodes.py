@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.tables import Cell, Columns
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, condition_status, name_of, section, text
+from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, condition_status, section, text
 
 ROLE_PREFIX = "node-role.kubernetes.io/"
 ROLE_LABEL = "kubernetes.io/role"

@@ -5,18 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.tables import Age, Cell, Columns
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.printers.helpers import (
-    AGE,
-    NAME,
-    age_of,
-    containers_and_images,
-    labels_text,
-    name_of,
-    section,
-    text,
-)
+from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, containers_and_images, labels_text, section, text
 
 
 @dataclass(slots=True)

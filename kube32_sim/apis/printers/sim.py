@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.tables import Cell, Columns
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import sim
-from kube32_sim.apis.printers.helpers import NAME, name_of, section, text
+from kube32_sim.apis.printers.helpers import NAME, section, text
 
 
 def _clock(obj: JsonObject) -> Sequence[Cell]:

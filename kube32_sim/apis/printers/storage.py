@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.tables import Cell, ColumnDefinition, Columns
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import terminating
 from kube32_sim.apis.default_classes import DEFAULT_ATTRIBUTES, DEFAULT_STORAGE, is_default, storage_class_of
-from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, boolean, deleting, integer, name_of, section, text
+from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, boolean, integer, name_and_age, section, text
 
 _MODES = {"ReadWriteOnce": "RWO", "ReadOnlyMany": "ROX", "ReadWriteMany": "RWX", "ReadWriteOncePod": "RWOP"}
 
@@ -21,7 +23,7 @@ def _named_default(obj: JsonObject, marks: Sequence[str]) -> str:
 
 
 def _phase(obj: JsonObject) -> str:
-    phase: str = "Terminating" if deleting(obj) else section(obj, "status").get("phase", "")
+    phase: str = "Terminating" if terminating(obj) else section(obj, "status").get("phase", "")
     return phase
 
 
@@ -109,13 +111,9 @@ def _csi_capacity(obj: JsonObject) -> Sequence[Cell]:
     return name_of(obj), obj.get("storageClassName", ""), obj.get("capacity", "<unset>")
 
 
-def _name_and_age(obj: JsonObject) -> Sequence[Cell]:
-    return name_of(obj), age_of(obj)
-
-
 def _device_claim(obj: JsonObject) -> Sequence[Cell]:
     status = section(obj, "status")
-    states = ["deleted"] if deleting(obj) else []
+    states = ["deleted"] if terminating(obj) else []
     if "allocation" in status:
         states.append("allocated")
         if status.get("reservedFor"):
@@ -210,8 +208,8 @@ COLUMNS = {
     ("storage.k8s.io", "CSIStorageCapacity"): Columns(
         (NAME, text("StorageClassName", "The class of storage."), text("Capacity", "How much is left.")), _csi_capacity
     ),
-    ("resource.k8s.io", "DeviceClass"): Columns((NAME, AGE), _name_and_age),
-    ("resource.k8s.io", "ResourceClaimTemplate"): Columns((NAME, AGE), _name_and_age),
+    ("resource.k8s.io", "DeviceClass"): Columns((NAME, AGE), name_and_age),
+    ("resource.k8s.io", "ResourceClaimTemplate"): Columns((NAME, AGE), name_and_age),
     ("resource.k8s.io", "ResourceClaim"): Columns((NAME, text("State", "How far the claim is."), AGE), _device_claim),
     ("resource.k8s.io", "ResourceSlice"): Columns(
         (

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.tables import Age, Cell, Columns, epoch_seconds, human_duration
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import terminating
 from kube32_sim.apis.printers.helpers import (
     AGE,
     CONTAINERS,
@@ -16,10 +18,8 @@ from kube32_sim.apis.printers.helpers import (
     boolean,
     condition_status,
     containers_and_images,
-    deleting,
     integer,
     labels_text,
-    name_of,
     number,
     section,
     selector_or_none,
@@ -94,7 +94,7 @@ def _daemon_set(obj: JsonObject) -> Sequence[Cell]:
 def _job_status(obj: JsonObject) -> str:
     conditions = section(obj, "status").get("conditions") or ()
     true = {kind for kind in _JOB_CONDITIONS if condition_status(conditions, kind) == "True"}
-    if deleting(obj) and not true & {"Complete", "Failed"}:
+    if terminating(obj) and not true & {"Complete", "Failed"}:
         return "Terminating"
     return next((kind for kind in _JOB_CONDITIONS if kind in true), "Running")
 

@@ -14,6 +14,7 @@ from typing import Protocol
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import MASTERS, Attributes, Authorizer
 from kube32_sim.apimachinery.errors import ApiError, aggregate, go_list, go_value
+from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.rbac.authorizer import GROUP
@@ -175,7 +176,7 @@ def check_role(obj: JsonObject, old: JsonObject | None, asking: AuthorizationCon
             _confirm(FULL_AUTHORITY, asking, plural, obj)
         except ApiError:
             why = "must have cluster-admin privileges to use the aggregationRule"
-            raise errors.forbidden(GROUP, plural, _name(obj), why) from None
+            raise errors.forbidden(GROUP, plural, name_of(obj), why) from None
 
 
 def check_binding(obj: JsonObject, old: JsonObject | None, asking: AuthorizationContext, plural: str) -> None:
@@ -191,13 +192,8 @@ def check_binding(obj: JsonObject, old: JsonObject | None, asking: Authorization
     if failure and roles:
         raise errors.not_found(GROUP, roles, role)
     if failure:
-        raise errors.forbidden(GROUP, plural, _name(obj), failure)
+        raise errors.forbidden(GROUP, plural, name_of(obj), failure)
     _confirm(rules, asking, plural, obj)
-
-
-def _name(obj: JsonObject) -> str:
-    name: str = obj["metadata"].get("name", "")
-    return name
 
 
 def _only_collected(obj: JsonObject, old: JsonObject | None) -> bool:
@@ -232,4 +228,4 @@ def _confirm(rules: Sequence[JsonObject], asking: AuthorizationContext, plural: 
     )
     if failures:
         text += f"; resolution errors: [{aggregate(failures)}]"
-    raise errors.forbidden(GROUP, plural, _name(obj), text)
+    raise errors.forbidden(GROUP, plural, name_of(obj), text)

@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim.schema_helpers import META, flag, kind, number, own, part, reference, text
+from kube32_sim.apis.sim.schema_helpers import META, flag, kind, number, own, part, reference, text, text_list
 
 NAMESPACE, NAME = text("Its namespace; default where none is given."), text("Its name.")
 
 
 def _many(name: str, description: str) -> JsonObject:
     return {"description": description, "items": {"$ref": own(name, "")["$ref"]}, "type": ["array", "null"]}
-
-
-def _texts(description: str) -> JsonObject:
-    return {"description": description, "items": {"type": "string"}, "type": ["array", "null"]}
 
 
 _TIME = f"{META}.MicroTime"
@@ -53,7 +49,7 @@ def _status() -> JsonObject:
             "causes": _many("ExplainedCause", "The chain of causes, in the order in which they happened."),
             "nodes": _many("ExplainedNode", "Of a pod that waits: why not on which node, now."),
             "nodesLeftOut": number("How many nodes more there are than are listed."),
-            "notes": _texts("What else is to be known, such as what was not recorded."),
+            "notes": text_list("What else is to be known, such as what was not recorded."),
         },
     )
 

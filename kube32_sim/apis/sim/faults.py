@@ -3,13 +3,9 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim.schema_helpers import META, flag, kind, list_of, number, own, part, reference, text
+from kube32_sim.apis.sim.schema_helpers import META, flag, kind, list_of, number, own, part, reference, text, text_list
 
 _DURATION = "As Go writes durations (500ms, 15s, 1m30s), or a number of seconds."
-
-
-def _words(description: str) -> JsonObject:
-    return {"description": description, "items": {"type": "string"}, "type": ["array", "null"]}
 
 
 def _several(name: str, description: str) -> JsonObject:
@@ -59,13 +55,13 @@ def _rule() -> dict[str, JsonObject]:
     match = part(
         "Requests by what they ask for and who asks; what is not given matches all. In names * stands for anything.",
         {
-            "verbs": _words("Such as get, list, watch, create, update, patch, delete, deletecollection."),
-            "groups": _words('API groups; "" is the core group.'),
-            "resources": _words("Such as pods, pods/status, */scale or *; pods alone is without its subresources."),
-            "namespaces": _words("Of the objects."),
-            "names": _words("Of the objects, as the URL has them: a create has none."),
-            "userAgents": _words("As the header User-Agent has them, such as kubectl/*."),
-            "users": _words("Names of who asks, such as system:serviceaccount:default:*."),
+            "verbs": text_list("Such as get, list, watch, create, update, patch, delete, deletecollection."),
+            "groups": text_list('API groups; "" is the core group.'),
+            "resources": text_list("Such as pods, pods/status, */scale or *; pods alone is without its subresources."),
+            "namespaces": text_list("Of the objects."),
+            "names": text_list("Of the objects, as the URL has them: a create has none."),
+            "userAgents": text_list("As the header User-Agent has them, such as kubectl/*."),
+            "users": text_list("Names of who asks, such as system:serviceaccount:default:*."),
             "from": text(f"How long after the scenario was set, by the cluster's clock, it begins. {_DURATION}"),
             "until": text(f"The same of its end. {_DURATION}"),
             "first": number("Only so many of the requests that match."),

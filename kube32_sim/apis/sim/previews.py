@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim.schema_helpers import flag, kind, number, own, part, reference, text
+from kube32_sim.apis.sim.schema_helpers import flag, kind, number, own, part, reference, text, text_list
 
 POD = "io.k8s.api.core.v1.Pod"
 ANY = "io.k8s.apimachinery.pkg.runtime.RawExtension"
@@ -11,10 +11,6 @@ ANY = "io.k8s.apimachinery.pkg.runtime.RawExtension"
 
 def _many(description: str, items: JsonObject) -> JsonObject:
     return {"description": description, "items": items, "type": ["array", "null"]}
-
-
-def _texts(description: str) -> JsonObject:
-    return _many(description, {"type": "string"})
 
 
 def _asked() -> JsonObject:
@@ -72,7 +68,7 @@ def _placement() -> JsonObject:
             "score": number("Of that node."),
             "message": text("In the words of the scheduler."),
             "note": text("What is to be known besides, such as that the board would refuse it."),
-            "tieBreak": _texts("The nodes of that score, where there are several: the first by name is taken."),
+            "tieBreak": text_list("The nodes of that score, where there are several: the first by name is taken."),
             "victims": _many("Pods that would be evicted for it.", own("SchedulingPreviewVictim", "One of them.")),
             "nodes": _many("What each node says of it.", own("SchedulingPreviewNode", "One of them.")),
             "nodesOmitted": number("How many nodes are not among them because of spec.limit."),
@@ -82,7 +78,7 @@ def _placement() -> JsonObject:
 
 def definitions() -> dict[str, JsonObject]:
     placements = _many("A pod each, in the order of their placing.", own("SchedulingPreviewPlacement", "Of a pod."))
-    warnings = _texts("What the answer leaves out, or takes for granted.")
+    warnings = text_list("What the answer leaves out, or takes for granted.")
     preview = kind(
         "SchedulingPreview",
         "Where pods would go, and why not elsewhere. Nothing is stored.",

@@ -51,3 +51,7 @@ def list_of(name: str) -> JsonObject:
     made = kind(f"{name}List", f"A list of objects of kind {name}.", items=items)
     made["properties"]["metadata"] = reference(f"{META}.ListMeta", "Standard metadata of lists.")
     return {**made, "required": ["items"]}
+
+
+def text_list(description: str) -> JsonObject:
+    return {"description": description, "items": {"type": "string"}, "type": ["array", "null"]}

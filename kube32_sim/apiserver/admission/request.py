@@ -128,3 +128,11 @@ class Policies(Protocol):
 
     def validate(self, request: AdmissionRequest) -> Sequence[str]:
         """Answers warnings, raises ApiError to refuse."""
+
+
+def group_version_kind(row: ResourceType) -> JsonObject:
+    return {"group": row.group, "version": row.version, "kind": row.kind}
+
+
+def group_version_resource(row: ResourceType) -> JsonObject:
+    return {"group": row.group, "version": row.version, "resource": row.plural}

@@ -18,13 +18,14 @@ from aiohttp import HttpVersion11, web
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.types import Storage
 from kube32_sim.apimachinery.util.clock import RealClock, yield_to_loop
 from kube32_sim.apiserver.endpoints.formats import ResponseFormat, frames_of
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.registry.lists import list_page
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.options import DEFAULT_LIMITS, Limits, flag
-from kube32_sim.storage.interface import CompactedError, Storage
+from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.objects import StoredObject
 from kube32_sim.storage.watch import Selection, WatchBroadcaster, Watcher
 

@@ -14,12 +14,12 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 
 from kube32_sim.apimachinery.selectors import label_set
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import Ids
 from kube32_sim.apis.discovery.endpoint_slices import MANAGED_BY, MANAGER, SERVICE_LABEL, slices_of
 from kube32_sim.apis.discovery.endpoints import Entry, endpoints_of, entries_of, has_endpoints
-from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, Storage, Store, StoreUnavailableError
+from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, Store, StoreUnavailableError
 from kube32_sim.storage.objects import Event, StoredObject
 from kube32_sim.storage.watch import WatchBroadcaster
 

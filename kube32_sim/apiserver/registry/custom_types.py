@@ -19,11 +19,10 @@ import orjson
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 from kube32_sim.apis.apiextensions.naming import DEFINITIONS, FINALIZER, Taken, is_true, status_of, terminating
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.storage.interface import Storage
 from kube32_sim.storage.objects import Event, StoredObject
 
 if TYPE_CHECKING:

@@ -15,6 +15,7 @@ import orjson
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.managedfields import entries
+from kube32_sim.apimachinery.meta import managed_fields_of
 from kube32_sim.apimachinery.options import PLAIN_WRITE, DeleteOptions, WriteOptions
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.strategy import Lookup
@@ -134,7 +135,7 @@ class Stage:
         built_in: changes an object as the built-in mutators do, and answers their warnings.
         """
         request, found = self._request, list[str]()
-        managers = _managers(request.obj)
+        managers = managed_fields_of(request.obj)
         await self._told(found, self._round(found, again=False))
         if request.changes and request.obj is not None:
             if built_in is not None and self._through is None:
@@ -183,13 +184,9 @@ class Stage:
             raise
 
 
-def _managers(obj: JsonObject | None) -> object:
-    return ((obj or {}).get("metadata") or {}).get("managedFields")
-
-
 def _keep_readable(obj: JsonObject, before: object) -> Sequence[str]:
     """managedFields that nobody can read any more are as they were, with a warning."""
-    now = _managers(obj)
+    now = managed_fields_of(obj)
     if not now or now == before or entries.decoded(now):
         return ()
     metadata = {name: value for name, value in obj["metadata"].items() if name != "managedFields"}

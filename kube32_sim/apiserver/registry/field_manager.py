@@ -31,6 +31,7 @@ from kube32_sim.apimachinery.managedfields.fieldset import (
     MEMBER,
     NOTHING,
     FieldSet,
+    Path,
     difference,
     field,
     has,
@@ -40,8 +41,10 @@ from kube32_sim.apimachinery.managedfields.fieldset import (
 from kube32_sim.apimachinery.managedfields.shapes import LEAF, Shape, custom_shape, shape_of_definition
 from kube32_sim.apimachinery.managedfields.update import Write, created, reconciled, updated
 from kube32_sim.apimachinery.managedfields.validation import faults
+from kube32_sim.apimachinery.meta import managed_fields_of
 from kube32_sim.apimachinery.redaction import KINDS, without_values
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
+from kube32_sim.apimachinery.schema import OBJECT_META
 from kube32_sim.apimachinery.serializer.decode import decode_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import conversion
@@ -53,7 +56,6 @@ from kube32_sim.apis.autoscaling.scale import replicas_path
 
 VERSION = "autoscaling/v1"
 SUBRESOURCE = "scale"
-Path = tuple[str, ...]
 
 
 def path_of(names: Path) -> Path:
@@ -114,7 +116,6 @@ def of_parent(owners: Owners, scale_owners: Owners, version: str, path: Path) ->
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _METADATA = field("metadata")
 _BY_SERVER = update.STRIPPED[_METADATA]
-_OBJECT_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 _LABEL_SELECTOR = "io.k8s.apimachinery.pkg.apis.meta.v1.LabelSelector"
 KUBECTL = "kubectl"
 """The applier for which what `kubectl apply` has left behind counts as its own."""
@@ -230,7 +231,7 @@ def _said_of_metadata(metadata: JsonObject) -> FieldSet:
         elif value and name in ("labels", "annotations"):
             said[element] = _said_of_map(tuple(value))
         else:
-            said[element] = ordered(present(child_of(shape_of_definition(_OBJECT_META), name), value))
+            said[element] = ordered(present(child_of(shape_of_definition(OBJECT_META), name), value))
     return said
 
 
@@ -265,13 +266,9 @@ def _plain(obj: JsonObject) -> JsonObject:
     return {**obj, "metadata": {name: value for name, value in metadata.items() if name != "managedFields"}}
 
 
-def _entries(obj: JsonObject | None) -> Any:
-    return ((obj or {}).get("metadata") or {}).get("managedFields")
-
-
 def keep_times(obj: JsonObject, old: JsonObject) -> None:
     """What says nothing new after all leaves the times alone at which managers last changed something."""
-    there, here = _entries(old), _entries(obj)
+    there, here = managed_fields_of(old), managed_fields_of(obj)
     if here and there and here != there and _timeless(here) == _timeless(there) and _plain(obj) == _plain(old):
         obj["metadata"]["managedFields"] = there
 
@@ -345,7 +342,7 @@ class FieldManager:
         row, write = writer.row, self._write(writer)
         _check(write.shape, row.api_version, row.kind, config)
         live = empty(row) if old is None else conversion.to_view(row, _plain(old))
-        owners = self._read(row, _entries(old))
+        owners = self._read(row, managed_fields_of(old))
         if not owners:
             owners = updated(write._replace(manager=BEFORE_FIRST_APPLY, subresource=""), {}, empty(row), live)
         made, left = self._settled(write, owners, live, config, force=force)

@@ -9,9 +9,9 @@ from typing import NamedTuple, Protocol
 from kube32_sim.apimachinery.options import PLAIN_WRITE, WriteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.strategy import Context
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 from kube32_sim.apimachinery.users import ADMIN, User
-from kube32_sim.storage.interface import Change, Storage
+from kube32_sim.storage.interface import Change
 from kube32_sim.storage.objects import StoredObject
 
 

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.meta import annotations_of
 from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
@@ -47,7 +48,7 @@ def read(registry: Registry, asked: WriteRequest, wanted: LogOptions) -> Log | N
         return None
     check_node(registry, pod)
     started = _started(pod, _state_shown(pod, asked.name, container, wanted.previous))
-    text = _annotations(pod).get(LOG, "") if _is_recent(started, registry.clock.now(), wanted) else ""
+    text = annotations_of(pod).get(LOG, "") if _is_recent(started, registry.clock.now(), wanted) else ""
     body = _cut(text, started, wanted)
     full = wanted.limit_bytes is not None and len(body) >= wanted.limit_bytes
     return Log(body, None if full or wanted.previous else current_run(pod, container))
@@ -65,10 +66,6 @@ def current_run(pod: JsonObject, container: str) -> Run | None:
     if running is None:
         return None
     return Run(pod["metadata"]["uid"], container, status.get("restartCount", 0), running.get("startedAt", ""))
-
-
-def _annotations(pod: JsonObject) -> JsonObject:
-    return pod["metadata"].get("annotations") or {}
 
 
 def container_named(pod: JsonObject, pod_name: str, wanted: str) -> str:

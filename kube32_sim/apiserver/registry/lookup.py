@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.storage.interface import KeyNotFoundError, Storage, Store
+from kube32_sim.apimachinery.types import JsonObject, Storage
+from kube32_sim.storage.interface import KeyNotFoundError, Store
 from kube32_sim.storage.objects import StoredObject
 
 

@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 from kube32_sim.apiserver.admission.matching import Equivalents
 from kube32_sim.apiserver.admission.request import DELETE, AdmissionRequest
-from kube32_sim.storage.interface import Storage, Store
+from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 
 if TYPE_CHECKING:  # what is behind takes time, and most clusters have no policy

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Callable, Coroutine
-from typing import Any
 
+from kube32_sim.apimachinery.types import Work
 from kube32_sim.options import BOARDS, DEFAULT_BOARD, OptionError, check_pace, invalid_value, one_of
 
 
@@ -18,7 +17,7 @@ def run(parsed: argparse.Namespace) -> int:
     return 0
 
 
-def _prepare(parsed: argparse.Namespace) -> Callable[[], Coroutine[Any, Any, None]]:
+def _prepare(parsed: argparse.Namespace) -> Work:
     board = DEFAULT_BOARD if parsed.board is None else parsed.board
     if board not in BOARDS:
         raise OptionError(invalid_value("--board", board, one_of(BOARDS)))

@@ -6,9 +6,8 @@ import argparse
 import errno
 import os
 import socket
-from collections.abc import Callable, Coroutine
-from typing import Any
 
+from kube32_sim.apimachinery.types import Work
 from kube32_sim.options import CommandError, Election, EtcdAccess, Limits, OptionError, ServeOptions, taken
 
 NO_LISTENING = (errno.EADDRINUSE, errno.EADDRNOTAVAIL, errno.EACCES, errno.EPERM)
@@ -24,7 +23,7 @@ def run(parsed: argparse.Namespace) -> int:
     return 0
 
 
-def _prepare(parsed: argparse.Namespace) -> Callable[[], Coroutine[Any, Any, None]]:
+def _prepare(parsed: argparse.Namespace) -> Work:
     _check_name(parsed.host)
     values = {key: value for key, value in vars(parsed).items() if key not in ("command", "error")}
     try:

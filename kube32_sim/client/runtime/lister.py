@@ -5,11 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Protocol
 
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.client import Resource
-
-Storage = tuple[str, str]
 
 STRIDE = 128
 """Objects decoded before others get their turn (see `StoreLister.read`)."""

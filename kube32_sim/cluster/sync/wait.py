@@ -9,7 +9,7 @@ from datetime import timedelta
 from typing import Any, Protocol
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 from kube32_sim.apimachinery.util.clock import GLANCE, Clock, RealClock, VirtualClock, rfc3339
 from kube32_sim.apimachinery.util.durations import format_duration, seconds_of
 from kube32_sim.apis.apiextensions.jsonpath import JSONPath, PathError
@@ -19,7 +19,6 @@ from kube32_sim.client import EVENTS, PODS
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.client.references import Reference
 from kube32_sim.options import ServeOptions
-from kube32_sim.storage.interface import Storage
 
 
 class Condition(Protocol):

@@ -11,8 +11,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.strategy import Storage
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig, limit_ranger, priority, tolerations
 from kube32_sim.features.preview.objects import POD, PRIORITY_CLASS, checked, context_of
 from kube32_sim.features.preview.placements import ClusterState, PreviewError

@@ -8,7 +8,7 @@ from typing import overload
 
 from kube32_controllers.scheduler import Scheduler
 
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 from kube32_sim.apis.core.node_state import reports_free
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.boards import Firewalls, reported_by_node, reporting_anew
@@ -19,7 +19,7 @@ from kube32_sim.features.preview.savepoint import Savepoint
 from kube32_sim.kestrel.models import Amounts
 from kube32_sim.scheduler.cache import key_of
 from kube32_sim.scheduler.resources import node_resources
-from kube32_sim.storage.interface import Storage, Store
+from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
 NODES, PODS, REPLICA_SETS = ("", "nodes"), ("", "pods"), ("apps", "replicasets")

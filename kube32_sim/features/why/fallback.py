@@ -8,7 +8,7 @@ from math import floor, inf
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Ref, ref
-from kube32_sim.apimachinery.util.clock import parse_time
+from kube32_sim.apimachinery.util.clock import parse_optional_time
 from kube32_sim.features.why.causal_chain import EVENT, OBJECT, Link
 
 TELLING = frozenset(("Scheduled", "FailedScheduling", "Evicted", "NodeNotReady", "Preempted", "Killing", "Terminated"))
@@ -16,17 +16,10 @@ TELLING = frozenset(("Scheduled", "FailedScheduling", "Evicted", "NodeNotReady",
 BEGINNING = ("Created", "Scheduled", "Bound")
 
 
-def _seconds(text: object) -> float | None:
-    try:
-        return parse_time(text) if isinstance(text, str) and text else None
-    except ValueError:
-        return None
-
-
 def of_object(pod: JsonObject, scheduled: bool) -> Iterator[Link]:
     """What the pod itself says.  scheduled: that it was bound is told by somebody else."""
     metadata, about = pod["metadata"], ref("Pod", pod)
-    created = _seconds(metadata.get("creationTimestamp"))
+    created = parse_optional_time(metadata.get("creationTimestamp"))
     manager = _first_manager(metadata)
     by = f" by {manager}" if manager else ""
     owner = next((one for one in metadata.get("ownerReferences") or () if one.get("controller")), None)
@@ -36,7 +29,7 @@ def of_object(pod: JsonObject, scheduled: bool) -> Iterator[Link]:
     )
     node = pod.get("spec", {}).get("nodeName", "")
     for condition in pod.get("status", {}).get("conditions") or ():
-        at = _seconds(condition.get("lastTransitionTime")) or created or 0.0
+        at = parse_optional_time(condition.get("lastTransitionTime")) or created or 0.0
         kind, status = condition.get("type"), condition.get("status")
         if kind == "PodScheduled" and node and not scheduled:
             yield Link(at, "unknown", "Bound", f"bound to {node}", about, node=node, source=OBJECT)
@@ -47,7 +40,7 @@ def of_object(pod: JsonObject, scheduled: bool) -> Iterator[Link]:
         elif kind == "DisruptionTarget" and status == "True":
             reason, message = condition.get("reason") or "DisruptionTarget", condition.get("message") or ""
             yield Link(at, "unknown", reason, message or "it was to be disrupted", about, source=OBJECT)
-    deleted = _seconds(metadata.get("deletionTimestamp"))
+    deleted = parse_optional_time(metadata.get("deletionTimestamp"))
     if deleted is not None:
         since = deleted - (metadata.get("deletionGracePeriodSeconds") or 0)
         yield Link(since, "unknown", "Deleted", "its deletion was asked for", about, source=OBJECT)
@@ -65,7 +58,7 @@ def of_events(events: Iterable[JsonObject], about: Ref) -> Iterator[Link]:
         if event.get("reason") not in TELLING:
             continue
         times = [event.get("firstTimestamp"), event.get("eventTime"), event["metadata"].get("creationTimestamp")]
-        at = next((at for at in map(_seconds, times) if at is not None), 0.0)
+        at = next((at for at in map(parse_optional_time, times) if at is not None), 0.0)
         actor = event.get("reportingComponent") or (event.get("source") or {}).get("component") or "unknown"
         message, node = str(event.get("message", "")), ""
         if event["reason"] == "Scheduled":

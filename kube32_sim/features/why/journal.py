@@ -10,12 +10,12 @@ from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, NamedTuple
 
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 from kube32_sim.apimachinery.util.causes import BECAUSE, PLACED, Cause, Placement
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.storage.interface import Change, Storage
+from kube32_sim.storage.interface import Change
 from kube32_sim.storage.objects import StoredObject
 
 MOST = 20_000

@@ -6,10 +6,10 @@ from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
 
+from kube32_sim.apimachinery.types import Storage
 from kube32_sim.apimachinery.util.causes import Cause, Ref
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.features.why.journal import CHANGED, CREATED, DELETED, PODS, REMOVED, JournalEntry
-from kube32_sim.storage.interface import Storage
 
 NODES = ("", "nodes")
 KUBELET = "kubelet"

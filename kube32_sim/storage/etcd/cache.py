@@ -19,13 +19,13 @@ from typing import Any, NamedTuple
 import orjson
 
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.storage.etcd import connection
 from kube32_sim.storage.etcd.guards import Guards
 from kube32_sim.storage.etcd.keys import Keys
 from kube32_sim.storage.etcd.requests import Message
-from kube32_sim.storage.interface import Storage, StoreError
+from kube32_sim.storage.interface import StoreError
 from kube32_sim.storage.memory import Bucket, MemoryStore
 from kube32_sim.storage.objects import Decoded, StoredObject
 

@@ -16,6 +16,7 @@ from aetcd import rpc
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.util.clock import RealClock
+from kube32_sim.apimachinery.util.hosts import bracketed
 from kube32_sim.storage.etcd.requests import OPTIONS, Message
 from kube32_sim.storage.interface import StoreError, StoreUnavailableError
 
@@ -106,7 +107,7 @@ class Connection:
         self, endpoints: Sequence[tuple[str, int]], tls: TlsConfig | None = None, patience: float = PATIENCE
     ) -> None:
         self.patience = patience
-        self._targets = [f"{_host(host)}:{port}" for host, port in endpoints]
+        self._targets = [f"{bracketed(host)}:{port}" for host, port in endpoints]
         self._tls = tls
         self._members: list[_Member] = []
         self._current = 0
@@ -182,10 +183,6 @@ class Connection:
 def _was_never_sent(error: rpc.AioRpcError) -> bool:
     details = (error.details() or "").lower()
     return error.code() == rpc.StatusCode.UNAVAILABLE and any(text in details for text in _NEVER_SENT)
-
-
-def _host(host: str) -> str:
-    return f"[{host}]" if ":" in host else host
 
 
 def _credentials(tls: TlsConfig) -> Any:

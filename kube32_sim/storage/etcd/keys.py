@@ -13,7 +13,7 @@ The group "" is written `core`; no group of users can be called so, for theirs h
 
 from __future__ import annotations
 
-from kube32_sim.storage.interface import Storage
+from kube32_sim.apimachinery.types import Storage
 
 FORMAT = b"1"
 CORE = "core"

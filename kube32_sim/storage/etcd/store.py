@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any
 import orjson
 
 from kube32_sim.apimachinery.resources import ResourceTable
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
 from kube32_sim.apimachinery.util.ids import Ids
 from kube32_sim.storage.etcd import connection as timeouts
@@ -37,7 +37,6 @@ from kube32_sim.storage.interface import (
     KeyExistsError,
     KeyNotFoundError,
     Remove,
-    Storage,
     Store,
     StoreError,
     StoreUnavailableError,

@@ -19,7 +19,7 @@ from zlib import crc32
 
 import orjson
 
-from kube32_sim.storage.interface import Storage
+from kube32_sim.apimachinery.types import Storage
 from kube32_sim.storage.objects import Event, HeartbeatRevision
 
 Row = tuple[int, bytes, bytes, int]

@@ -16,18 +16,10 @@ import orjson
 from sortedcontainers import SortedDict
 
 from kube32_sim.apimachinery.resources import ResourceTable
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock, rfc3339
 from kube32_sim.storage.gc_pause import without_collector
-from kube32_sim.storage.interface import (
-    Change,
-    CompactedError,
-    Storage,
-    Store,
-    StoreError,
-    StoreUnavailableError,
-    Updater,
-)
+from kube32_sim.storage.interface import Change, CompactedError, Store, StoreError, StoreUnavailableError, Updater
 from kube32_sim.storage.listeners import Listener, Listeners
 from kube32_sim.storage.memory import Bucket, MemoryHeartbeatWriter, MemoryStore
 from kube32_sim.storage.objects import (

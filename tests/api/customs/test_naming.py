@@ -6,7 +6,8 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apis.apiextensions.naming import Taken, conditions_of, is_true, status_of
+from kube32_sim.apimachinery.meta import conditions_of
+from kube32_sim.apis.apiextensions.naming import Taken, is_true, status_of
 from tests.support.definitions import definition
 
 JsonObject = dict[str, Any]

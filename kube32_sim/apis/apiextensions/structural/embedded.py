@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 from kube32_sim.apimachinery.errors import FieldError, invalid_value, required
+from kube32_sim.apimachinery.schema import OBJECT_META
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_object_metadata
@@ -13,7 +14,6 @@ from kube32_sim.apimachinery.validation.names import dns1035, path_segment
 from kube32_sim.apis.apiextensions.structural.values import shown
 from kube32_sim.apis.apiextensions.structural.visitor import child_path
 
-_OBJECT_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 _NOT_TEXT = "must be a string"
 
 
@@ -40,7 +40,7 @@ def coerce(value: Any, path: str) -> list[str]:
         return []
     at = child_path(path, "metadata")
     try:
-        value["metadata"], unknown = decode_value(value["metadata"], _OBJECT_META)
+        value["metadata"], unknown = decode_value(value["metadata"], OBJECT_META)
     except DecodeError as error:
         raise MalformedMetadataError(invalid_value(at, shown(value["metadata"]), str(error))) from None
     return [f"{at}.{each}" for each in unknown]
@@ -62,7 +62,7 @@ def mend(value: Any) -> None:
 
 def _decodes(metadata: JsonObject) -> bool:
     try:
-        decode_value(metadata, _OBJECT_META)
+        decode_value(metadata, OBJECT_META)
     except DecodeError:
         return False
     return True
@@ -103,7 +103,7 @@ def _kind_fault(kind: str) -> str:
 
 def _metadata_faults(value: Any, path: str) -> list[FieldError]:
     try:
-        typed, _ = decode_value(value, _OBJECT_META)
+        typed, _ = decode_value(value, OBJECT_META)
     except DecodeError as error:
         return [invalid_value(path, shown(value), str(error))]
     named = {**typed, "name": typed.get("name") or "fakename"}

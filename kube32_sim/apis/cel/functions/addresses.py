@@ -7,9 +7,9 @@ import json
 import re
 from collections.abc import Callable
 
+from kube32_sim.apimachinery.util.hosts import Address
 from kube32_sim.apis.cel.functions.declarations import CIDR, IP, Overload, Special, function, method
 
-Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 _LONGEST_PREFIX = re.compile(r"0|[1-9][0-9]{0,2}")
 
 

@@ -15,9 +15,9 @@ from kube32_sim.apimachinery.errors import (
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
-from kube32_sim.apimachinery.validation.meta import validate_labels
+from kube32_sim.apimachinery.validation.meta import IMMUTABLE, validate_labels
 from kube32_sim.apis.ip_validation import cidr_errors, ip_errors, is_ipv6, parse_ip, special_ip_errors
-from kube32_sim.apis.validation import IMMUTABLE, PROTOCOLS, one_of
+from kube32_sim.apis.validation import PROTOCOLS, one_of
 
 # Validation of what a Service says about its addresses: `clusterIP`, `clusterIPs`, `ipFamilies`, `ipFamilyPolicy`.
 # Rules, order and words are upstream's `ValidateServiceClusterIPsRelatedFields`, and those of its

@@ -9,12 +9,13 @@ from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_
 from kube32_sim.apimachinery.quantity import NANO
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
+from kube32_sim.apimachinery.validation.meta import IMMUTABLE
 from kube32_sim.apis.core.node_labels import node_affinity_warnings
 from kube32_sim.apis.core.pod.validation.scheduling import validate_node_selector
 from kube32_sim.apis.core.quota_validation import nanos
 from kube32_sim.apis.core.volume.sources import SOURCES, source_of, validate_sources
 from kube32_sim.apis.default_classes import OLD_STORAGE_CLASS
-from kube32_sim.apis.validation import IMMUTABLE, immutable, validate_label_selector
+from kube32_sim.apis.validation import immutable, validate_label_selector
 
 MODES = ("ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod")
 VOLUME_MODES = ("Block", "Filesystem")

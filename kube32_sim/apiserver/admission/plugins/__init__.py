@@ -26,6 +26,7 @@ from kube32_sim.apiserver.admission.plugins import (
     tolerations,
 )
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig as AdmissionConfig
+from kube32_sim.apiserver.admission.request import NAMESPACES
 
 Mutator = Callable[[str, JsonObject, JsonObject | None, Context, AdmissionConfig], None]
 
@@ -41,7 +42,6 @@ _MUTATORS: Mapping[tuple[str, str], tuple[Mutator, ...]] = {
     ("networking.k8s.io", "ingresses"): (storage.default_ingress_class,),
 }
 _PODS = ("", "pods")
-_NAMESPACES = ("", "namespaces")
 _CLAIMS = ("", "persistentvolumeclaims")
 _PRIORITY_CLASSES = ("scheduling.k8s.io", "priorityclasses")
 
@@ -59,7 +59,7 @@ def mutate(
     found: Sequence[str] = ()
     if (verb == "create" and storage == _PODS) or storage in pod_security.TEMPLATES:
         found = pod_security.warnings(obj, context)
-    if old is not None and storage == _NAMESPACES:
+    if old is not None and storage == NAMESPACES:
         found = pod_security.namespace_warnings(obj, old, context)
     if verb == "create" and config.idle_warnings:
         found = (*found, *unreconciled_kinds.warnings(storage, obj))
@@ -89,7 +89,7 @@ def validate(verb: str, obj: JsonObject, old: JsonObject | None, context: Contex
         _check_security(obj, old, context)
         if verb == "create":
             runtime_class.validate(obj, context)
-    if where == _NAMESPACES:
+    if where == NAMESPACES:
         pod_security.validate_namespace(obj, old, context)
     if where == _PRIORITY_CLASSES:
         priority.validate(obj, context)

@@ -6,8 +6,8 @@ from kube32_sim.apimachinery.errors import forbidden, not_found
 from kube32_sim.apimachinery.strategy import Context
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins.errors import refuse
+from kube32_sim.apiserver.admission.request import NAMESPACES
 
-NAMESPACES = ("", "namespaces")
 _NEVER_DELETED = {
     **{
         ("", "namespaces", name): "this namespace may not be deleted"

@@ -14,8 +14,8 @@ from kube32_sim.apimachinery.errors import FieldError, invalid, invalid_value
 from kube32_sim.apimachinery.strategy import Context
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins.errors import refuse
-from kube32_sim.apiserver.admission.plugins.lifecycle import NAMESPACES
 from kube32_sim.apiserver.admission.plugins.pod_security_checks import LEVELS, violated, violations
+from kube32_sim.apiserver.admission.request import NAMESPACES
 
 PODS = ("", "pods")
 _LABEL = "pod-security.kubernetes.io/"

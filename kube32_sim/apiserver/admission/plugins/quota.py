@@ -12,12 +12,12 @@ from collections.abc import Iterable
 from kube32_sim.apimachinery.quantity import add, parse_all, sub
 from kube32_sim.apimachinery.strategy import Context
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.resources import Amounts
 from kube32_sim.apis.core.quota_usage import (
     CLAIMS,
     PODS,
     SERVICES,
     ZERO,
-    Amounts,
     covers,
     hard_limits,
     share,

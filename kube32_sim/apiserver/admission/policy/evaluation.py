@@ -22,7 +22,12 @@ from kube32_sim.apis.admissionregistration.expressions import (
 )
 from kube32_sim.apis.cel.messages import LIMIT_EXCEEDED
 from kube32_sim.apiserver.admission.matching import namespace_name
-from kube32_sim.apiserver.admission.request import NAMESPACES, AdmissionRequest
+from kube32_sim.apiserver.admission.request import (
+    NAMESPACES,
+    AdmissionRequest,
+    group_version_kind,
+    group_version_resource,
+)
 
 if TYPE_CHECKING:
     from kube32_sim.apis.cel.environment import Activation
@@ -56,10 +61,10 @@ def _request(request: AdmissionRequest, row: ResourceType) -> JsonObject:
     """An AdmissionRequest of `admission.k8s.io` without uid and objects; what is empty is absent."""
     kind, own_kind = request.kind_row(row), request.kind_row()
     made: JsonObject = {
-        "kind": _kind(kind),
-        "resource": _resource(row),
-        "requestKind": _kind(own_kind),
-        "requestResource": _resource(request.row),
+        "kind": group_version_kind(kind),
+        "resource": group_version_resource(row),
+        "requestKind": group_version_kind(own_kind),
+        "requestResource": group_version_resource(request.row),
         "operation": request.operation,
         "userInfo": request.user.info(),
         "dryRun": request.dry_run,
@@ -72,14 +77,6 @@ def _request(request: AdmissionRequest, row: ResourceType) -> JsonObject:
         "options": request.options,
     }
     return made | {name: value for name, value in optional.items() if value}
-
-
-def _kind(row: ResourceType) -> JsonObject:
-    return {"group": row.group, "version": row.version, "kind": row.kind}
-
-
-def _resource(row: ResourceType) -> JsonObject:
-    return {"group": row.group, "version": row.version, "resource": row.plural}
 
 
 def _shown_namespace(request: AdmissionRequest) -> JsonObject | None:

@@ -17,8 +17,9 @@ if TYPE_CHECKING:  # what is behind takes time, and few webhooks have conditions
 from itertools import chain
 
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
+from kube32_sim.apimachinery.types import Storage
 from kube32_sim.apiserver.admission.matching import EXEMPT, Equivalents
-from kube32_sim.storage.interface import Storage, Store
+from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
 
 VERSIONS = ("v1", "v1beta1")

@@ -15,7 +15,12 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import jsontext
 from kube32_sim.apimachinery.serializer.decode.diagnose import describe
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.admission.request import NAMESPACES, AdmissionRequest
+from kube32_sim.apiserver.admission.request import (
+    NAMESPACES,
+    AdmissionRequest,
+    group_version_kind,
+    group_version_resource,
+)
 
 GROUP, KIND = "admission.k8s.io", "AdmissionReview"
 LONGEST = 16 << 20
@@ -44,10 +49,10 @@ def review(uid: str, version: str, request: AdmissionRequest, row: ResourceType)
     of, asked = request.kind_row(row), request.kind_row()
     body: JsonObject = {
         "uid": uid,
-        "kind": _kind(of),
-        "resource": _resource(row),
-        "requestKind": _kind(asked),
-        "requestResource": _resource(request.row),
+        "kind": group_version_kind(of),
+        "resource": group_version_resource(row),
+        "requestKind": group_version_kind(asked),
+        "requestResource": group_version_resource(request.row),
         "operation": request.operation,
         "userInfo": request.user.info(),
         "object": request.shown(row),
@@ -62,14 +67,6 @@ def review(uid: str, version: str, request: AdmissionRequest, row: ResourceType)
         if value:
             body[name] = value
     return {"kind": KIND, "apiVersion": f"{GROUP}/{version}", "request": body}
-
-
-def _kind(row: ResourceType) -> JsonObject:
-    return {"group": row.group, "version": row.version, "kind": row.kind}
-
-
-def _resource(row: ResourceType) -> JsonObject:
-    return {"group": row.group, "version": row.version, "resource": row.plural}
 
 
 # the answer

@@ -17,11 +17,10 @@ from typing import Any
 import orjson
 
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.schema import definition
+from kube32_sim.apimachinery.schema import OBJECT_META, definition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.endpoints.openapi.schemas import PREFIX, Flavour, custom_key
 
-OBJECT_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 LIST_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ListMeta"
 
 _PRESERVES = "x-kubernetes-preserve-unknown-fields"

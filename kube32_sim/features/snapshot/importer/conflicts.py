@@ -11,9 +11,10 @@ from enum import StrEnum
 
 import orjson
 
+from kube32_sim.apimachinery.types import Storage
 from kube32_sim.apis.apiextensions.naming import DEFINITIONS
+from kube32_sim.apiserver.bootstrap import SYSTEM_NAMESPACES
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
-from kube32_sim.storage.interface import Storage
 from kube32_sim.storage.objects import StoredObject
 
 
@@ -33,7 +34,6 @@ class ConflictResolution(StrEnum):
     """It is there already."""
 
 
-SYSTEM_NAMESPACES = ("default", "kube-system", "kube-public", "kube-node-lease")
 _SERVED = frozenset(("flowcontrol.apiserver.k8s.io", "apiregistration.k8s.io"))
 """Groups of which every object may be the server's own."""
 _OWN_KEYS: Mapping[Storage, Collection[str]] = {

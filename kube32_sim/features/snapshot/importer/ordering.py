@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.types import Storage
 from kube32_sim.apis.apiextensions.naming import DEFINITIONS
 from kube32_sim.features.snapshot.importer.conversion import NODES
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
-from kube32_sim.storage.interface import Storage
 
 NAMESPACES: Storage = ("", "namespaces")
 _FIRST: Sequence[Storage] = (

@@ -16,7 +16,7 @@ from math import ceil
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError, FieldError
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 from kube32_sim.apimachinery.util.clock import END, RealClock, VirtualClock, parse_time
 from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apiserver.registry.interfaces import Hooks, WriteRequest
@@ -32,7 +32,6 @@ from kube32_sim.features.snapshot.importer.validation import (
 )
 from kube32_sim.options import DEFAULT_LIMITS
 from kube32_sim.storage.gc_pause import without_collector
-from kube32_sim.storage.interface import Storage
 from kube32_sim.storage.objects import EncodedObject
 
 KIND, PLURAL = "Snapshot", "snapshots"

@@ -18,7 +18,7 @@ import orjson
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError, FieldError
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 from kube32_sim.apis.apiextensions.naming import DEFINITIONS
 from kube32_sim.apiserver.registry.admission_runner import ATTEMPTS
 from kube32_sim.apiserver.registry.interfaces import Hooks, WriteRequest
@@ -29,7 +29,7 @@ from kube32_sim.features.snapshot.importer.conversion import NODES, Translator, 
 from kube32_sim.features.snapshot.importer.ordering import NAMESPACES, rank, waves
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
 from kube32_sim.storage.gc_pause import without_collector
-from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, Storage, TransactionConflictError
+from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, TransactionConflictError
 from kube32_sim.storage.objects import StoredObject
 
 SERVICES: Storage = ("", "services")

@@ -19,13 +19,12 @@ from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.serializer import field_validation, jsontext
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
 from kube32_sim.apimachinery.strategy import Context, Lookup
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 from kube32_sim.apimachinery.validation.meta import validate_metadata
 from kube32_sim.apis import conversion
 from kube32_sim.apis.apiextensions.decoding import decode_custom
 from kube32_sim.apis.apiextensions.naming import DEFINITIONS
 from kube32_sim.options import DEFAULT_LIMITS
-from kube32_sim.storage.interface import Storage
 from kube32_sim.storage.objects import NO_LABELS, EncodedObject, ready
 
 GroupVersionKind = tuple[str, str, str]
