@@ -18,8 +18,7 @@ from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.base_strategies import ALL_METADATA, SpecStrategy
 from kube32_sim.apis.validation import only_wildcard
 
-# Validation of API priority and fairness: FlowSchema and PriorityLevelConfiguration. Rules, order and words are
-# upstream's `pkg/apis/flowcontrol/validation`.
+# Validation follows upstream's `pkg/apis/flowcontrol/validation`.
 
 _VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "proxy", "update", "watch")
 _METHODS = ("ByNamespace", "ByUser")

@@ -32,8 +32,7 @@ from kube32_sim.apis.ip_validation import (
 )
 from kube32_sim.apis.validation import domain_prefixed_path, immutable, one_of, validate_label_selector
 
-# Validation of networking.k8s.io: Ingress, NetworkPolicy and kin. Rules, order and words are upstream's
-# `pkg/apis/networking/validation`.
+# Validation follows upstream's `pkg/apis/networking/validation`.
 
 _PROTOCOLS = ("TCP", "UDP", "SCTP")
 """As the messages about NetworkPolicies have them, which are not sorted."""

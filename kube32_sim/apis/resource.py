@@ -22,8 +22,7 @@ from kube32_sim.apis.core.pod.validation.scheduling import validate_node_selecto
 from kube32_sim.apis.core.volume.sources import driver_name
 from kube32_sim.apis.validation import immutable
 
-# Validation of resource.k8s.io: claims on devices, their classes, the slices that offer them. Rules and words are
-# upstream's `pkg/apis/resource/validation`. Expressions are not compiled, only taken.
+# Validation follows upstream's `pkg/apis/resource/validation`. CEL expressions are not compiled.
 
 Check = Callable[[Any, str], list[FieldError]]
 

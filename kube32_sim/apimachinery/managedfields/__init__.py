@@ -1,7 +1,5 @@
-"""Who manages which field: `metadata.managedFields`, and server-side apply, which goes by them.
+"""Field ownership (`metadata.managedFields`) and server-side apply.
 
-`fieldset` are sets of fields as FieldsV1 writes them; `shapes` says what of an object is owned by itself and what as a
-whole; `compare` and `merge` walk objects by their shapes; `entries` reads and writes managedFields; `update` is
-what any write does to them, `apply` what an apply does, and `apiserver.registry.field_manager` what one through the
-scale subresource does.
+`fieldset` implements FieldsV1 sets, `shapes` describes which fields are atomic, and `compare` diffs objects by shape.
+`entries` parses and serializes managedFields. `apply` updates them for an apply, and `update` for any other write.
 """

@@ -1,8 +1,8 @@
 """Statically estimate the maximum cost of a CEL expression, in Kubernetes cost units.
 
 The walk is that of cel-go's `checker/cost.go` as Kubernetes sets it up (`has()` costs nothing itself); figures must be
-upstream's to the unit, for `cost_budget` decides by them whether a CustomResourceDefinition is accepted.
-`cost_calls` knows functions, `cost_context` sizes.
+upstream's to the unit, for `CostBudget` decides by them whether a CustomResourceDefinition is accepted.
+`cost_calls` estimates function calls.
 """
 
 from __future__ import annotations

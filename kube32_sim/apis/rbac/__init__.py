@@ -1,3 +1,1 @@
-"""Role-based access control, pure: what roles and bindings allow (`authorizer`, `grants`), who may write them
-(`escalation`, `coverage`), roles made of others (`aggregation`), and those of every server (`bootstrap`).
-"""
+"""rbac.authorization.k8s.io: validation, authorization, escalation checks, role aggregation and default roles."""

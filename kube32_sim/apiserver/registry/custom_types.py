@@ -382,8 +382,7 @@ class CustomTypes:
         await self._write_status(stored, lambda current: terminating(current, *told, now))
 
 
-# Definitions of custom types that are half done: another process has ended, or what followed could not be kept. What
-# follows from a definition is `custom_types`' business; here is only when it is gone on with.
+# Resume CRD operations that were interrupted by a process exit or a failed write.
 
 LOOK_EVERY = 5.0
 """Seconds between two looks."""

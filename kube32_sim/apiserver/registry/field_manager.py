@@ -84,9 +84,9 @@ def of_scale(owners: Owners, path: Path) -> Owners:
     """The owners of the replicas (at a path of the object), as owners of those of the Scale."""
     replicas = single(_SCALE_REPLICAS)
     return {
-        _there(manager): Owned(replicas, VERSION, owned.time)
-        for manager, owned in owners.items()
-        if has(owned.fields, path)
+        _there(manager): Owned(replicas, VERSION, ownership.time)
+        for manager, ownership in owners.items()
+        if has(ownership.fields, path)
     }
 
 
@@ -100,11 +100,11 @@ def of_parent(owners: Owners, scale_owners: Owners, version: str, path: Path) ->
     replicas = single(path)
     left: Owners = {}
     new = dict(scale_owners)
-    for manager, owned in owners.items():
-        if has(owned.fields, path) and new.pop(_there(manager), None) is None:
-            left[manager] = owned._replace(fields=difference(owned.fields, replicas))
+    for manager, ownership in owners.items():
+        if has(ownership.fields, path) and new.pop(_there(manager), None) is None:
+            left[manager] = ownership._replace(fields=difference(ownership.fields, replicas))
         else:
-            left[manager] = owned
+            left[manager] = ownership
     for manager in new:
         if not has(new[manager].fields, _SCALE_REPLICAS):
             continue  # it says something of the Scale, but not how many there are to be

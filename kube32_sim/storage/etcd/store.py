@@ -23,10 +23,9 @@ from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import JsonObject, Storage
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
 from kube32_sim.apimachinery.util.ids import Ids
-from kube32_sim.storage.etcd import connection as timeouts
 from kube32_sim.storage.etcd import requests
 from kube32_sim.storage.etcd.cache import Cache, Pending, Place, Written
-from kube32_sim.storage.etcd.connection import Connection, TlsConfig
+from kube32_sim.storage.etcd.connection import Connection, TlsConfig, pause
 from kube32_sim.storage.etcd.guards import Block, block
 from kube32_sim.storage.etcd.keys import FORMAT, ORIGIN, Keys
 from kube32_sim.storage.etcd.requests import Message, Transaction
@@ -156,7 +155,7 @@ class EtcdStore(Cache):
         """Every process does: that another was quicker does not matter."""
         while True:
             revision = self.revision
-            await timeouts.pause(period)
+            await pause(period)
             try:
                 await self._etcd.compact(requests.compaction(revision))
             except StoreUnavailableError as error:

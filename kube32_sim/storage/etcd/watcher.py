@@ -16,9 +16,8 @@ from aetcd import rpc
 from grpc import aio
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.storage.etcd import connection as timeouts
 from kube32_sim.storage.etcd import requests
-from kube32_sim.storage.etcd.connection import Connection
+from kube32_sim.storage.etcd.connection import Connection, patient, pause
 from kube32_sim.storage.etcd.keys import Keys
 from kube32_sim.storage.etcd.requests import Message
 from kube32_sim.storage.interface import StoreError
@@ -77,12 +76,12 @@ class EtcdWatcher:
         back: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._waiting.add(back)
         try:
-            return await timeouts.patient(back, seconds)
+            return await patient(back, seconds)
         finally:
             self._waiting.discard(back)
 
     async def _run(self) -> None:
-        pause = FIRST_PAUSE
+        delay = FIRST_PAUSE
         while True:
             before = self._position()
             try:
@@ -98,9 +97,9 @@ class EtcdWatcher:
             except Exception as error:
                 log.exception("a fault while following etcd")
                 self._lost(f"etcd at {self._connection.name} is not followed: {error!r}")
-            pause = FIRST_PAUSE if self._position() > before else min(2 * pause, LONGEST_PAUSE)
+            delay = FIRST_PAUSE if self._position() > before else min(2 * delay, LONGEST_PAUSE)
             self._connection.next()
-            await timeouts.pause(pause)
+            await pause(delay)
 
     def _lost(self, why: str) -> None:
         if not self.trouble:
@@ -155,7 +154,7 @@ class EtcdWatcher:
                 if self._silent and (question is None or question.done()):
                     question = asyncio.get_running_loop().create_task(_put_question(stream), name="a question to etcd")
                 self._silent += 1
-                await timeouts.pause(SILENCE)
+                await pause(SILENCE)
         finally:
             if question is not None:
                 question.cancel()

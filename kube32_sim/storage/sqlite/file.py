@@ -180,7 +180,7 @@ class StoreFile:
         return self.database.execute(f"SELECT 1 FROM {table} LIMIT 1").fetchone() is not None
 
     def _check_kind(self) -> None:
-        """As `header.look` does, of what a journal beside the file may have brought back."""
+        """As `look` does, of what a journal beside the file may have brought back."""
         if self._pragma("application_id") != MARK:
             raise StoreError(f"--store: {self.path} is a database of another program; name another file")
         version = self._pragma("user_version")

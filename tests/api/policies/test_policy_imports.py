@@ -10,7 +10,7 @@ import sys
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.apiserver.admission.policy.evaluation import Conditions
 from kube32_sim.apis.admissionregistration.expressions import Scope
-from kube32_sim.apiserver.registry import policies, policy_status
+from kube32_sim.apiserver.registry import policies
 
 builtin_table()
 Conditions(())

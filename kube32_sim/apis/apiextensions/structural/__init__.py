@@ -1,9 +1,8 @@
-"""What the openAPIV3Schema of one version does to its custom resources: prune, default, validate, and who owns what.
+"""Prune, default and validate custom resources according to a version's openAPIV3Schema.
 
-The parts are compiled when first used.  `pruning`, `defaulting`, `fast_validation` and `managed_fields` have the quick
-ways; `validation` says what is wrong with a value that `fast_validation` refused, `embedded` and `lists` look after
-embedded resources and lists without repetitions, and `defaults` tells whether the defaults of a schema are good ones.
-CEL rules are elsewhere (`apis.cel`), as is whether a schema may be stored at all (`apimachinery.validation`).
+Each step is compiled on first use. `validation` reports the errors in a value that `fast_validation` rejected,
+`embedded` handles embedded resources, and `defaults` validates a schema's default values.
+CEL rules are in `apis.cel`. The schema itself is validated by `apis.apiextensions.validation`.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Match regular expressions in linear time with RE2, and report syntax errors as Go does.
 
-Go's package and RE2 have one syntax; `pattern_errors` words what they refuse.  A pattern is compiled once; of large
-programs only a few are kept, and the others are compiled again when a text needs them.
+Go's regexp package and RE2 share one syntax. Compiled patterns are cached. Only a few large programs stay in the
+cache; the others are recompiled on demand.
 """
 
 from __future__ import annotations

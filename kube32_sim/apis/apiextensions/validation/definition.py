@@ -12,8 +12,7 @@ from kube32_sim.apimachinery.errors import FieldError, forbidden_field, go_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.admissionregistration.webhook_validation import client_config
-from kube32_sim.apis.apiextensions.naming import APPROVED as ANNOTATION
-from kube32_sim.apis.apiextensions.naming import is_true
+from kube32_sim.apis.apiextensions.naming import APPROVED, is_true
 from kube32_sim.apis.apiextensions.validation.formatting import shown_version
 from kube32_sim.apis.apiextensions.validation.nodes import nodes, schemas_of
 from kube32_sim.apis.apiextensions.validation.openapi import TYPES, Options, is_loose_set, key_faults
@@ -82,7 +81,7 @@ def _value(version: JsonObject, field: str) -> Any:
 # condition KubernetesAPIApprovalPolicyConformant says the same of what is stored.
 
 _SEE = "see https://github.com/kubernetes/enhancements/pull/1111"
-_APPROVAL_PATH = f"metadata.annotations[{ANNOTATION}]"
+_APPROVAL_PATH = f"metadata.annotations[{APPROVED}]"
 
 
 class Approval(Enum):
@@ -99,15 +98,15 @@ def is_protected(group: str) -> bool:
 
 def approval(annotations: JsonObject | None) -> tuple[Approval, str]:
     """What the annotation says, and the reason that upstream gives."""
-    text = (annotations or {}).get(ANNOTATION, "")
+    text = (annotations or {}).get(APPROVED, "")
     if not text:
-        return Approval.MISSING, f"protected groups must have approval annotation {go_value(ANNOTATION)}, {_SEE}"
+        return Approval.MISSING, f"protected groups must have approval annotation {go_value(APPROVED)}, {_SEE}"
     if text.startswith("unapproved"):
         return Approval.BYPASSED, f"not approved: {go_value(text)}"
     if _is_url(text):
         return Approval.APPROVED, f"approved in {text}"
     either = 'with either a URL or a reason starting with "unapproved"'
-    return Approval.INVALID, f"protected groups must have approval annotation {go_value(ANNOTATION)} {either}, {_SEE}"
+    return Approval.INVALID, f"protected groups must have approval annotation {go_value(APPROVED)} {either}, {_SEE}"
 
 
 def _is_url(text: str) -> bool:
@@ -129,9 +128,7 @@ def approval_faults(obj: JsonObject, old: JsonObject | None) -> list[FieldError]
     if state is Approval.MISSING:
         return [required(_APPROVAL_PATH, why)]
     return (
-        [invalid_value(_APPROVAL_PATH, annotations[ANNOTATION], why)]
-        if annotations and state is Approval.INVALID
-        else []
+        [invalid_value(_APPROVAL_PATH, annotations[APPROVED], why)] if annotations and state is Approval.INVALID else []
     )
 
 

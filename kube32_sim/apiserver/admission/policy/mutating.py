@@ -1,6 +1,6 @@
 """Evaluate MutatingAdmissionPolicies and apply their patches.
 
-Words and order are upstream's `apiserver/pkg/admission/plugin/policy/mutating`; patches are applied by `patching`.
+Words and order are upstream's `apiserver/pkg/admission/plugin/policy/mutating`.
 """
 
 from __future__ import annotations
