@@ -7,6 +7,8 @@ from pathlib import Path
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client.documents import documents
+from kube32_sim.client.manifests import ManifestError, read_manifests
 
 Manifests = Mapping[str, Any] | str | Path | Sequence[Mapping[str, Any] | str | Path]
 """A text with line breaks, or that begins with a brace, is YAML or JSON; any other text is a path."""
@@ -39,8 +41,6 @@ def _items(obj: JsonObject) -> Iterator[JsonObject]:
 
 
 def _of_text(text: str | Path) -> Iterator[JsonObject]:
-    from kube32_sim.client.documents import documents
-
     for number, document in enumerate(documents(str(text).encode()), 1):
         if document.problem:
             raise ValueError(f"document {number}: {document.problem}")
@@ -50,8 +50,6 @@ def _of_text(text: str | Path) -> Iterator[JsonObject]:
 
 
 def _of_path(path: str | Path) -> Iterator[JsonObject]:
-    from kube32_sim.client.manifests import ManifestError, read_manifests
-
     if str(path) == "-":
         raise ValueError("nothing is read from standard input: give the text itself, or a path")
     try:

@@ -28,6 +28,7 @@ from kube32_sim.cluster.controller_manager import ControllerManager, make_record
 from kube32_sim.kubelet.kubelet import HeartbeatConfig
 from kube32_sim.kubelet.process import PROGRAM as KUBELET
 from kube32_sim.kubelet.process import KubeletGroup
+from kube32_sim.kubelet.resume import running_nodes
 from kube32_sim.options import Election, ServeOptions
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
@@ -71,8 +72,6 @@ class LocalKubelets:
         if self._options.boards:
             await self._made().start()
         if self._resumes:
-            from kube32_sim.kubelet.resume import running_nodes
-
             await self._made().resume(running_nodes(self._store, self._clock.now()))
         self._unsubscribe = self._store.subscribe(self._heard, [NODE_STORAGE])
         self._coming.update((stored.name, None) for stored in self._store.list(NODE_STORAGE) if _is_played(stored))

@@ -8,7 +8,7 @@ import orjson
 from aiohttp import web
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.serializer import field_validation, jsontext, negotiation
+from kube32_sim.apimachinery.serializer import field_validation, jsontext, negotiation, yamltext
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.raw_request import told
@@ -66,8 +66,6 @@ def _loaded(data: bytes) -> Any:
     try:
         value = jsontext.loads(data)
     except jsontext.JsonError:
-        from kube32_sim.apimachinery.serializer import yamltext
-
         value = yamltext.loads(data)[0]
     jsontext.check_extent(value)
     return value

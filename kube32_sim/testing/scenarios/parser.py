@@ -12,6 +12,7 @@ from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.apis.sim import API_VERSION
 from kube32_sim.apis.sim.annotations import FAULT_FORMS
 from kube32_sim.apis.sim.annotations import fault as read_fault
+from kube32_sim.client.documents import documents
 from kube32_sim.client.references import DEFAULT_NAMESPACE
 from kube32_sim.cluster.sync.wait import read_condition
 from kube32_sim.options import CommandError, OptionError, ServeOptions
@@ -46,8 +47,6 @@ def files_of(paths: Sequence[str]) -> list[Path]:
 
 def read(path: Path) -> list[Scenario]:
     """The scenarios of a file, one a document.  Raises CommandError with a line for everything that is wrong."""
-    from kube32_sim.client.documents import documents
-
     found, problems = [], []
     for number, document in enumerate(documents(_content(path)), 1):
         try:

@@ -26,6 +26,7 @@ from kube32_sim.apimachinery.serializer.protobuf.messages import (
     message_for,
 )
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.durations import format_duration
 
 Reader = Callable[[Any], Any]
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -124,8 +125,6 @@ def _micro_time(value: Any) -> str | None:
 
 
 def _duration(value: Any) -> str:
-    from kube32_sim.apimachinery.util.durations import format_duration
-
     return format_duration(value.f1 / 1e9)
 
 

@@ -13,6 +13,7 @@ from typing import Any
 import orjson
 
 from kube32_sim.apimachinery.serializer.protobuf.messages import EXTENSIONS, META, RUNTIME, Field, fields_of
+from kube32_sim.apimachinery.util.durations import parse_duration
 
 Writer = Callable[[Any, Any], None]
 """(message to fill, JSON value)"""
@@ -86,8 +87,6 @@ def _micro_time(message: Any, value: str) -> None:
 
 
 def _duration(message: Any, value: str) -> None:
-    from kube32_sim.apimachinery.util.durations import parse_duration
-
     message.f1 = round(parse_duration(value) * 1e9)
 
 
