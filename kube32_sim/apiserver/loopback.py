@@ -23,25 +23,47 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.apis import conversion
 from kube32_sim.apis.apiextensions.decoding import decode_custom
+from kube32_sim.apiserver.admission.request import UPDATE
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.registry import reviews, subresources
 from kube32_sim.apiserver.registry.deletion import success
-from kube32_sim.apiserver.registry.heartbeat import AdmittedHeartbeatWriter
+from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission
 from kube32_sim.apiserver.registry.interfaces import WriteRequest, WriteResult
 from kube32_sim.apiserver.registry.lists import list_page, select
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.tokens import Tokens
-from kube32_sim.client import PATCHES, ListResult, Resource, WatchEvent
+from kube32_sim.client import PATCHES, HeartbeatClient, ListResult, Resource, WatchEvent
 from kube32_sim.storage.interface import CompactedError, HeartbeatWriter
 from kube32_sim.storage.objects import Heartbeat, StoredObject
 from kube32_sim.storage.watch import Objects, Selection, WatchBroadcaster
+
+
+class AdmittedHeartbeatWriter:
+    """A `HeartbeatWriter` that declines writes matched by a webhook or policy, so that they go through admission."""
+
+    __slots__ = ("_dynamic", "_pulse", "_row", "revision")
+
+    def __init__(self, pulse: HeartbeatWriter, row: ResourceType, dynamic: DynamicAdmission) -> None:
+        self._pulse = pulse
+        self._row = row
+        self._dynamic = dynamic
+        self.revision = pulse.revision
+
+    def beat(self, text: str) -> bool:
+        if self._dynamic.active:
+            subresource = "status" if self._row.subresource("status") is not None else ""
+            if self._dynamic.concerns(self._row, subresource, UPDATE):
+                return False
+        beaten = self._pulse.beat(text)
+        self.revision = self._pulse.revision
+        return beaten
 
 
 def _selection(row: ResourceType, namespace: str, labels: str, fields: str) -> Selection:
     return select(row, namespace, parse_labels(labels), select_fields(fields, row))
 
 
-class LocalClient:
+class LocalClient(HeartbeatClient):
     """user: as whom it writes, for admission to know: nobody is refused.  program: which field manager that is."""
 
     def __init__(

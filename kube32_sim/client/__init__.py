@@ -7,6 +7,7 @@ May import `apis`, `storage`, `options` and the layer below them.
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Mapping
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
@@ -36,6 +37,7 @@ __all__ = [
     "Access",
     "ApiError",
     "Client",
+    "HeartbeatClient",
     "KubeconfigError",
     "ListResult",
     "Resource",
@@ -130,14 +132,6 @@ class Client(Protocol):
     async def update(self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "") -> JsonObject:
         """PUT, by obj's metadata.name; with metadata.resourceVersion only if that is current (else 409)."""
 
-    def pulse(
-        self, resource: Resource, namespace: str, name: str, version: str, heartbeat: Heartbeat
-    ) -> HeartbeatWriter | None:
-        """What writes the heartbeats of an object of this resourceVersion at once; None where that cannot be done.
-
-        That is so over HTTP; then each takes an `update` or a `patch`.
-        """
-
     async def patch(
         self,
         resource: Resource,
@@ -154,3 +148,13 @@ class Client(Protocol):
         self, resource: Resource, namespace: str, name: str, *, options: Mapping[str, Any] | None = None
     ) -> JsonObject:
         """options: fields of DeleteOptions (gracePeriodSeconds, preconditions, propagationPolicy)."""
+
+
+class HeartbeatClient(ABC):
+    """Optional fast path of an in-process client, for writes that change only a timestamp."""
+
+    @abstractmethod
+    def pulse(
+        self, resource: Resource, namespace: str, name: str, version: str, heartbeat: Heartbeat
+    ) -> HeartbeatWriter | None:
+        """Return a heartbeat writer for the object at this resourceVersion, or None if it needs a normal write."""

@@ -18,8 +18,6 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.client import ListResult, Resource, UnreachableError, WatchEvent
-from kube32_sim.storage.interface import HeartbeatWriter
-from kube32_sim.storage.objects import Heartbeat
 
 if TYPE_CHECKING:
     from kube32_sim.client.http import HttpClient
@@ -186,11 +184,6 @@ class FailoverClient:
 
     async def update(self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "") -> JsonObject:
         return await self._ask(lambda client: client.update(resource, namespace, obj, subresource=subresource))
-
-    def pulse(
-        self, resource: Resource, namespace: str, name: str, version: str, heartbeat: Heartbeat
-    ) -> HeartbeatWriter | None:
-        return None
 
     async def patch(
         self,

@@ -27,8 +27,6 @@ from kube32_sim.apis.sim import VERSION as VERSION_OF_OWN
 from kube32_sim.client import PATCHES, ListResult, Resource, UnreachableError, WatchEvent
 from kube32_sim.client.exec_credentials import Credential, ExecPluginError, load_client_certificate
 from kube32_sim.client.kubeconfig import Access
-from kube32_sim.storage.interface import HeartbeatWriter
-from kube32_sim.storage.objects import Heartbeat
 from kube32_sim.version import VERSION
 
 JSON = "application/json"
@@ -168,11 +166,6 @@ class HttpClient:
     async def update(self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "") -> JsonObject:
         path = path_of(resource, namespace, obj["metadata"]["name"], subresource)
         return await self._call("PUT", path, body=obj)
-
-    def pulse(
-        self, resource: Resource, namespace: str, name: str, version: str, heartbeat: Heartbeat
-    ) -> HeartbeatWriter | None:
-        return None
 
     async def patch(
         self,

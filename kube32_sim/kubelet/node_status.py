@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.util.clock import Clock, parse_time, rfc3339, rfc33
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.sim import annotations as steering
 from kube32_sim.apis.sim.annotations import FAULT, NO_FAULT, Fault, problems
-from kube32_sim.client import LEASES, NODES, Client, WatchEvent
+from kube32_sim.client import LEASES, NODES, Client, HeartbeatClient, WatchEvent
 from kube32_sim.client.runtime.controller import Emit, reference
 from kube32_sim.client.runtime.recorder import Recorder
 from kube32_sim.kubelet.node_object import (
@@ -59,6 +59,7 @@ class NodeStatusManager:
         self.reported: Amounts | None = None
         """What the Node says is free; None where that is not known, or everything is to be reported anew."""
         self._client = client
+        self._heartbeats = client if isinstance(client, HeartbeatClient) else None
         self._clock = clock
         self._recorder = recorder
         self._changed = changed
@@ -152,7 +153,7 @@ class NodeStatusManager:
         return heartbeat(free, node, now) | ({"nodeInfo": boot} if boot else {})
 
     def renew_at_once(self) -> bool:
-        """Renew the lease without waiting, if the client can (see `Client.pulse`); True too where none is to be."""
+        """Renew the lease through `HeartbeatClient`. Return False if a normal write is needed."""
         if self.node is None or self.silent:
             return True
         if self.fault.kind == "slow":
@@ -211,10 +212,10 @@ class NodeStatusManager:
     def _hold_lease(self, lease: JsonObject | None) -> None:
         """The Lease as it is now, and what writes its next renewals."""
         self._lease, self._lease_pulse = lease, None
-        if lease is not None:
+        if lease is not None and self._heartbeats:
             heartbeat = Heartbeat("renewTime", lease["spec"]["renewTime"])
             version = lease["metadata"]["resourceVersion"]
-            self._lease_pulse = self._client.pulse(LEASES, LEASE_NAMESPACE, self.name, version, heartbeat)
+            self._lease_pulse = self._heartbeats.pulse(LEASES, LEASE_NAMESPACE, self.name, version, heartbeat)
 
     async def report(self, free: Amounts) -> None:
         """Write what is free, and that the board is well; everything else too where the Node may not know it."""
@@ -287,9 +288,10 @@ class NodeStatusManager:
         self.fault = fault_of(node) if node is not None else NO_FAULT
         self._node_pulse = None
         text = last_report(node, self.reported) if node is not None and self.reported is not None else ""
-        if node is not None and text:
+        if node is not None and text and self._heartbeats:
             heartbeat = Heartbeat("lastHeartbeatTime", text, len(CONDITIONS))
-            self._node_pulse = self._client.pulse(NODES, "", self.name, node["metadata"]["resourceVersion"], heartbeat)
+            version = node["metadata"]["resourceVersion"]
+            self._node_pulse = self._heartbeats.pulse(NODES, "", self.name, version, heartbeat)
 
     def _complain(self, node: JsonObject) -> None:
         """Tell what is newly wrong with the annotations; a board that is not heard cannot."""
