@@ -1,4 +1,4 @@
-"""Manifests: files, directories and standard input, read the way kubectl reads them.
+"""Load manifests from files, directories, standard input, text or dictionaries, as kubectl does.
 
 An object needs no more here than a version, a kind and a name; `features.preview.objects` says what the API server
 makes of it, and `documents` what a file holds.
@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any, BinaryIO
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -224,3 +225,53 @@ def _described(value: Any) -> str:
         return "null"
     kind = describe(value)
     return f"an {kind}" if kind[0] in "ao" else f"a {kind}"
+
+
+Manifests = Mapping[str, Any] | str | Path | Sequence[Mapping[str, Any] | str | Path]
+"""A text with line breaks, or that begins with a brace, is YAML or JSON; any other text is a path."""
+
+
+def objects(given: Manifests) -> Iterator[JsonObject]:
+    """In order; Lists are taken apart.  ValueError says what is wrong, and where."""
+    if isinstance(given, Mapping):
+        yield from _items(dict(given))
+    elif isinstance(given, str | Path):
+        yield from _of_text(given) if _is_text(given) else _of_path(given)
+    else:
+        for one in given:
+            yield from objects(one)
+
+
+def _is_text(given: str | Path) -> bool:
+    return isinstance(given, str) and ("\n" in given or given.lstrip().startswith("{"))
+
+
+def _items(obj: JsonObject) -> Iterator[JsonObject]:
+    if obj.get("kind") == "List":
+        for item in obj.get("items") or ():
+            yield from _items(dict(item))
+        return
+    for name in ("apiVersion", "kind"):
+        if not isinstance(obj.get(name), str):
+            raise ValueError(f"an object without {name} was given: {obj!r:.200}")
+    yield obj
+
+
+def _of_text(text: str | Path) -> Iterator[JsonObject]:
+    for number, document in enumerate(documents(str(text).encode()), 1):
+        if document.problem:
+            raise ValueError(f"document {number}: {document.problem}")
+        if not isinstance(document.value, dict):
+            raise ValueError(f"document {number} is no object")
+        yield from _items(document.value)
+
+
+def _of_path(path: str | Path) -> Iterator[JsonObject]:
+    if str(path) == "-":
+        raise ValueError("nothing is read from standard input: give the text itself, or a path")
+    try:
+        found = read_manifests([str(path)])
+    except ManifestError as error:
+        raise ValueError(str(error)) from None
+    for manifest in found:
+        yield manifest.obj

@@ -40,13 +40,13 @@ from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.metrics.collector import Metrics
 from kube32_sim.apiserver.metrics.requests import Traffic
-from kube32_sim.apiserver.registry.allocation import Allocators
 from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED, ComputedEndpoints
 from kube32_sim.apiserver.registry.custom_types import CustomTypes, UnfinishedTypes
 from kube32_sim.apiserver.registry.hooks import WriteHooks
 from kube32_sim.apiserver.registry.policies import POLICIES, AdmissionPolicies, catch_up, policy_status
 from kube32_sim.apiserver.registry.rbac import AGGREGATOR, CLUSTER_ROLES, Aggregation, make_authorizer
 from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.apiserver.registry.service_allocation import Allocators
 from kube32_sim.apiserver.registry.tokens import Tokens
 from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.apiserver.server.exposure import check_exposure

@@ -10,7 +10,7 @@ from test_admission import Objects, context, mutated, pod, refusal
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
-from kube32_sim.apiserver.admission.plugins.pod_security_checks import violated, violations
+from kube32_sim.apiserver.admission.plugins.pod_security import violated, violations
 
 JsonObject = dict[str, Any]
 

@@ -8,8 +8,7 @@ import pytest
 from strategy_objects import changed, created, texts
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apiserver.registry.allocation import Allocators
-from kube32_sim.apiserver.registry.service_allocation import allocate
+from kube32_sim.apiserver.registry.service_allocation import Allocators, allocate
 
 JsonObject = dict[str, Any]
 BALANCER = "may only be used when `type` is 'LoadBalancer'"

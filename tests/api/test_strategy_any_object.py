@@ -17,8 +17,7 @@ from kube32_sim.apis import policy, storage
 from kube32_sim.apis.apps import strategy as workloads
 from kube32_sim.apis.core import config_strategy
 from kube32_sim.apis.core.service import strategy as services
-from kube32_sim.apiserver.registry.allocation import Allocators
-from kube32_sim.apiserver.registry.service_allocation import allocate
+from kube32_sim.apiserver.registry.service_allocation import Allocators, allocate
 
 JsonObject = dict[str, Any]
 

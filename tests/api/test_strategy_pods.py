@@ -8,7 +8,7 @@ import pytest
 from strategy_objects import NOW, changed, created
 
 from kube32_sim.apis.core.pod.defaults import default_pod_template, pull_policy
-from kube32_sim.apis.core.pod.qos import qos_class
+from kube32_sim.apis.core.pod.resources import qos_class
 from kube32_sim.apis.core.pod.strategy import PodStrategy
 
 JsonObject = dict[str, Any]

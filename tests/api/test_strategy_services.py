@@ -9,8 +9,7 @@ from strategy_objects import changed, created, texts
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.ids import Ids
-from kube32_sim.apiserver.registry.allocation import Allocators
-from kube32_sim.apiserver.registry.service_allocation import allocate
+from kube32_sim.apiserver.registry.service_allocation import Allocators, allocate
 
 JsonObject = dict[str, Any]
 

@@ -11,9 +11,9 @@ from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.bootstrap import SYSTEM_NAMESPACES
 from kube32_sim.apiserver.loopback import LocalClient
-from kube32_sim.apiserver.registry.allocation import Allocators
 from kube32_sim.apiserver.registry.hooks import WriteHooks
 from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.apiserver.registry.service_allocation import Allocators
 from kube32_sim.apiserver.registry.subresources import unbind
 from kube32_sim.client import NAMESPACES
 from kube32_sim.client.runtime.lister import StoreLister

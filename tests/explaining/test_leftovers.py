@@ -9,7 +9,7 @@ import pytest
 from kube32_sim.apimachinery.util.causes import Ref
 from kube32_sim.apimachinery.util.clock import EPOCH, rfc3339
 from kube32_sim.features.why.causal_chain import EVENT, OBJECT, Link
-from kube32_sim.features.why.fallback import of_events, of_object, together
+from kube32_sim.features.why.resource import of_events, of_object, together
 
 JsonObject = dict[str, Any]
 ABOUT = Ref("Pod", "default", "p", "u")

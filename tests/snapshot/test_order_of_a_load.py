@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.features.snapshot.importer.ordering import waves
+from kube32_sim.features.snapshot.importer.transaction import waves
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
 
 TABLE = builtin_table()

@@ -73,7 +73,7 @@ class CustomResourceDefinition(Unversioned):
         return (FINALIZER,)
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
-        from kube32_sim.apis.apiextensions.validation.formats import format_warnings
+        from kube32_sim.apis.apiextensions.validation.schemas import format_warnings
 
         return format_warnings(obj["spec"], old["spec"] if old else None)
 

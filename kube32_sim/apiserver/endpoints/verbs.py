@@ -28,8 +28,7 @@ from kube32_sim.apiserver.endpoints.formats import JsonFormat, MetadataFormat, R
 from kube32_sim.apiserver.endpoints.list_stream import send_list
 from kube32_sim.apiserver.endpoints.log_stream import LogStream
 from kube32_sim.apiserver.endpoints.non_resource import TEXT
-from kube32_sim.apiserver.endpoints.raw_request import read_body
-from kube32_sim.apiserver.endpoints.request_context import RequestContext
+from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
 from kube32_sim.apiserver.endpoints.responses import JSON_HEADERS, Ready, answer
 from kube32_sim.apiserver.endpoints.watch import Stream, Streams, WatchOptions
 from kube32_sim.apiserver.registry import connections, logs, subresources

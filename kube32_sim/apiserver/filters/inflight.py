@@ -20,8 +20,7 @@ from aiohttp import web
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.paths import Query
 from kube32_sim.apimachinery.util.durations import parse_duration
-from kube32_sim.apiserver.endpoints.raw_request import read_body
-from kube32_sim.apiserver.endpoints.request_context import RequestContext
+from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
 from kube32_sim.apiserver.endpoints.verbs import READING
 from kube32_sim.options import Limits, flag
 

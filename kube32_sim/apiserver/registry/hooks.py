@@ -12,10 +12,9 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import Ids
 from kube32_sim.apiserver.admission.plugins import pod_topology, quota
-from kube32_sim.apiserver.registry.allocation import Allocators
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.service_addresses import ADDRESSES, SERVICES, Addresses, held_by, is_ours
-from kube32_sim.apiserver.registry.service_allocation import allocate
+from kube32_sim.apiserver.registry.service_allocation import Allocators, allocate
 from kube32_sim.storage.interface import Change, KeyNotFoundError, Store
 from kube32_sim.storage.objects import Event, StoredObject
 

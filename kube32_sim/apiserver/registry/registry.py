@@ -24,7 +24,7 @@ from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Authorizer
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.strategy import Context
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
 from kube32_sim.apimachinery.util.ids import Ids
 from kube32_sim.apis import conversion
@@ -44,7 +44,6 @@ from kube32_sim.apiserver.registry.deletion import background, check_preconditio
 from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission, SubresourceView
 from kube32_sim.apiserver.registry.field_manager import Writer
 from kube32_sim.apiserver.registry.interfaces import Computed, Hooks, WriteRequest, WriteResult
-from kube32_sim.apiserver.registry.lookup import StoreLookup, removed, still_there
 from kube32_sim.apiserver.registry.steps import Change, Steps, Update
 from kube32_sim.apiserver.registry.virtual_resources import VirtualResources
 from kube32_sim.storage.interface import (
@@ -56,6 +55,41 @@ from kube32_sim.storage.interface import (
     Updater,
 )
 from kube32_sim.storage.objects import StoredObject
+
+
+async def still_there(store: Store, storage: Storage, key: str) -> bool:
+    """Whether an object that this process knows of is there, whoever else may have deleted it meanwhile."""
+    try:
+        await store.update(storage, key, lambda current: None)
+    except KeyNotFoundError:
+        return False
+    return True
+
+
+async def removed(store: Store, seen: StoredObject) -> StoredObject:
+    """Its last state, of an object that is to go now; whoever was quicker did the same."""
+
+    def the_same(current: StoredObject) -> None:
+        if current.uid != seen.uid:
+            raise KeyNotFoundError(seen.key)
+
+    try:
+        return (await store.delete(seen.storage, seen.key, the_same)).stored
+    except KeyNotFoundError:
+        return seen
+
+
+class StoreLookup:
+    def __init__(self, store: Store) -> None:
+        self._store = store
+
+    def get(self, storage: Storage, namespace: str, name: str) -> JsonObject | None:
+        stored = self._store.get(storage, f"{namespace}/{name}" if namespace else name)
+        return stored.object() if stored is not None else None
+
+    def list(self, storage: Storage, namespace: str = "") -> Sequence[JsonObject]:
+        return [stored.object() for stored in self._store.list(storage, namespace)]
+
 
 STRIDE = 100
 """After so many deletions of one request it is somebody else's turn."""

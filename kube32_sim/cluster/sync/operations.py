@@ -24,7 +24,7 @@ from kube32_sim.apiserver.endpoints.apply_configuration import Configuration
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import EVENTS, NODES
-from kube32_sim.client.manifest_sources import Manifests, objects
+from kube32_sim.client.manifests import Manifests, objects
 from kube32_sim.client.references import DEFAULT_NAMESPACE, Reference, find_type, read_named, read_reference
 from kube32_sim.cluster.sync.matching import differences, told
 from kube32_sim.cluster.sync.wait import Running, Wait, in_real_time, moment, of_event, section

@@ -28,8 +28,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.endpoints.formats import Frames
-from kube32_sim.apiserver.endpoints.raw_request import told
-from kube32_sim.apiserver.endpoints.request_context import RequestContext
+from kube32_sim.apiserver.endpoints.request_context import RequestContext, told
 from kube32_sim.apiserver.endpoints.watch import Stream
 from kube32_sim.apiserver.registry.lists import CONTINUE_TOO_OLD, LIST_TOO_OLD, decode_continue, encode_continue
 from kube32_sim.features.faults.resource import ActiveScenario, InjectedFault

@@ -11,8 +11,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer import field_validation, jsontext, negotiation, yamltext
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.endpoints import bodies
-from kube32_sim.apiserver.endpoints.raw_request import told
-from kube32_sim.apiserver.endpoints.request_context import RequestContext
+from kube32_sim.apiserver.endpoints.request_context import RequestContext, told
 from kube32_sim.features.replay.audit import METHODS, Entry
 from kube32_sim.features.replay.buffer import RecordingBuffer
 

@@ -10,7 +10,7 @@ from typing import Any, Protocol
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
-from kube32_sim.client.manifest_sources import objects
+from kube32_sim.client.manifests import objects
 from kube32_sim.client.references import DEFAULT_NAMESPACE
 from kube32_sim.cluster.sync.matching import differences, told
 from kube32_sim.cluster.sync.operations import ClusterOperations

@@ -16,11 +16,16 @@ from kube32_sim.apimachinery.serializer.jsontext import MOST_PARTS
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural import defaulting
 from kube32_sim.apis.apiextensions.structural.embedded import coerce, embedded_faults, is_embedded, mend
-from kube32_sim.apis.apiextensions.structural.errors import NOWHERE
 from kube32_sim.apis.apiextensions.structural.fast_validation import Checker
 from kube32_sim.apis.apiextensions.structural.managed_fields import shape_of_object
 from kube32_sim.apis.apiextensions.structural.pruning import Pruner
-from kube32_sim.apis.apiextensions.structural.validation import explain, explain_object, is_set_or_map, list_faults
+from kube32_sim.apis.apiextensions.structural.validation import (
+    NOWHERE,
+    explain,
+    explain_object,
+    is_set_or_map,
+    list_faults,
+)
 from kube32_sim.apis.apiextensions.structural.values import copied
 from kube32_sim.apis.apiextensions.structural.visitor import Visitor, visitor_of
 

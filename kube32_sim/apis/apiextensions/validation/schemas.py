@@ -1,5 +1,4 @@
-"""All checks of one openAPIV3Schema, in upstream's order: what there may be at the root, that it is structural, that
-its defaults are good, what no schema may have, and, where no more than defaults are wrong, its rules in CEL."""
+"""Run all checks of an openAPIV3Schema in upstream's order, and warn about unknown string formats."""
 
 from __future__ import annotations
 
@@ -11,7 +10,7 @@ from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural.defaults import default_faults
 from kube32_sim.apis.apiextensions.validation.formatting import GO_NAMES, shown_schema
-from kube32_sim.apis.apiextensions.validation.nodes import DEEPEST
+from kube32_sim.apis.apiextensions.validation.nodes import DEEPEST, nodes, schemas_of
 from kube32_sim.apis.apiextensions.validation.openapi import OpenApiWalk, Options
 from kube32_sim.apis.apiextensions.validation.structural import structural_faults
 
@@ -80,3 +79,26 @@ def _checked(schema: bytes, path: str, old: bytes | None) -> tuple[FieldError, .
     from kube32_sim.apis.apiextensions.validation.expressions import check_schema_rules
 
     return tuple(check_schema_rules(orjson.loads(schema), path, None if old is None else orjson.loads(old)))
+
+
+_NAMES = (
+    "bsonobjectid uri email hostname ipv4 ipv6 cidr mac uuid uuid3 uuid4 uuid5 isbn isbn10 isbn13 creditcard ssn"
+    " hexcolor rgbcolor byte password date duration datetime quantity k8sshortname k8slongname"
+)
+_KNOWN = frozenset(_NAMES.split())
+"""Without dashes, as they are compared."""
+
+
+def format_warnings(spec: JsonObject, old: JsonObject | None) -> list[str]:
+    """One for each format that is unknown and was not there before."""
+    before = _unknown(old) if old else {}
+    return [f'unrecognized format "{each}"' for each in _unknown(spec) if each not in before]
+
+
+def _unknown(spec: JsonObject) -> dict[str, None]:
+    return {
+        node["format"]: None
+        for schema in schemas_of(spec)
+        for node in nodes(schema)
+        if node.get("format") and node.get("type") == "string" and node["format"].replace("-", "") not in _KNOWN
+    }

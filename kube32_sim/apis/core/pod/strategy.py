@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.validation.names import dns1123_subdomain
 from kube32_sim.apis.base_strategies import keep_all_but_status
 from kube32_sim.apis.core.pod.defaults import default_pod
 from kube32_sim.apis.core.pod.prepare import merge_label_keys, profiles_from_annotations
-from kube32_sim.apis.core.pod.qos import qos_class
+from kube32_sim.apis.core.pod.resources import qos_class
 from kube32_sim.apis.core.pod.validation.spec import validate_pod
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template as validate_pod_template
 from kube32_sim.apis.core.pod.validation.status import pod_status_warnings, validate_pod_status

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, go_value, invalid_value, required
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import in_range
-from kube32_sim.apis.core.pod.qos import qos_class
+from kube32_sim.apis.core.pod.resources import qos_class
 from kube32_sim.apis.core.pod.validation import formatting
 from kube32_sim.apis.core.pod.validation.annotations import (
     APP_ARMOR,
