@@ -9,11 +9,12 @@ from __future__ import annotations
 import asyncio
 import logging
 import socket
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 from contextvars import Context, copy_context
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
+from kube32_sim.apimachinery.types import Work
 from kube32_sim.apimachinery.users import node
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import Ids
@@ -24,6 +25,10 @@ from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.client.runtime.leader_election import BORROWS, LeaderElector, Rules
 from kube32_sim.client.runtime.recorder import Recorder
 from kube32_sim.cluster.controller_manager import ControllerManager, make_recorder
+from kube32_sim.kubelet.kubelet import HeartbeatConfig
+from kube32_sim.kubelet.process import PROGRAM as KUBELET
+from kube32_sim.kubelet.process import KubeletGroup
+from kube32_sim.kubelet.resume import running_nodes
 from kube32_sim.options import Election, ServeOptions
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
@@ -35,7 +40,6 @@ log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 Begin = Callable[[], Awaitable[None]]
-Work = Callable[[], Coroutine[Any, Any, None]]
 
 NODE_STORAGE = ("", "nodes")
 _RUNS_AS = RUNS_AS.encode()
@@ -68,8 +72,6 @@ class LocalKubelets:
         if self._options.boards:
             await self._made().start()
         if self._resumes:
-            from kube32_sim.kubelet.resume import running_nodes
-
             await self._made().resume(running_nodes(self._store, self._clock.now()))
         self._unsubscribe = self._store.subscribe(self._heard, [NODE_STORAGE])
         self._coming.update((stored.name, None) for stored in self._store.list(NODE_STORAGE) if _is_played(stored))
@@ -87,10 +89,6 @@ class LocalKubelets:
     def _made(self) -> KubeletGroup:
         """What boards are made of is dear to import, and may never be needed."""
         if self._boards is None:
-            from kube32_sim.kubelet.kubelet import HeartbeatConfig
-            from kube32_sim.kubelet.process import PROGRAM as KUBELET
-            from kube32_sim.kubelet.process import KubeletGroup
-
             options, client = self._options, self._client
             pace = HeartbeatConfig(options.node_lease_duration_seconds, options.node_status_update_frequency)
             self._boards = KubeletGroup(

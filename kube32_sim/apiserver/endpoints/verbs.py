@@ -19,6 +19,7 @@ from kube32_sim.apimachinery.resources import ResourceType, Subresource
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.serializer.field_validation import STRICT
 from kube32_sim.apimachinery.serializer.negotiation import Accepted
+from kube32_sim.apimachinery.tables import parse_include
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers import columns_for
 from kube32_sim.apiserver.endpoints import bodies, reviews
@@ -27,8 +28,7 @@ from kube32_sim.apiserver.endpoints.formats import JsonFormat, MetadataFormat, R
 from kube32_sim.apiserver.endpoints.list_stream import send_list
 from kube32_sim.apiserver.endpoints.log_stream import LogStream
 from kube32_sim.apiserver.endpoints.non_resource import TEXT
-from kube32_sim.apiserver.endpoints.raw_request import read_body
-from kube32_sim.apiserver.endpoints.request_context import RequestContext
+from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
 from kube32_sim.apiserver.endpoints.responses import JSON_HEADERS, Ready, answer
 from kube32_sim.apiserver.endpoints.watch import Stream, Streams, WatchOptions
 from kube32_sim.apiserver.registry import connections, logs, subresources
@@ -109,8 +109,6 @@ class Verbs:
         if accepted.form == "object":
             return self._json
         if accepted.form == "table":
-            from kube32_sim.apimachinery.tables import parse_include
-
             include = parse_include((call.query.get("includeObject") or ("",))[0])
             return TableFormat(self._shapes, self._registry.clock, include, accepted.version)
         negotiation.check_form(accepted, call.row, is_list=is_list)

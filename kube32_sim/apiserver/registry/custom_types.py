@@ -1,4 +1,4 @@
-"""Custom types come and go with their CustomResourceDefinitions, within the write that changes those.
+"""Register and remove custom resource types as CRDs are written, and finish interrupted CRD operations.
 
 After every write of a definition (`Hooks.settled`) its names are accepted or not, its status says so, its rows are in
 the table, and there are APIServices for its versions; so the answer to a create comes when the type is served.  A
@@ -19,15 +19,21 @@ import orjson
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import JsonObject, Storage
 from kube32_sim.apis.apiextensions.naming import DEFINITIONS, FINALIZER, Taken, is_true, status_of, terminating
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.storage.interface import Storage
 from kube32_sim.storage.objects import Event, StoredObject
 
 if TYPE_CHECKING:
     from kube32_sim.apis.apiextensions.version import CustomType
+
+
+import asyncio
+from collections.abc import Awaitable
+
+from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.storage.interface import Store
 
 log = logging.getLogger(__name__)
 
@@ -374,3 +380,50 @@ class CustomTypes:
         told = "False", "InstanceDeletionCompleted", "removed all instances"
         now = self._registry.clock.timestamp()
         await self._write_status(stored, lambda current: terminating(current, *told, now))
+
+
+# Resume CRD operations that were interrupted by a process exit or a failed write.
+
+LOOK_EVERY = 5.0
+"""Seconds between two looks."""
+
+
+def is_unfinished(stored: StoredObject) -> bool:
+    crd = stored.object()
+    accepted = (crd.get("status") or {}).get("acceptedNames") == crd["spec"]["names"]
+    return stored.deleting or not accepted or not is_true(crd, "Established")
+
+
+class UnfinishedTypes:
+    """go_on_with: called with a definition that is half done; fails for nothing that others can repair."""
+
+    def __init__(self, store: Store, clock: Clock, go_on_with: Callable[[StoredObject], Awaitable[None]]) -> None:
+        self._store, self._clock, self._go_on_with = store, clock, go_on_with
+        self._looking: asyncio.Task[None] | None = None
+
+    async def look_after(self) -> None:
+        """For as long as this runs."""
+        while True:
+            await self._look()
+
+    def hear(self, event: Event) -> None:
+        """A definition was written, or that was undone: it is looked after until it is as it should be."""
+        if is_unfinished(event.stored) and (self._looking is None or self._looking.done()):
+            self._looking = self._clock.spawn(self._until_done(), "unfinished definitions")
+
+    async def stop(self) -> None:
+        if self._looking is not None:
+            self._looking.cancel()
+            await asyncio.gather(self._looking, return_exceptions=True)
+
+    async def _until_done(self) -> None:
+        while self._unfinished():
+            await self._look()
+
+    def _unfinished(self) -> list[StoredObject]:
+        return list(filter(is_unfinished, self._store.list(DEFINITIONS)))
+
+    async def _look(self) -> None:
+        await self._clock.sleep(LOOK_EVERY)
+        for stored in self._unfinished():
+            await self._go_on_with(stored)

@@ -5,9 +5,9 @@ from __future__ import annotations
 import argparse
 import errno
 import os
-from collections.abc import Callable, Coroutine
-from typing import Any
+import socket
 
+from kube32_sim.apimachinery.types import Work
 from kube32_sim.options import CommandError, Election, EtcdAccess, Limits, OptionError, ServeOptions, taken
 
 NO_LISTENING = (errno.EADDRINUSE, errno.EADDRNOTAVAIL, errno.EACCES, errno.EPERM)
@@ -23,7 +23,7 @@ def run(parsed: argparse.Namespace) -> int:
     return 0
 
 
-def _prepare(parsed: argparse.Namespace) -> Callable[[], Coroutine[Any, Any, None]]:
+def _prepare(parsed: argparse.Namespace) -> Work:
     _check_name(parsed.host)
     values = {key: value for key, value in vars(parsed).items() if key not in ("command", "error")}
     try:
@@ -41,8 +41,6 @@ def _prepare(parsed: argparse.Namespace) -> Callable[[], Coroutine[Any, Any, Non
         except (StoreError, StoreUnavailableError) as error:
             raise CommandError(str(error)) from error
         except OSError as error:
-            import socket
-
             if error.errno not in NO_LISTENING and not isinstance(error, socket.gaierror):
                 raise
             why = error.strerror if isinstance(error, socket.gaierror) else os.strerror(error.errno or 0)
@@ -54,8 +52,6 @@ def _prepare(parsed: argparse.Namespace) -> Callable[[], Coroutine[Any, Any, Non
 
 def _check_name(host: str) -> None:
     """A name that means nothing here is told as that, before anything else is said of the address."""
-    import socket
-
     try:
         socket.getaddrinfo(host, None)
     except (OSError, UnicodeError) as error:

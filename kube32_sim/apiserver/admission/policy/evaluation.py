@@ -1,4 +1,4 @@
-"""A request as the variables of CEL expressions, and the evaluation of one policy with them.
+"""Evaluate CEL expressions and matchConditions against an admission request.
 
 Variables of a policy (`variables.x`) are evaluated when the first expression that may ask for them is; one that goes
 wrong is missing, and told of only where an expression really asks for it.
@@ -22,12 +22,23 @@ from kube32_sim.apis.admissionregistration.expressions import (
 )
 from kube32_sim.apis.cel.messages import LIMIT_EXCEEDED
 from kube32_sim.apiserver.admission.matching import namespace_name
-from kube32_sim.apiserver.admission.request import NAMESPACES, AdmissionRequest
+from kube32_sim.apiserver.admission.request import (
+    NAMESPACES,
+    AdmissionRequest,
+    group_version_kind,
+    group_version_resource,
+)
 
 if TYPE_CHECKING:
     from kube32_sim.apis.cel.environment import Activation
     from kube32_sim.apis.cel.functions.authorizer import AuthorizerValue
 
+
+from collections.abc import Sequence
+
+from kube32_sim.apimachinery.errors import aggregate
+from kube32_sim.apis.admissionregistration.expressions import Scope
+from kube32_sim.apis.cel.types import BOOL
 
 MOST_EXTENT, PART_EXTENT = 10_000_000, 32
 """Of a variable: so many characters at most, of which each value that is in it counts as some."""
@@ -50,10 +61,10 @@ def _request(request: AdmissionRequest, row: ResourceType) -> JsonObject:
     """An AdmissionRequest of `admission.k8s.io` without uid and objects; what is empty is absent."""
     kind, own_kind = request.kind_row(row), request.kind_row()
     made: JsonObject = {
-        "kind": _kind(kind),
-        "resource": _resource(row),
-        "requestKind": _kind(own_kind),
-        "requestResource": _resource(request.row),
+        "kind": group_version_kind(kind),
+        "resource": group_version_resource(row),
+        "requestKind": group_version_kind(own_kind),
+        "requestResource": group_version_resource(request.row),
         "operation": request.operation,
         "userInfo": request.user.info(),
         "dryRun": request.dry_run,
@@ -66,14 +77,6 @@ def _request(request: AdmissionRequest, row: ResourceType) -> JsonObject:
         "options": request.options,
     }
     return made | {name: value for name, value in optional.items() if value}
-
-
-def _kind(row: ResourceType) -> JsonObject:
-    return {"group": row.group, "version": row.version, "kind": row.kind}
-
-
-def _resource(row: ResourceType) -> JsonObject:
-    return {"group": row.group, "version": row.version, "resource": row.plural}
 
 
 def _shown_namespace(request: AdmissionRequest) -> JsonObject | None:
@@ -174,3 +177,34 @@ def _too_large(value: Any) -> bool:
         elif isinstance(found, list | tuple):
             inside.extend(found)
     return left < 0
+
+
+# matchConditions: whether a webhook or policy that a request matches wants to hear of it. Upstream's
+# `apiserver/pkg/admission/plugin/webhook/matchconditions`.
+
+
+class Conditions:
+    """Those of one webhook or policy, compiled.
+
+    params: whether it has parameters.  ignore: of its failurePolicy; what cannot be evaluated is no match then.
+    """
+
+    def __init__(self, conditions: Sequence[JsonObject], *, params: bool = False, ignore: bool = False) -> None:
+        scope = Scope(params=params)
+        self._ignore = ignore
+        self._expressions: list[Expression] = [
+            scope.compile(condition["expression"], returns=(BOOL,)) for condition in conditions
+        ]
+
+    def match(self, run: Run) -> bool:
+        """Whether all are true.  One that is false decides, whatever becomes of others; else raises Fault."""
+        faults: list[str] = []
+        for expression in self._expressions:
+            try:
+                if run.value(expression) is False:
+                    return False
+            except ExpressionError as fault:
+                faults.append(str(fault))
+        if faults and not self._ignore:
+            raise ExpressionError(aggregate(faults))
+        return not faults
