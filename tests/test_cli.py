@@ -103,8 +103,8 @@ def no_name_server(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_version_and_help_answer_without_loading_the_server() -> None:
     code = (
-        "import sys; from kube32_sim import cli\n"
-        "try: cli.main([sys.argv[1]])\n"
+        "import sys; from kube32_sim.cli.main import main\n"
+        "try: main([sys.argv[1]])\n"
         "finally: print(sorted({'aiohttp', 'yaml', 'kube32_sim.cluster', 'kube32_sim.apis'} & set(sys.modules)))"
     )
     for argument, text in (("--version", f"kube32-sim {VERSION}"), ("--help", "commands:")):

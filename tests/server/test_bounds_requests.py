@@ -216,6 +216,6 @@ async def test_a_bound_that_is_met_is_counted_and_told_once_in_a_while(
         f'{name}{{code="413",component="apiserver"}} 4.0',
         f'{name}{{code="414",component="apiserver"}} 1.0',
     ]
-    told = [record.getMessage() for record in caplog.records if record.name.endswith("refusals")]
+    told = [record.getMessage() for record in caplog.records if record.name.endswith("rejections")]
     assert [line.partition(":")[0] for line in told] == ["--max-object-bytes"] * 2 + ["--max-url-bytes"]
     assert told[1].endswith("limit is 3000 (--max-object-bytes) (2 more since this was last told)")

@@ -13,7 +13,7 @@ from kube32_sim.options import ServeOptions
 from tests.support.servers import admin_token_file
 from tests.support.wire import Wire, connected
 
-FILES = sorted(path for path in ui.FOLDER.iterdir() if path.is_file())
+FILES = sorted(path for path in ui.FOLDER.iterdir() if path.is_file() and path.suffix != ".py")
 MOST_LINES = 400
 
 

@@ -18,7 +18,7 @@ from kube32_sim.apimachinery.errors import method_not_allowed
 from kube32_sim.apiserver.endpoints.responses import plain_not_found
 
 ROOT = "/ui"
-FOLDER = Path(__file__).with_name("ui")
+FOLDER = Path(__file__).parent
 _TYPES = {
     ".html": "text/html; charset=utf-8",
     ".css": "text/css; charset=utf-8",
