@@ -16,8 +16,10 @@ from typing import Any
 
 from benchmarks.measuring import Bench, Figure
 from kube32_sim.kestrel import run
-from kube32_sim.scheduler.cache import SchedulerCache
-from kube32_sim.scheduler.resources import pod_request
+from kube32_sim.kestrel.models import PodSpec
+from kube32_sim.scheduler import kube32
+from kube32_sim.scheduler.framework import Framework
+from kube32_sim.scheduler.kube32 import pod_request
 
 Operations = list[Any]
 Measure = Callable[[Bench], Awaitable[list[Figure]]]
@@ -142,13 +144,14 @@ async def choose(bench: Bench) -> list[Figure]:
 
 
 def _cost_of_choices(nodes: int, pods: int) -> float:
-    cache = SchedulerCache()
+    framework = Framework(kube32.PLUGINS)
+    cache = framework.cache
     for number in range(nodes):
         cache.put_node(_board(f"n{number:05}"), number + 1)
     requests = [pod_request(_spec(number)) for number in range(pods)]
     before = time.process_time()
     for request in requests:
-        node = cache.decide(request).node
+        node = framework.decide(PodSpec(request)).node
         assert node is not None
         cache.table.take(cache.table.nodes[node], request.amounts)
     return time.process_time() - before

@@ -197,7 +197,7 @@ LATE = {
     "kube32_sim.apis.apiextensions.structural",
     "kube32_sim.apis.apiextensions.validation",
     *("cel_expr_python", "cryptography", "google.protobuf", "jwt", "prometheus_client", "re2", "rich", "tzdata"),
-    *("kube32_controllers.kestrel_scheduler", "kube32_sim.scheduler.kestrel_cache", "kube32_sim.scheduler.translation"),
+    *("kube32_sim.scheduler.kestrel", "kube32_sim.scheduler.plugins.preemption", "kube32_sim.scheduler.translation"),
 }
 """Modules that load on first use of custom resources, policies, patterns, tokens or the Kestrel scheduler."""
 

@@ -1,24 +1,24 @@
-"""The scheduler: binds pods inside their create request, and tries again those that fitted nowhere.
+"""Apply the scheduling framework's decisions: bind pods, evict victims and retry pending pods.
 
-`Scheduler` is both halves over one picture of the cluster (`scheduler.cache`): the registry asks `bind_on_create`, and
-as a loop it retries the unbound pods, in the order of their creation.  Which node is best is Kestrel's to say, by the
-profile `kube32`; `scheduler.resources` puts pods and nodes into its terms.
+The registry calls `bind_on_create` during a create request. Pods that remain pending are retried in queue order.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from dataclasses import replace
 from typing import Any, Protocol
 
-from kube32_controllers.util.pod_conditions import with_condition
+from kube32_controllers.util.pod_conditions import disruption_target, with_condition
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, Placement, placed
+from kube32_sim.apimachinery.util.causes import Cause, Placement, placed, ref
 from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.apis.core.pod.state import finished, terminating
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
     Create,
+    Delete,
     Emit,
     Lister,
     Patch,
@@ -27,10 +27,11 @@ from kube32_sim.client.runtime.controller import (
     Update,
     reference,
 )
-from kube32_sim.scheduler.cache import Decision, PodRecord, SchedulerCache, scheduled_condition, waits_for_node
-from kube32_sim.scheduler.resources import pod_request
+from kube32_sim.scheduler.cache import PodInfo, key_of, scheduled_condition, waits_for_node
+from kube32_sim.scheduler.framework import Decision, Framework, PluginSet
 
 COMPONENT = "default-scheduler"
+PREEMPTING = f"{COMPONENT}: preempting to accommodate a higher priority pod"
 EAGER_TRIES, PATIENT_PERIOD = 30, 10.0
 """A hopeless pod is tried every interval so many times, then at this period (kube-scheduler's longest back-off)."""
 TRIES_A_SECOND = 100
@@ -128,17 +129,16 @@ class Scheduler(SweepingLoop):
     """interval: of the retry loop (seconds); the runner is started with the same."""
 
     name = "scheduler"
-    profile = "kube32"
-    """The rules by which it schedules, as `--scheduler-profile` knows them; `cache` is a picture by these rules."""
     watches: tuple[Resource, ...] = (PODS, NODES)
     heartbeats: tuple[Resource, ...] = (NODES,)
 
-    def __init__(self, interval: float = 1.0) -> None:
-        self.cache = SchedulerCache()
+    def __init__(self, plugins: PluginSet, interval: float = 1.0) -> None:
+        self.framework = Framework(plugins)
+        self.cache = self.framework.cache
         self._interval = interval
         self._tries: dict[Attempt, int] = {}
         self._swept = -1
-        self._told: tuple[str, int] = ("", 0)
+        self._told: tuple[int, str, int] | tuple[()] = ()
         self._left = False
 
     def load(self, store: Store) -> None:
@@ -147,10 +147,6 @@ class Scheduler(SweepingLoop):
 
     # inside the create request
 
-    def assign(self, pod: JsonObject) -> Decision:
-        """Where a pod goes now.  Binds nothing."""
-        return self.cache.decide(pod_request(pod["spec"]))
-
     def bind_on_create(self, pod: JsonObject, now: str) -> list[Emit]:
         """Place a pod that is about to be stored (changed in place); answers the events to record once it is.
 
@@ -158,38 +154,28 @@ class Scheduler(SweepingLoop):
         """
         if not waits_for_node(pod):
             return []
-        decision = self.assign(pod)
+        decision = self.framework.schedule(self.cache.read_incoming_pod(pod))
         if decision.node is None:
             condition = unschedulable(decision.message, now, pod["metadata"].get("generation"))
         else:
             condition = scheduled(now)
             pod["spec"]["nodeName"] = decision.node
-        placed(pod, decision.placement(self.cache.second() if decision.node is not None else None))
+        placed(pod, decision.placement(self.framework.runner_up() if decision.node is not None else None))
         pod["status"] = with_condition(pod.get("status") or {}, condition)
         if decision.nominated:
             pod["status"]["nominatedNodeName"] = decision.nominated
         return creation_events(pod)
 
     def misfit(self, pod: JsonObject, node: str) -> str:
-        """Why a pod does not fit on a node now; "" where it does."""
-        return self.cache.misfit(pod_request(pod["spec"]), node)
+        """Return the reason why a pod does not fit on a node, or ""."""
+        if node not in self.cache.table.nodes:
+            return "there is no such node"
+        return self.framework.explain(self.cache.read_pod(pod), [self.cache.table.nodes[node]])[node]
 
     def verdicts(self, pod: JsonObject) -> dict[str, str]:
-        """Of each node by its name why a pod does not fit there now; "" where it does."""
-        return self.cache.verdicts(pod_request(pod["spec"]))
-
-    @contextmanager
-    def supposing(self) -> Iterator[SchedulerCache]:
-        """The picture, for somebody who changes it and changes it back, with no turn of others in between.
-
-        That is no news to the retry loop.
-        """
-        position = self.cache.position
-        try:
-            yield self.cache
-        finally:
-            if self._swept == position:
-                self._swept = self.cache.position
+        """Return each node's reason for rejecting a pod, or "" if it fits, sorted by node name."""
+        info = self.cache.waiting.get(key_of(pod)) or self.cache.read_pod(pod)
+        return dict(sorted(self.framework.explain(info, self.cache.table.nodes.values()).items()))
 
     # the retry loop
 
@@ -213,14 +199,14 @@ class Scheduler(SweepingLoop):
                 continue
             if self.cache.waiting.get(pod.key) is not pod:
                 continue
-            decision = self._decide(pod)
+            decision = self.framework.schedule(pod)
             if decision.node is not None or decision.nominated:
                 yield pod.key
             elif pod.attempt not in self._tries or decision.message != pod.message:
                 refused.append(pod)
         yield from self._some_of(refused)
 
-    def _some_of(self, refused: list[PodRecord]) -> list[str]:
+    def _some_of(self, refused: list[PodInfo]) -> list[str]:
         """As many of the pods to be told no as one pass may tell, the others' turn being the next.
 
         It is the last of them that brings the next pass about (see `plan`): no change of any object may.
@@ -239,19 +225,59 @@ class Scheduler(SweepingLoop):
         pod = view.get(PODS, namespace, name)
         if record is None or pod is None or pod["metadata"].get("uid", "") != record.uid:
             return ReconcileResult()
-        decision = self._decide(record)
+        decision = self.framework.schedule(record)
         if decision.node is not None:
-            return ReconcileResult(bind_actions(pod, decision.node, decision.placement(self.cache.second())))
+            return ReconcileResult(bind_actions(pod, decision.node, decision.placement(self.framework.runner_up())))
         tries = self._tries[record.attempt] = self._tries.get(record.attempt, 0) + 1
         again = now + retry_period(tries, len(self.cache.waiting), self._interval)
         if self._left and record.order == self._told:
             again = now + self._interval
-        return ReconcileResult(self._refuse(pod, decision, view, rfc3339(now)), again)
+        return ReconcileResult(self._handle_failure(pod, decision, view, rfc3339(now)), again)
 
-    # what another profile does otherwise
+    def _handle_failure(self, pod: JsonObject, decision: Decision, view: Lister, now: str) -> tuple[Action, ...]:
+        """Mark a pod as unschedulable, update its nomination and evict its victims."""
+        if not self.framework.plugins.post_filters:
+            return refuse_actions(pod, decision.message, now)
+        actions = list(_nominate(pod, decision, now))
+        for key in decision.victims:
+            namespace, _, name = key.partition("/")
+            victim = view.get(PODS, namespace, name)
+            if victim is not None and not terminating(victim) and not finished(victim):
+                actions += _evict(victim, pod, decision.nominated, now)
+        return tuple(actions)
 
-    def _decide(self, record: PodRecord) -> Decision:
-        return self.cache.decide(record.request)
 
-    def _refuse(self, pod: JsonObject, decision: Decision, view: Lister, now: str) -> tuple[Action, ...]:
-        return refuse_actions(pod, decision.message, now)
+def _nominate(pod: JsonObject, decision: Decision, now: str) -> tuple[Action, ...]:
+    status = pod.get("status") or {}
+    if (status.get("nominatedNodeName") or "") != decision.nominated:
+        condition = unschedulable(decision.message, now, pod["metadata"].get("generation"))
+        changed = with_condition(_nominated(status, decision.nominated), condition)
+        return _update(pod, changed), failed_event(pod, decision.message)
+    actions = refuse_actions(pod, decision.message, now)
+    return () if decision.nominated and len(actions) == 1 else actions  # what it waits for has been told
+
+
+def _evict(victim: JsonObject, preemptor: JsonObject, node: str, now: str) -> tuple[Action, ...]:
+    """What kube-scheduler does to a victim; one for which only room was kept loses that."""
+    metadata, status = victim["metadata"], victim.get("status") or {}
+    if not victim["spec"].get("nodeName"):
+        return (_update(victim, _nominated(status, "")),)
+    target = disruption_target("PreemptionByScheduler", PREEMPTING, now)
+    message = f"Preempted by pod {preemptor['metadata']['uid']} on node {node}"
+    whom = f"{preemptor['metadata']['namespace']}/{preemptor['metadata']['name']}"
+    text = f"it made room on {node} for pod {whom}, which has a higher priority"
+    cause = Cause(COMPONENT, "Preempted", text, about=ref("Pod", preemptor))
+    return (
+        replace(_update(victim, with_condition(status, target)), cause=cause),
+        Delete(PODS, metadata["namespace"], metadata["name"], metadata["uid"], cause=cause),
+        Emit(reference("v1", "Pod", victim), "Normal", "Preempted", message, COMPONENT),
+    )
+
+
+def _nominated(status: JsonObject, node: str) -> JsonObject:
+    others = {key: value for key, value in status.items() if key != "nominatedNodeName"}
+    return {**others, "nominatedNodeName": node} if node else others
+
+
+def _update(pod: JsonObject, status: JsonObject) -> Update:
+    return Update(PODS, pod["metadata"]["namespace"], {**pod, "status": status}, "status")

@@ -59,6 +59,7 @@ from kube32_sim.cluster.controller_manager import ControllerManager, MeteredBind
 from kube32_sim.cluster.credentials import signing_key
 from kube32_sim.cluster.dependencies import build_dependencies, fork_dependencies, tls_of
 from kube32_sim.cluster.leadership import Candidate, Dormant, LocalKubelets
+from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.cluster.store_factory import cannot_start
 from kube32_sim.cluster.wiring import (
     Forking,
@@ -95,6 +96,7 @@ class Cluster:
     def __init__(self, options: ServeOptions | None = None, *, ground: ForkState | None = None, **fields: Any) -> None:
         """ground: what a fork stands on."""
         self.options = replace(options or ServeOptions(port=0), **fields)
+        self.profile = resolve_profile(self.options)
         self._ground = ground
         self.port = 0
         self.candidate: Candidate | None = None
@@ -124,17 +126,21 @@ class Cluster:
         self._known, self._token = stands.known, stands.token
         self.hub = WatchBroadcaster(self.store, self.clock.gauge)
         shown = WatchBroadcaster(self.store, self.clock.gauge, kept=True) if self.store.deferred else self.hub
-        scheduler = await make_scheduler(options, self.store, still=ground is not None)
+        scheduler = await make_scheduler(options, self.profile, self.store, still=ground is not None)
         self._meters = Meters(scheduler)
-        binder = None if scheduler is None else MeteredBinder(scheduler, self._meters.scheduling)
+        binder = None
+        if scheduler is not None and self.profile.api.bind_on_create:
+            binder = MeteredBinder(scheduler, self._meters.scheduling)
         low, high = options.node_ports.start, options.node_ports.stop - 1
         allocators = Allocators(self.ids, str(options.service_network), (low, high))
-        announce = self._announce if scheduler is not None else None
+        announce = self._announce if binder is not None else None
         self.journal = Journal(self.clock, was_undone=self.store.was_undone) if ground is None else ground.journal
-        hooks = WriteHooks(allocators, binder, announce, self.ids, [self.journal], charges_quotas=not options.loops)
+        hooks = WriteHooks(
+            allocators, binder, announce, self.ids, [self.journal], charges_quotas=self.profile.api.quota_in_admission
+        )
         self.hooks = hooks
         computed = None
-        if "endpoints" in options.loops:
+        if self.profile.api.computed_endpoints:
             computed = ComputedEndpoints(self.store, {self.hub, shown}, self.clock, self.ids)
         self.registry = Registry(
             table,
@@ -143,7 +149,7 @@ class Cluster:
             self.ids,
             admission_config(options),
             hooks,
-            collects_garbage="garbage-collector" in options.loops,
+            collects_garbage="garbage-collector" in self.profile.controllers,
             counts_reports=scheduler is not None,
             computed=computed,
             authorizer=self._authorizer(),
@@ -163,7 +169,7 @@ class Cluster:
         await self._bootstrap()
         collector = self.client.of(AGGREGATOR, service_account("kube-system", AGGREGATOR))
         self._aggregation = Aggregation(self.store, rules_writer(collector))
-        if options.loops:
+        if self.profile.controllers:
             hooks.after(CLUSTER_ROLES, self._aggregation.follow)
         await self._repair()
         self.recorder.start()
@@ -190,7 +196,7 @@ class Cluster:
         webhooks = Dispatcher(table, self.store, registry.lookup, registry.authorizer, self.clock, self.ids)
         policies = AdmissionPolicies(self.store, table, registry.authorizer)
         registry.dynamic.use(policies, webhooks=webhooks)
-        if self.options.loops:
+        if self.profile.controllers:
             self.hooks.after(POLICIES, policy_status(registry))
         self._stack.append(webhooks)
 
@@ -211,7 +217,7 @@ class Cluster:
         traffic, inflight = Traffic(), Inflight(options.limits)
         told = self._leads, refusals.counts, inflight.seated
         metrics = Metrics(self.store, hub, self.clock, traffic, self._meters, *told)
-        computed = COMPUTED if "endpoints" in options.loops else ()
+        computed = COMPUTED if self.profile.api.computed_endpoints else ()
         definitions, trouble = CustomDefinitions(self.store), lambda: self.store.trouble
         parts = self.registry.table, metrics.text, lambda: self._ready, definitions, computed, trouble
         documents = Documents(*parts, needs_store=self.store.optimistic)
@@ -304,7 +310,7 @@ class Cluster:
 
     async def _repair(self) -> None:
         """What an earlier run, or another process, has left half done; and where the API server is from now on."""
-        if self.options.loops:
+        if self.profile.controllers:
             await self._aggregation.begin()
             await catch_up(self.registry)  # it knows the custom types now
         now = self.clock.timestamp()

@@ -31,6 +31,7 @@ from kube32_sim.client.runtime.controller import Controller, Create
 from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.client.runtime.recorder import Recorder
 from kube32_sim.client.runtime.runner import Runner, Source
+from kube32_sim.cluster.profile import Profile, resolve_profile
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.interface import Store
 
@@ -67,15 +68,17 @@ def user_of(loop: str) -> User:
     return service_account("kube-system", _ACCOUNTS[loop]) if loop in _ACCOUNTS else _user(CONTROLLERS)
 
 
-async def make_scheduler(options: ServeOptions, store: Store, *, still: bool = False) -> Scheduler | None:
+async def make_scheduler(
+    options: ServeOptions, profile: Profile, store: Store, *, still: bool = False
+) -> Scheduler | None:
     """The scheduler, following the store; None where it is switched off.
 
     still: nobody writes yet, so others may have their turns while it looks at what there is.
     """
-    if "scheduler" not in options.loops:
+    if "scheduler" not in profile.controllers:
         return None
-    scheduler = _scheduler_of(options.scheduler_profile, options.reconcile_interval)
-    if still and scheduler.profile == "kube32":  # the other one takes pods by their age, all at once
+    scheduler = Scheduler(profile.scheduler_plugins, options.reconcile_interval)
+    if still and scheduler.cache.model.load_order is None:  # Sorted pods cannot be loaded in batches.
         scheduler.cache.load(store.list(("", "nodes")), ())
         pods = store.list(("", "pods"))
         for start in range(0, len(pods), LOAD_STRIDE):
@@ -85,14 +88,6 @@ async def make_scheduler(options: ServeOptions, store: Store, *, still: bool = F
         scheduler.load(store)
     store.subscribe(scheduler.cache.observe, [("", "nodes"), ("", "pods")], [("", "nodes")])
     return scheduler
-
-
-def _scheduler_of(profile: str, interval: float) -> Scheduler:
-    if profile == Scheduler.profile:
-        return Scheduler(interval)
-    from kube32_controllers.kestrel_scheduler import KestrelScheduler  # with affinity and preemption: few want it
-
-    return KestrelScheduler(interval)
 
 
 def make_recorder(client: LocalClient, clock: Clock) -> Recorder:
@@ -158,8 +153,8 @@ class ControllerManager:
 
         meters: of the loops' work.
         """
-        view = StoreLister(store)
-        computed = ComputedEndpoints.storages if "endpoints" in options.loops else ()
+        view, profile = StoreLister(store), resolve_profile(options)
+        computed = ComputedEndpoints.storages if profile.api.computed_endpoints else ()
         every, at_once = options.reconcile_interval, None
         meters = meters or Meters()
 
@@ -187,13 +182,13 @@ class ControllerManager:
         self._runners = [runner(EventExpiry(), EXPIRY_PERIOD)]
         if scheduler is not None:
             self._runners.append(runner(scheduler, every))
-        if options.loops:  # with others to act, what only tells of it or clears up is not to be missing either
+        if profile.controllers:  # with others to act, what only tells of it or clears up is not to be missing either
             self._runners.append(runner(DisruptionController(table), at_once))
             self._runners.append(sweeping(ResourceQuotaController(store, table)))
             self._runners.append(runner(VolumeProtection(), at_once))
-        if "serviceaccount" in options.loops:
+        if "serviceaccount" in profile.controllers:
             self._runners.append(runner(ServiceAccountTokenController(ca, key), at_once))
-        self._runners += [make() for name, make in makers.items() if name in options.loops]
+        self._runners += [make() for name, make in makers.items() if name in profile.controllers]
 
     def start(self) -> None:
         for runner in self._runners:

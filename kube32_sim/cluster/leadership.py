@@ -24,6 +24,7 @@ from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.client.runtime.leader_election import BORROWS, LeaderElector, Rules
 from kube32_sim.client.runtime.recorder import Recorder
 from kube32_sim.cluster.controller_manager import ControllerManager, make_recorder
+from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.options import Election, ServeOptions
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
@@ -93,8 +94,9 @@ class LocalKubelets:
 
             options, client = self._options, self._client
             pace = HeartbeatConfig(options.node_lease_duration_seconds, options.node_status_update_frequency)
+            node_types = resolve_profile(options).load_node_types()
             self._boards = KubeletGroup(
-                lambda name: client.of(KUBELET, node(name)), self._clock, self._ids, options.boards, pace
+                lambda name: client.of(KUBELET, node(name)), self._clock, self._ids, options.boards, pace, node_types
             )
         return self._boards
 

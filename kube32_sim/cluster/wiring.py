@@ -22,6 +22,7 @@ from kube32_sim.apiserver.registry.hooks import WriteHooks
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.client import CLOCKS, FORKS
+from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.features.clock import Clocks
 from kube32_sim.features.faults import resource
 from kube32_sim.features.faults.resource import FaultScenarios
@@ -68,14 +69,15 @@ class Parts:
 
 
 def admission_config(options: ServeOptions) -> AdmissionConfig:
-    loops = options.loops
+    profile = resolve_profile(options)
+    loops = profile.controllers
     return AdmissionConfig(
         default_toleration_seconds=options.default_toleration_seconds,
-        taint_new_nodes="node-lifecycle" not in loops,
+        taint_new_nodes=profile.api.taint_new_nodes,
         service_accounts="serviceaccount" in loops,
         idle_warnings=bool(loops),
         steering_warnings=bool(loops),
-        quota_by_status=not loops,
+        quota_by_status=profile.api.quota_in_admission,
         object_bytes=options.limits.max_object_bytes,
     )
 
@@ -231,7 +233,7 @@ class _Loading:
             from kube32_sim.features.snapshot.importer.resource import Snapshots
 
             options, parts = self._parts.options, self._parts
-            computed = COMPUTED if "endpoints" in options.loops else ()
+            computed = COMPUTED if resolve_profile(options).api.computed_endpoints else ()
             played = [name for name, _ in options.boards]
             most = options.limits.max_object_bytes
             self._snapshots = Snapshots(parts.registry, parts.hooks, parts.alone, computed, played, most)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
 
 from kube32_sim.apimachinery.errors import ApiError
@@ -42,12 +42,14 @@ class KubeletGroup:
         ids: Ids,
         boards: Sequence[tuple[str, str]],
         pace: HeartbeatConfig | None = None,
+        node_types: Mapping[str, NodeType] | None = None,
     ) -> None:
+        node_types = node_types or profiles()
         self._client_of = client_of
         self._clock = clock
         self._ids = ids
         self._pace = pace
-        self._boards = [self._board(name, profiles()[profile]) for name, profile in boards]
+        self._boards = [self._board(name, node_types[profile]) for name, profile in boards]
 
     def _board(self, name: str, profile: NodeType) -> Kubelet:
         return Kubelet(self._client_of(name), self._clock, self._ids, name, profile, self._pace)

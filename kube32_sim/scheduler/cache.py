@@ -1,73 +1,120 @@
-"""The scheduler's picture of the cluster: what is free on each node, and which pods wait for one.
+"""The scheduler cache: nodes, the pods assigned to them, and pending pods.
 
-Kept true by the store's events, one small record an object and revision, so that placing a pod reads no object but the
-pod itself.  The nodes are in a Kestrel table, from which Kestrel chooses.
+Every assigned pod is subtracted from its node. A board reports what is free rather than what is allocatable, so the
+pods that its latest report already includes are credited back. A nominated pod counts as assigned to its node.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from functools import partial
 from itertools import count
 from typing import Any, Protocol
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Placement
 from kube32_sim.apis.core.node_state import reports_free
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, finished, is_unsettled
-from kube32_sim.kestrel.filters import evaluate, no_fit
-from kube32_sim.kestrel.models import Node, Request
-from kube32_sim.kestrel.nodes import NodeTable
-from kube32_sim.kestrel.policies import KUBE32
+from kube32_sim.kestrel.bindings import Bindings, Pod
+from kube32_sim.kestrel.models import ZONE, Amounts, Node, PodSpec, Taint
+from kube32_sim.kestrel.policies import SchedulingPolicy
 from kube32_sim.kestrel.selection import Chooser
-from kube32_sim.scheduler.resources import node_resources, pod_request
+from kube32_sim.storage.objects import Event, StoredObject
 
 NODES, PODS = ("", "nodes"), ("", "pods")
+HOSTNAME_LABEL, ZONE_LABEL = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
 
 
-class StoredObject(Protocol):
+class UnsupportedTerm(Protocol):
+    """An anti-affinity term that the plugins cannot evaluate."""
+
     @property
-    def storage(self) -> tuple[str, str]: ...
-    @property
-    def key(self) -> str: ...
-    @property
-    def revision(self) -> int: ...
-    def object(self) -> JsonObject: ...
-    def copy(self) -> JsonObject: ...
+    def problems(self) -> Iterable[object]: ...
+    def may_select(self, pod: JsonObject, /) -> bool: ...
 
 
-class Event(Protocol):
-    @property
-    def type(self) -> str: ...
-    @property
-    def heartbeat(self) -> str: ...
-    @property
-    def stored(self) -> Any: ...
+@dataclass(frozen=True, slots=True)
+class Requirements:
+    """A pod's scheduling requirements.
+
+    Attributes:
+        spec: Input of the plugins.
+        usage: Amounts that a board deducts from its report while the pod runs.
+        unsupported: Reason why the plugins cannot schedule the pod, if any.
+        uncountable: Field that makes the pod's resource usage unknown, if any. Its node accepts no more pods.
+        unsupported_terms: Anti-affinity terms that are missing from `spec`.
+    """
+
+    spec: PodSpec
+    usage: Amounts
+    unsupported: str = ""
+    uncountable: str = ""
+    unsupported_terms: tuple[UnsupportedTerm, ...] = ()
 
 
 @dataclass(slots=True)
-class PodRecord:
-    """order: creation order.  unsettled: Pending or with a container waiting, so no report can include it yet.
+class PodInfo:
+    """One revision of a pod.
 
-    counted: its request is subtracted from its node's figures now.  message: of its PodScheduled=False condition.
+    Attributes:
+        order: Sort key in the scheduling queue: priority, creation time, arrival.
+        unsettled: The pod is Pending or has a waiting container, so no node report includes it.
+        message: Message of the PodScheduled condition of a pending pod.
+        seq: Order of first assignment to a node, or 0. Preemption prefers newer victims.
     """
 
     key: str
     uid: str
-    order: tuple[str, int]
+    order: tuple[int, str, int]
     generation: int | None
     revision: int
     node: str
-    request: Request
+    nominated: str
+    requirements: Requirements
     unsettled: bool
-    waits: bool
+    pending: bool
+    terminating: bool
     message: str
-    counted: bool = False
+    seq: int = 0
 
     @property
     def attempt(self) -> tuple[str, int | None]:
-        """What is tried when a node is looked for: a change of the spec makes it another attempt."""
+        """Key for counting retries. A spec change starts a new count."""
         return self.uid, self.generation
+
+
+@dataclass(slots=True)
+class NodeInfo:
+    """A node as last reported, before any pod is subtracted."""
+
+    node: Node
+    revision: int = 0
+    reports_free: bool = False
+
+    def includes(self, pod: PodInfo) -> bool:
+        """Return whether the report already accounts for the pod."""
+        return self.reports_free and not pod.unsettled and pod.revision <= self.revision
+
+
+@dataclass(frozen=True, slots=True)
+class ResourceModel:
+    """Conversion of API objects to the records that plugins evaluate.
+
+    Attributes:
+        resources: Kubernetes resource names, in the order of every `Amounts` tuple.
+        read_pod: Takes a pod and, if its generation is unchanged, its previous record.
+        capacity_is_allocatable: Scores are relative to allocatable, so crediting a pod also raises the capacity.
+        load_order: Sort key that recovers the binding order of stored pods, if the order matters.
+    """
+
+    policy: SchedulingPolicy
+    resources: tuple[str, ...]
+    read_node: Callable[[JsonObject], Node]
+    read_pod: Callable[[JsonObject, PodInfo | None], Requirements]
+    capacity_is_allocatable: bool = False
+    load_order: Callable[[JsonObject], tuple[str, str]] | None = None
 
 
 def key_of(pod: JsonObject) -> str:
@@ -94,87 +141,97 @@ def scheduled_condition(pod: JsonObject) -> JsonObject:
     return {}
 
 
-@dataclass(frozen=True, slots=True)
-class Decision:
-    """node: where the pod goes; None where it fits nowhere, and `message` then says why.
+class SchedulerCache:
+    """Cluster state for scheduling. Attributes are read-only for callers.
 
-    nominated: a node where it will fit, once pods that are in its way have gone.  victims: keys of those that have to
-    be told so, in the order in which they go.
+    Attributes:
+        table: Nodes with their remaining resources.
+        waiting: Pending pods by key.
+        unsupported: Bound pods that have unsupported anti-affinity terms, by key.
+        priorities: Number of assigned pods by priority.
+        position: Increases with every change that can affect a decision. A rollback restores it.
     """
 
-    node: str | None
-    message: str = ""
-    score: int = 0
-    nominated: str = ""
-    victims: tuple[str, ...] = ()
-
-    def placement(self, second: tuple[int, str] | None) -> Placement:
-        """second: what the next best node would have been."""
-        return Placement(self.node or "", self.score if self.node else None, second, self.message)
-
-
-class SchedulerCache:
-    """table: the nodes, with what is free on them; chooser: chooses among them.  waiting: unbound pods by key."""
-
-    def __init__(self) -> None:
-        self.table = NodeTable(KUBE32)
-        self.waiting: dict[str, PodRecord] = {}
+    def __init__(self, model: ResourceModel) -> None:
+        self.model = model
+        self.bindings = Bindings(model.policy)
+        self.table = self.bindings.table
         self.chooser = Chooser(self.table)
-        # Revision of each board's last report. Ordinary nodes have no entry: all their pods are subtracted.
-        self._revisions: dict[str, int] = {}
-        self._bound: dict[str, set[str]] = {}
-        self._pods: dict[str, PodRecord] = {}
-        self._unreported: dict[str, dict[str, PodRecord]] = {}
-        self._arrivals = count()
+        self.pods: dict[str, PodInfo] = {}
+        self.waiting: dict[str, PodInfo] = {}
+        self.unsupported: dict[str, PodInfo] = {}
+        self.priorities: Counter[int] = Counter()
+        self.position = 0
+        self._nodes: dict[str, NodeInfo] = {}
+        self._assigned: dict[str, dict[str, PodInfo]] = {}
+        self._outdated: set[str] = set()  # Boards whose next report will include more pods.
+        self._domains: dict[str, dict[str | None, list[str]]] = {}
+        self._sequence = count(1)
+        self._incoming: PodInfo | None = None
+        self._undo: list[Callable[[], object]] | None = None
+
+    # Transactions
+
+    @contextmanager
+    def transaction(self) -> Iterator[None]:
+        """Roll back all changes when the block exits. Blocks may nest, but must not await."""
+        outer, position = self._undo, self.position
+        undo = self._undo = list[Callable[[], object]]()
+        try:
+            yield
+        finally:
+            self._undo = None
+            for step in reversed(undo):
+                step()
+            self._undo, self.position = outer, position
 
     @property
-    def position(self) -> int:
-        """How many changes of node figures there have been; it stands still while nothing that matters changes."""
-        return self.table.position
+    def in_transaction(self) -> bool:
+        return self._undo is not None
 
-    def record(self, key: str) -> PodRecord | None:
-        return self._pods.get(key)
+    def on_rollback(self, undo: Callable[..., object], *args: Any) -> None:
+        """Call `undo(*args)` when the current transaction ends, if there is one."""
+        if self._undo is not None:
+            self._undo.append(partial(undo, *args))
 
-    def unreported(self, node: str) -> Mapping[str, PodRecord]:
-        """The pods, by key, whose requests are subtracted from what a node reports."""
-        return self._unreported.get(node) or {}
+    def new_pod(self, spec: PodSpec) -> Pod:
+        """Create a hypothetical pod for `assume`."""
+        seq = next(self._sequence)
+        return Pod(str(seq), spec, self.bindings.affinity.relations(spec), seq)
 
-    def decide(self, request: Request) -> Decision:
-        """Where a pod with this request goes now.  Binds nothing."""
-        found = self.chooser.choose(request)
-        if found is not None:
-            score, node = found
-            return Decision(node.name, score=score)
-        return Decision(None, no_fit(self.chooser.reasons(request), len(self.table.nodes)))
+    def assume(self, pod: Pod, node: str) -> None:
+        """Count a pod on a node without running any filter."""
+        self._bind(pod, node)
+        self.on_rollback(self._unbind, pod)
 
-    def second(self) -> tuple[int, str] | None:
-        """(score, name) of the next best node; only right after `decide` has found one."""
-        return self.chooser.second()
+    def forget(self, pod: Pod) -> None:
+        """Release the resources of an assigned or assumed pod."""
+        assert pod.node is not None
+        self.on_rollback(self._bind, pod, pod.node.name)
+        self._unbind(pod)
 
-    def verdicts(self, request: Request) -> dict[str, str]:
-        """Of each node by its name why a pod with this request does not fit there now; "" where it does."""
-        found = ((name, evaluate(KUBE32, request, node)) for name, node in sorted(self.table.nodes.items()))
-        return {name: verdict if isinstance(verdict, str) else "" for name, verdict in found}
+    def restrict_node(self, name: str, reason: str, taints: tuple[Taint, ...]) -> None:
+        """Override a node's taints and its reason for rejecting all pods ("" for none)."""
+        node = self.table.nodes[name]
+        self.on_rollback(self.restrict_node, name, node.barred, node.taints)
+        self.table.barred[node.barred] -= bool(node.barred)
+        self.table.barred[reason] += bool(reason)
+        node.barred, node.taints = reason, taints
+        self.table.give(node, (0,) * len(node.free))  # Invalidates incremental results.
+        self.position += 1
 
-    def misfit(self, request: Request, name: str) -> str:
-        """Why a pod with this request does not fit on a node now; "" where it does."""
-        node = self.table.nodes.get(name)
-        if node is None:
-            return "there is no such node"
-        found = evaluate(KUBE32, request, node)
-        return found if isinstance(found, str) else ""
-
-    # feeding
+    # Store events
 
     def load(self, nodes: Iterable[StoredObject], pods: Iterable[StoredObject]) -> None:
-        """Start from what is stored; events from then on keep it true."""
+        """Add stored objects. Pods are copied so that the store does not retain them decoded."""
         for stored in nodes:
             self.put_node(stored.object(), stored.revision)
-        for stored in pods:
-            self.put_pod(stored.copy(), stored.revision)  # each is looked at once: no reason to keep it decoded
+        order = self.model.load_order
+        for stored in pods if order is None else sorted(pods, key=lambda pod: order(pod.copy())):
+            self.put_pod(stored.copy(), stored.revision)
 
     def observe(self, event: Event) -> None:
-        """A store event; types other than Node and Pod are none of its business."""
+        """Apply a Node or Pod event."""
         stored = event.stored
         if stored.storage == PODS:
             if event.type == "DELETED":
@@ -182,130 +239,195 @@ class SchedulerCache:
             else:
                 self.put_pod(stored.object(), stored.revision)
         elif stored.storage == NODES:
+            info = self._nodes.get(stored.key)
             if event.type == "DELETED":
                 self.drop_node(stored.key)
-            elif event.heartbeat and stored.key in self.table.nodes and stored.key not in self._revisions:
-                return
-            elif not event.heartbeat or stored.key in self._unreported or self._is_older(stored.key, stored.revision):
+            elif not event.heartbeat or info is None or stored.revision < info.revision:  # Older: a rolled-back write.
                 self.put_node(stored.object(), stored.revision)
             else:
-                self._revisions[stored.key] = stored.revision
+                info.revision = stored.revision
+                if stored.key in self._outdated:
+                    self._recount(info)
 
-    # nodes
+    # Nodes
 
     def put_node(self, obj: JsonObject, revision: int) -> None:
-        node = node_resources(obj)
-        is_board = reports_free(obj)
-        if not is_board or self._is_older(node.name, revision):  # An older revision means a rolled-back write.
-            self._forget_report(node.name)
-        if is_board:
-            self._revisions[node.name] = revision
-        self._settle(node)
-        self.table.put(node)
+        self.set_node(NodeInfo(self.model.read_node(obj), revision, reports_free(obj)))
 
-    def _forget_report(self, name: str) -> None:
-        """Mark all pods of a node as not included in its allocatable."""
-        if self._revisions.pop(name, None) is not None:
-            for key in self._bound.get(name, ()):
-                pod = self._unreported.setdefault(name, {})[key] = self._pods[key]
-                pod.counted = True
-
-    def _is_unreported(self, pod: PodRecord) -> bool:
-        revision = self._revisions.get(pod.node)
-        return pod.unsettled or revision is None or pod.revision > revision
-
-    def _is_older(self, name: str, revision: int) -> bool:
-        return revision < self._revisions.get(name, 0)
+    def set_node(self, info: NodeInfo) -> None:
+        """Add or replace a node that is already converted."""
+        name = info.node.name
+        if name in self._nodes and self._nodes[name].node.zone != info.node.zone:
+            self.drop_node(name)  # The affinity index counts pods by zone.
+        old, self._nodes[name] = self._nodes.get(name), info
+        if old is None or old.node.labels != info.node.labels:
+            self._domains.clear()
+        if old is None or old.reports_free or info.reports_free or old.node != info.node:
+            self._recount(info)
+        if old is not None:
+            self.on_rollback(self.set_node, old)
+            return
+        self.on_rollback(self.drop_node, name)
+        for pod in self._assigned.get(name, {}).values():
+            self._bind_stored(pod, info.node)
 
     def drop_node(self, name: str) -> None:
-        self._forget_report(name)
-        self.table.drop(name)
+        old = self._nodes.pop(name, None)
+        if old is not None:
+            for pod in list(self.bindings.pods_on(name).values()):
+                self._unbind(pod)
+            self.bindings.drop_node(name)
+            self._outdated.discard(name)
+            self._domains.clear()
+            self.position += 1
+            self.on_rollback(self.set_node, old)
 
-    def _settle(self, node: Node) -> None:
-        """Drop the pods that the node's new report includes, and subtract the others."""
-        pods = self._unreported.pop(node.name, None)
-        if not pods:
-            return
-        left = {key: pod for key, pod in pods.items() if self._is_unreported(pod)}
-        for key, pod in pods.items():
-            pod.counted = key in left
-        if left:
-            self._unreported[node.name] = left
-            for pod in left.values():
-                node.free = tuple(map(int.__sub__, node.free, pod.request.amounts))
+    def topology_domains(self, label: str) -> dict[str | None, list[str]]:
+        """Group sorted node names by a label's value. A missing hostname defaults to the node name."""
+        if label not in self._domains:
+            domains = self._domains[label] = {}
+            for name, node in sorted(self.table.nodes.items()):
+                domains.setdefault(node.labels.get(label, name if label == HOSTNAME_LABEL else None), []).append(name)
+        return self._domains[label]
 
-    # pods
+    def _recount(self, info: NodeInfo) -> None:
+        """Rebuild a node's table entry from its report and its pods."""
+        node, before = info.node, self.table.position
+        credits, uncountable = [], []
+        self._outdated.discard(node.name)
+        for pod in self._assigned.get(node.name, {}).values():
+            if info.includes(pod):
+                credits.append(pod.requirements.usage)
+            elif info.reports_free and not pod.unsettled:
+                self._outdated.add(node.name)
+            if pod.requirements.uncountable:
+                uncountable.append(f"{pod.key}: {pod.requirements.uncountable}")
+        free = tuple(map(sum, zip(node.free, *credits, strict=True))) if credits else node.free
+        capacity = free if self.model.capacity_is_allocatable else node.capacity
+        reason = node.barred
+        if uncountable and not reason:
+            reason = f"node(s) had a pod that Kestrel cannot count ({min(uncountable)})"
+        self.bindings.put_node(Node(node.name, node.zone, node.labels, node.taints, capacity, free, reason))
+        self.position += self.table.position != before
+
+    # Pods
+
+    def read_pod(self, obj: JsonObject, revision: int = 0, previous: PodInfo | None = None) -> PodInfo:
+        """Convert a pod without adding it. `previous` is an earlier record of the same pod."""
+        metadata, status = obj["metadata"], obj.get("status") or {}
+        generation, pending = metadata.get("generation"), waits_for_node(obj)
+        same_spec = previous is not None and generation is not None and previous.generation == generation
+        requirements = self.model.read_pod(obj, previous if same_spec else None)
+        arrival = previous.order[2] if previous else next(self._sequence)
+        return PodInfo(
+            key_of(obj) if "name" in metadata else "",
+            metadata.get("uid", ""),
+            (-requirements.spec.priority, metadata.get("creationTimestamp", ""), arrival),
+            generation,
+            revision,
+            (obj.get("spec") or {}).get("nodeName") or "",
+            (status.get("nominatedNodeName") or "") if pending and self.model.policy.preemption else "",
+            requirements,
+            is_unsettled(status),
+            pending,
+            "deletionTimestamp" in metadata,
+            scheduled_condition(obj).get("message", "") if pending else "",
+        )
+
+    def read_incoming_pod(self, obj: JsonObject) -> PodInfo:
+        """Convert a pod that is about to be stored. The next `put_pod` reuses the result."""
+        pod = self._incoming = self.read_pod(obj)
+        pod.key = ""  # The name may belong to an existing pod.
+        return pod
 
     def put_pod(self, obj: JsonObject, revision: int) -> None:
         key = key_of(obj)
+        previous, self._incoming = self.pods.get(key) or self._incoming, None
         if finished(obj):
             self.drop_pod(key)
             return
-        old = self._pods.get(key)
-        if old is not None and old.uid != obj["metadata"].get("uid", ""):
+        if previous is not None and previous.uid != obj["metadata"].get("uid", ""):
             self.drop_pod(key)
-            old = None
-        new = self._record(key, obj, revision, old)
-        self._pods[key] = new
-        self._place(old, new)
+            previous = None
+        pod = self.read_pod(obj, revision, previous)
+        if pod.node or pod.nominated:
+            pod.seq = (previous.seq if previous else 0) or next(self._sequence)
+        elif previous is not None and not previous.nominated:
+            pod.seq = previous.seq
+        self._set_pod(pod.key, pod)
 
     def drop_pod(self, key: str) -> None:
-        old = self._pods.pop(key, None)
-        if old is not None:
-            self._place(old, None)
+        self._set_pod(key, None)
 
-    def _record(self, key: str, obj: JsonObject, revision: int, old: PodRecord | None) -> PodRecord:
-        metadata, spec = obj["metadata"], obj.get("spec") or {}
-        generation = metadata.get("generation")
-        same_spec = old is not None and generation is not None and old.generation == generation
-        waits = waits_for_node(obj)
-        return PodRecord(
-            key,
-            metadata.get("uid", ""),
-            (metadata.get("creationTimestamp", ""), old.order[1] if old is not None else next(self._arrivals)),
-            generation,
-            revision,
-            spec.get("nodeName", ""),
-            old.request if old is not None and same_spec else pod_request(spec),
-            is_unsettled(obj.get("status") or {}),
-            waits,
-            scheduled_condition(obj).get("message", "") if waits else "",
-        )
+    def assigned_pod(self, key: str) -> Pod | None:
+        """Return the binding of a stored pod that is bound or nominated to an existing node."""
+        pod = self.pods.get(key)
+        node = (pod.node or pod.nominated) if pod else ""
+        return self.bindings.pods_on(node).get(key) if node in self._nodes else None
 
-    def _place(self, old: PodRecord | None, new: PodRecord | None) -> None:
-        """Let a pod's new state take the place of the old one in every index: the only way in and out."""
-        if old is not None and old.node:
-            self._bound[old.node].remove(old.key)
-            if not self._bound[old.node]:
-                del self._bound[old.node]
-        if new is not None and new.node:
-            self._bound.setdefault(new.node, set()).add(new.key)
-            new.counted = self._is_unreported(new)
-        if old is not None and old.counted and new is not None and new.counted and _same_weight(old, new):
-            self._unreported[new.node][new.key] = new
-            return
+    def _set_pod(self, key: str, new: PodInfo | None) -> None:
+        """Replace a pod in every index."""
+        old = self.pods.pop(key, None)
+        self.on_rollback(self._set_pod, key, old)
+        source, target = (old.node or old.nominated) if old else "", (new.node or new.nominated) if new else ""
+        rebind = not (old and new and source == target and old.requirements.spec == new.requirements.spec)
         if old is not None:
-            self.waiting.pop(old.key, None)
-            if old.counted:
-                self._uncount(old)
+            self.waiting.pop(key, None)
+            self.unsupported.pop(key, None)
+            if source:
+                del self._assigned[source][key]
+                if not self._assigned[source]:
+                    del self._assigned[source]
+            if info := self._nodes.get(source):
+                if rebind:
+                    self._unbind(self.bindings.pods_on(source)[key])
+                self._credit(info, old, -1)
         if new is not None:
-            if new.waits:
-                self.waiting[new.key] = new
-            if new.counted:
-                self._unreported.setdefault(new.node, {})[new.key] = new
-                node = self.table.nodes.get(new.node)
-                if node is not None:
-                    self.table.take(node, new.request.amounts)
+            self.pods[key] = new
+            if new.pending:
+                self.waiting[key] = new
+            if new.node and new.requirements.unsupported_terms:
+                self.unsupported[key] = new
+            if target:
+                self._assigned.setdefault(target, {})[key] = new
+            if info := self._nodes.get(target):
+                if rebind:
+                    self._bind_stored(new, info.node)
+                self._credit(info, new, 1)
+        self.position += rebind and bool(source or target)
 
-    def _uncount(self, pod: PodRecord) -> None:
-        pods = self._unreported[pod.node]
-        del pods[pod.key]
-        if not pods:
-            del self._unreported[pod.node]
-        node = self.table.nodes.get(pod.node)
-        if node is not None:
-            self.table.give(node, pod.request.amounts)
+    def _credit(self, info: NodeInfo, pod: PodInfo, sign: int) -> None:
+        """Apply `_recount` incrementally for a pod that was added (1) or removed (-1)."""
+        if pod.requirements.uncountable:
+            self._recount(info)
+        elif info.includes(pod):
+            node, usage = self.table.nodes[info.node.name], pod.requirements.usage
+            if self.model.capacity_is_allocatable:
+                node.capacity = tuple(total + sign * used for total, used in zip(node.capacity, usage, strict=True))
+            (self.table.give if sign > 0 else self.table.take)(node, usage)
+            self.position += 1
+        elif info.reports_free and not pod.unsettled:
+            self._outdated.add(info.node.name)
+
+    def _bind_stored(self, pod: PodInfo, node: Node) -> None:
+        spec = effective_spec(pod.requirements.spec, node)
+        self._bind(Pod(pod.key, spec, self.bindings.affinity.relations(spec), pod.seq), node.name)
+
+    def _bind(self, pod: Pod, node: str) -> None:
+        self.bindings.enter(pod, self.table.nodes[node])
+        self.priorities[pod.spec.priority] += 1
+        self.position += 1
+
+    def _unbind(self, pod: Pod) -> None:
+        self.bindings.leave(pod)
+        self.priorities[pod.spec.priority] -= 1
+        if not self.priorities[pod.spec.priority]:
+            del self.priorities[pod.spec.priority]
+        self.position += 1
 
 
-def _same_weight(old: PodRecord, new: PodRecord) -> bool:
-    return old.node == new.node and old.request.amounts == new.request.amounts
+def effective_spec(spec: PodSpec, node: Node) -> PodSpec:
+    """Drop the zone anti-affinity of a pod whose node has no zone."""
+    if spec.anti_terms and ZONE_LABEL not in node.labels:
+        return replace(spec, anti_terms=tuple(term for term in spec.anti_terms if term.topology != ZONE))
+    return spec

@@ -20,6 +20,7 @@ from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.client.runtime.recorder import Recorder
 from kube32_sim.client.runtime.runner import Runner
 from kube32_sim.features.why.journal import Journal
+from kube32_sim.scheduler import kube32
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.watch import WatchBroadcaster
 
@@ -40,7 +41,7 @@ class ControlPlane:
         table = builtin_table()
         self.store = MemoryStore(table, self.clock)
         self.view = StoreLister(self.store)
-        self.scheduler = Scheduler()
+        self.scheduler = Scheduler(kube32.PLUGINS)
         self.scheduler.load(self.store)
         self.store.subscribe(self.scheduler.cache.observe, [("", "nodes"), ("", "pods")], [("", "nodes")])
         ids = Ids(0)

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import random
+from copy import deepcopy
+from dataclasses import replace
 from itertools import count
 from typing import Any
 
 import pytest
 
-from kube32_sim.scheduler.kestrel_cache import KestrelCache
-from kube32_sim.scheduler.kestrel_pods import read_pod
+from kube32_sim.scheduler import kestrel
+from kube32_sim.scheduler.framework import Framework
 from tests.kestrel.sequences import FLAVOURS, Writer
 from tests.preview.translated import node_object, pod_object
 from tests.support.seeds import seeds
@@ -23,7 +25,8 @@ class Churn:
     def __init__(self, seed: int) -> None:
         self.rng = random.Random(seed)
         self.writer = Writer(FLAVOURS["mixed"], random.Random(f"churn:{seed}"))
-        self.cache = KestrelCache()
+        self.framework = Framework(kestrel.PLUGINS)
+        self.cache = self.framework.cache
         self.nodes: dict[str, tuple[JsonObject, int]] = {}
         self.pods: dict[str, tuple[JsonObject, int]] = {}
         self.revisions, self.uids = count(1), count(1)
@@ -85,12 +88,12 @@ class Churn:
             del self.pods[name]
             self.cache.drop_pod(f"default/{name}")
 
-    def anew(self) -> KestrelCache:
-        made = KestrelCache()
+    def anew(self) -> Framework:
+        made = Framework(kestrel.PLUGINS)
         for name in sorted(self.pods):
-            made.put_pod(*self.pods[name])
+            made.cache.put_pod(*self.pods[name])
         for name in sorted(self.nodes):
-            made.put_node(*self.nodes[name])
+            made.cache.put_node(*self.nodes[name])
         return made
 
     def probe(self) -> JsonObject:
@@ -107,17 +110,17 @@ def test_the_picture_is_as_read_anew(seed: int) -> None:
         if number % 10:
             continue
         anew = churn.anew()
-        assert churn.cache.table.nodes == anew.table.nodes
-        assert churn.cache.waiting.keys() == anew.waiting.keys()
+        assert churn.cache.table.nodes == anew.cache.table.nodes
+        assert churn.cache.waiting.keys() == anew.cache.waiting.keys()
         for _ in range(5):
-            pod = read_pod(churn.probe(), 0, 0, None)
-            assert churn.cache.decide_for(pod) == anew.decide_for(pod)
-        for key in sorted(anew.waiting):
-            mine, theirs = churn.cache.waiting[key], anew.waiting[key]
-            place = churn.cache.decide_for(mine).node
-            assert place == anew.decide_for(theirs).node
+            pod = churn.cache.read_pod(churn.probe())
+            assert churn.framework.schedule(pod) == anew.schedule(pod)
+        for key in sorted(anew.cache.waiting):
+            mine, theirs = churn.cache.waiting[key], anew.cache.waiting[key]
+            place = churn.framework.schedule(mine).node
+            assert place == anew.schedule(theirs).node
             if place is not None:
-                assert churn.cache.misfit_of(mine, place) == ""
+                assert churn.framework.explain(mine, churn.cache.table.nodes.values())[place] == ""
 
 
 def test_looking_for_a_place_changes_nothing() -> None:
@@ -126,5 +129,42 @@ def test_looking_for_a_place_changes_nothing() -> None:
         churn.step()
         before = {name: node.free for name, node in churn.cache.table.nodes.items()}, churn.cache.position
         for record in churn.cache.waiting.values():
-            churn.cache.decide_for(record)
+            churn.framework.schedule(record)
         assert before == ({name: node.free for name, node in churn.cache.table.nodes.items()}, churn.cache.position)
+
+
+@pytest.mark.parametrize("seed", seeds(range(10)))
+def test_plugins_agree_with_vectorized_evaluation(seed: int) -> None:
+    fast, plain = Churn(seed), Churn(seed)
+    plain.framework.plugins = replace(kestrel.PLUGINS, vectorized=False)
+    for _ in range(150):
+        results = []
+        for churn in (fast, plain):
+            churn.step()
+            pod = churn.cache.read_pod(churn.probe())
+            decision = churn.framework.schedule(pod)
+            results.append((decision, churn.framework.nodes_with_score(pod.requirements.spec, decision.score)))
+        assert results[0] == results[1]
+
+
+@pytest.mark.parametrize("seed", seeds(range(10)))
+def test_nested_transactions_roll_back_all_changes(seed: int) -> None:
+    churn = Churn(seed)
+    cache = churn.cache
+
+    def change_and_check(depth: int) -> None:
+        for _ in range(50):
+            churn.step()
+        pods = [*cache.waiting.values(), cache.read_pod(churn.probe())]
+        decisions = [churn.framework.schedule(pod) for pod in pods]
+        before = deepcopy((cache.table.nodes, cache.pods, cache.waiting, cache.priorities, cache.position))
+        with cache.transaction():
+            if depth:
+                change_and_check(depth - 1)
+            for name in cache.table.nodes:
+                cache.assume(cache.new_pod(pods[-1].requirements.spec), name)
+                cache.restrict_node(name, "lost", ())
+        assert (cache.table.nodes, cache.pods, cache.waiting, cache.priorities, cache.position) == before
+        assert [churn.framework.schedule(pod) for pod in pods] == decisions
+
+    change_and_check(2)

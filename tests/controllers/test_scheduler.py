@@ -8,6 +8,7 @@ from scheduling_objects import node, pod
 
 from kube32_sim.client import EVENTS, NODES, PODS
 from kube32_sim.client.runtime.controller import Create, Emit, Patch, Update
+from kube32_sim.scheduler import kube32
 
 ROOM = {"memory": "100Ki", "esp32.io/gpio": "10"}
 NOW = "2026-01-01T00:00:10Z"
@@ -27,7 +28,7 @@ def condition(obj, kind="PodScheduled"):
 
 
 def scheduler_with(*nodes):
-    scheduler = Scheduler()
+    scheduler = Scheduler(kube32.PLUGINS)
     for revision, obj in enumerate(nodes, 1):
         scheduler.cache.put_node(obj, revision)
     return scheduler

@@ -2,16 +2,20 @@
 
 import random
 from collections import Counter
+from dataclasses import replace
 
 import pytest
 from scheduling_objects import container, node, pod
 
 from kube32_sim.kestrel import ranking, selection
 from kube32_sim.kestrel.filters import evaluate, no_fit
+from kube32_sim.kestrel.models import PodSpec
 from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.kestrel.score import rank
-from kube32_sim.scheduler.cache import Decision, SchedulerCache
-from kube32_sim.scheduler.resources import node_resources, pod_request
+from kube32_sim.scheduler import kube32
+from kube32_sim.scheduler.cache import SchedulerCache
+from kube32_sim.scheduler.framework import Decision, Framework
+from kube32_sim.scheduler.kube32 import node_resources, pod_request
 from tests.support.seeds import seeds
 
 ROOM = {"memory": "100Ki", "esp32.io/gpio": "10"}
@@ -49,7 +53,8 @@ class Cluster:
 
     def __init__(self, seed):
         self.rng = random.Random(seed)
-        self.cache = SchedulerCache()
+        self.framework = Framework(kube32.PLUGINS)
+        self.cache = self.framework.cache
         self.nodes, self.pods, self.revision = {}, {}, 0
 
     def random_spec(self):
@@ -96,7 +101,7 @@ class Cluster:
         self.cache.put_pod(obj, self.revision)
 
 
-WAYS = {"one by one": (99, 10**9), "ranked": (0, 10**9), "all at once": (0, 0)}
+WAYS = {"one by one": (99, 10**9), "ranked": (0, 10**9), "all at once": (0, 0), "plugins": (0, 0)}
 
 
 @pytest.mark.parametrize("way", WAYS)
@@ -107,15 +112,16 @@ def test_decisions_agree_with_the_plain_rule_after_every_change(seed, way, monke
     monkeypatch.setattr(selection, "PATIENCE", patience)
     monkeypatch.setattr(selection, "numpy_loaded", lambda: False)
     cluster = Cluster(seed)
+    cluster.framework.plugins = replace(kube32.PLUGINS, vectorized=way != "plugins")
     for _ in range(120):
         cluster.rng.choice((cluster.change_node, cluster.change_pod))()
         spec = cluster.random_spec()
         expected = plain_decision(cluster.nodes, cluster.pods, spec)
-        assert cluster.cache.decide(pod_request(spec)) == expected
+        assert cluster.framework.decide(PodSpec(pod_request(spec))) == expected
 
 
 def test_waiting_pods_are_those_without_node_that_are_ours():
-    cache = SchedulerCache()
+    cache = SchedulerCache(kube32.PLUGINS.model)
     cache.put_pod(pod("a"), 1)
     cache.put_pod(pod("gated", schedulingGates=[{"name": "x"}]), 2)
     cache.put_pod(pod("foreign", schedulerName="other"), 3)
@@ -130,7 +136,7 @@ def test_waiting_pods_are_those_without_node_that_are_ours():
 
 
 def test_a_pod_of_the_same_name_is_a_new_pod():
-    cache = SchedulerCache()
+    cache = SchedulerCache(kube32.PLUGINS.model)
     cache.put_node(node("n", allocatable=ROOM), 1)
     cache.put_pod(pod("a", {"memory": "20Ki"}, node_name="n"), 2)
     again = pod("a", {"memory": "50Ki"}, node_name="n")
@@ -140,7 +146,7 @@ def test_a_pod_of_the_same_name_is_a_new_pod():
 
 
 def test_known_limitation_any_write_to_a_node_ends_the_subtraction():
-    cache = SchedulerCache()
+    cache = SchedulerCache(kube32.PLUGINS.model)
     cache.put_node(node("n", allocatable=ROOM), 1)
     cache.put_pod(pod("a", {"memory": "20Ki"}, node_name="n", phase="Running"), 2)
     assert cache.table.nodes["n"].free[0] == 80 * 1024
@@ -149,12 +155,12 @@ def test_known_limitation_any_write_to_a_node_ends_the_subtraction():
 
 
 def test_heartbeats_are_no_news():
-    cache = SchedulerCache()
+    cache = SchedulerCache(kube32.PLUGINS.model)
     cache.put_node(node("n", allocatable=ROOM), 1)
     before = cache.position
     cache.put_node(node("n", allocatable=ROOM), 2)
     assert cache.position == before
-    assert cache._revisions["n"] == 2
+    assert cache._nodes["n"].revision == 2
 
 
 def asked_of(cache, monkeypatch):
@@ -166,13 +172,14 @@ def asked_of(cache, monkeypatch):
 
 
 def test_equal_pods_look_only_at_the_nodes_that_changed(monkeypatch):
-    cache = SchedulerCache()
+    framework = Framework(kube32.PLUGINS)
+    cache = framework.cache
     for number in range(300):
         cache.put_node(node(f"n{number:03}", allocatable=ROOM), number + 1)
     asked, places = asked_of(cache, monkeypatch), []
     for number in range(100):
         new = pod(f"p{number:03}", {"memory": "3Ki"})
-        places.append(cache.decide(pod_request(new["spec"])).node)
+        places.append(framework.decide(PodSpec(pod_request(new["spec"]))).node)
         new["spec"]["nodeName"] = places[-1]
         cache.put_pod(new, 1000 + number)
     before_it_pays = 300 // 128 + 3
@@ -192,7 +199,8 @@ class Beat:
 
 @pytest.mark.parametrize("way", ["report", "heartbeat"])
 def test_a_report_that_is_taken_back_brings_the_pods_back_that_it_included(way):
-    cache = SchedulerCache()
+    framework = Framework(kube32.PLUGINS)
+    cache = framework.cache
     room = {"memory": "100Ki", "esp32.io/gpio": "10"}
     obj = node("n", allocatable=room, capacity=room)
     bound = pod("a", containers=[container({"memory": "60Ki"})], nodeName="n")
@@ -200,13 +208,13 @@ def test_a_report_that_is_taken_back_brings_the_pods_back_that_it_included(way):
     wanted = pod_request({"containers": [container({"memory": "60Ki"})]})
     cache.put_node(obj, 1)
     cache.put_pod(bound, 2)
-    assert cache.decide(wanted).node is None
+    assert framework.decide(PodSpec(wanted)).node is None
     cache.put_node(obj, 3)  # it says what is free with the pod in it
-    assert cache.decide(wanted).node == "n"
+    assert framework.decide(PodSpec(wanted)).node == "n"
     if way == "report":
         cache.put_node(obj, 1)
     else:
         cache.observe(Beat(obj, 1))
-    assert cache.decide(wanted).node is None
+    assert framework.decide(PodSpec(wanted)).node is None
     cache.drop_pod("default/a")
-    assert cache.decide(wanted).node == "n"
+    assert framework.decide(PodSpec(wanted)).node == "n"

@@ -20,8 +20,10 @@ class Turns:
         self.done = {"decided": 0, "written": 0}
         self.most = {"decided": 0, "written": 0}
         self.all = {"decided": 0, "written": 0}
-        decide = plane.scheduler.cache.decide
-        monkeypatch.setattr(plane.scheduler.cache, "decide", lambda request: self._did("decided") or decide(request))
+        decide = plane.scheduler.framework.decide
+        monkeypatch.setattr(
+            plane.scheduler.framework, "decide", lambda request: self._did("decided") or decide(request)
+        )
         plane.store.subscribe(lambda event: self._did("written"), [("", "pods"), ("", "events")])
 
     def _did(self, what):

@@ -9,7 +9,7 @@ from kube32_sim.apis.core.pod.requests import DEFAULT_MEMORY
 from kube32_sim.kestrel import filters
 from kube32_sim.kestrel.filters import MISMATCH, WRONG_NAME, no_fit
 from kube32_sim.kestrel.policies import KUBE32
-from kube32_sim.scheduler.resources import NOT_READY, UNSCHEDULABLE, amount, node_resources, pod_request
+from kube32_sim.scheduler.kube32 import NOT_READY, UNSCHEDULABLE, amount, node_resources, pod_request
 from tests.support.objects import PLENTY
 
 

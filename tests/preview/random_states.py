@@ -6,7 +6,7 @@ import random
 from typing import Any
 
 from kube32_sim.features.preview.placements import ClusterState, WantedPod
-from kube32_sim.scheduler.translation.affinity import HOSTNAME_LABEL, ZONE_LABEL
+from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 
 JsonObject = dict[str, Any]
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"

@@ -16,7 +16,7 @@ from worlds import ONLY_SCHEDULER, World, refusal
 from kube32_sim import Cluster, ServeOptions
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS, Resource
-from kube32_sim.features.preview.placers import make_placer, place_all
+from kube32_sim.features.preview.placer import make_placer, place_all
 from kube32_sim.features.preview.printer import document
 from kube32_sim.features.preview.state import read_cluster
 from kube32_sim.features.preview.workloads import wanted_pods
@@ -178,12 +178,10 @@ async def test_what_kestrel_remembers_follows_every_change(seed: int) -> None:
 
 
 async def test_what_kestrel_remembers_is_bounded(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    from kube32_sim.features.preview import resource, translation_cache
+    from kube32_sim.features.preview import live, resource
 
     made = []
-    monkeypatch.setattr(
-        resource, "TranslationCache", lambda store: made.append(1) or translation_cache.TranslationCache(store)
-    )
+    monkeypatch.setattr(resource, "TranslationCache", lambda store: made.append(1) or live.TranslationCache(store))
     for kept, times in ((1, 2), (100, 1)):
         monkeypatch.setattr(resource, "MOST_KEPT", kept)
         made.clear()

@@ -3,9 +3,9 @@
 import pytest
 from preview_objects import wanted, workload
 
-from kube32_sim.features.preview.kestrel import KestrelPlacer
 from kube32_sim.features.preview.placements import ClusterState, WantedPod
-from kube32_sim.scheduler.translation.kubernetes import problems_of_new, translation
+from kube32_sim.features.preview.placer import make_placer
+from kube32_sim.scheduler.kestrel import problems_of_new, translation
 from tests.preview.translated import (
     REQUIRED,
     affinity,
@@ -227,7 +227,7 @@ def test_pods_that_stay_may_say_what_they_like(spec, field, what):
         line = f"pod default/p on node n: {field}: Kestrel {what}"
         assert line in refusal(state, newcomer)
     else:
-        assert KestrelPlacer(state, [newcomer]).place(newcomer, details=False).node == "n"
+        assert make_placer("kestrel", state, [newcomer]).place(newcomer, details=False).node == "n"
 
 
 @pytest.mark.parametrize(
@@ -253,7 +253,7 @@ def test_terms_that_cannot_be_said_matter_where_they_are_about_a_wanted_pod(more
             line.startswith(f"pod default/p on node n: {ANTI}.{REQUIRED}[0].") for line in refusal(state, newcomer)
         )
     else:
-        assert KestrelPlacer(state, [newcomer]).place(newcomer, details=False).node == "n"
+        assert make_placer("kestrel", state, [newcomer]).place(newcomer, details=False).node == "n"
 
 
 def test_device_claims_that_count_as_cpu_are_refused():

@@ -6,10 +6,9 @@ from typing import Any
 import pytest
 
 from kube32_sim.cli.commands.verify import differences
-from kube32_sim.features.preview.boards import at_rest
-from kube32_sim.features.preview.kestrel import KestrelPlacer
-from kube32_sim.features.preview.kube32 import Kube32Placer
+from kube32_sim.features.preview.boards import release_pods
 from kube32_sim.features.preview.placements import ClusterState, WantedPod
+from kube32_sim.features.preview.placer import make_placer
 from kube32_sim.kubelet.node_object import amounts, node_labels
 from kube32_sim.kubelet.node_types import profiles
 
@@ -60,7 +59,7 @@ def test_replaced_pods_leave_their_boards_report() -> None:
     running = pod("a", "b0", memory="40Ki", gpio_5="1", gpio_6="1")
     starting = pod("b", "b0", phase="Pending", memory="40Ki")
     state = ClusterState([board("b0", memory="248Ki", gpio="32")], [], replaced=[running, starting])
-    relieved = allocatable(at_rest(state, "kube32"))
+    relieved = allocatable(release_pods(state, state.replaced))
     assert relieved["memory"] == str(288 * 1024), "the second pod is not in the report"
     assert relieved["esp32.io/gpio"] == "34"
     assert allocatable(state)["memory"] == "248Ki", "what was read stays as it is"
@@ -70,18 +69,18 @@ def test_when_some_have_gone_the_boards_report_is_of_that_moment() -> None:
     """Pods that run are in it, also those that were written after the last one: they are not counted twice."""
     stays, goes = pod("a", "b0", 9, memory="40Ki"), pod("b", "b0", 8, memory="40Ki")
     state = ClusterState([board("b0", memory="208Ki")], [stays], replaced=[goes])
-    placer = Kube32Placer(state)
+    placer = make_placer("kube32", state)
     assert placer.place(WantedPod(new("c", memory="248Ki")), details=False).node == "b0"
 
 
 def test_pods_that_stay_are_in_the_report_for_kube32_and_counted_by_kestrel() -> None:
     state = ClusterState([board("b0", memory="248Ki")], [pod("a", "b0", memory="40Ki")])
-    assert allocatable(at_rest(state, "kube32"))["memory"] == "248Ki"
-    assert allocatable(at_rest(state, "kestrel"))["memory"] == str(288 * 1024)
+    assert allocatable(release_pods(state, state.replaced))["memory"] == "248Ki"
+    assert allocatable(release_pods(state, [*state.pods, *state.replaced]))["memory"] == str(288 * 1024)
     wanted = [WantedPod(pod("new", memory="248Ki")), WantedPod(pod("more", memory="1"))]
     for placer in (
-        Kube32Placer(state),
-        KestrelPlacer(state, wanted),
+        make_placer("kube32", state),
+        make_placer("kestrel", state, wanted),
     ):
         assert [placer.place(one, details=False).node for one in wanted] == ["b0", ""], placer.profile
 
@@ -92,7 +91,7 @@ def test_a_node_that_is_no_board_reports_what_it_can_give_to_all_its_pods() -> N
         "status": {"allocatable": {"memory": "100Mi", "cpu": "1"}, "capacity": {"memory": "100Mi", "cpu": "1"}},
     }
     state = ClusterState([node], [pod("a", "vm", memory="40Mi")])
-    assert allocatable(at_rest(state, "kestrel"))["memory"] == "100Mi"
+    assert allocatable(release_pods(state, [*state.pods, *state.replaced]))["memory"] == "100Mi"
 
 
 @pytest.mark.parametrize(
@@ -108,19 +107,19 @@ def test_what_the_board_would_refuse_is_told(asked: dict[str, str], reason: str)
     state = ClusterState(
         [board("b0")], [pod("holds", "b0", gpio_5="1"), pod("done", "b0", phase="Succeeded", gpio_6="1")]
     )
-    placement = Kube32Placer(state).place(WantedPod(pod("new", **asked)), details=False)
+    placement = make_placer("kube32", state).place(WantedPod(pod("new", **asked)), details=False)
     assert placement.node == "b0"
     assert placement.note == (f"b0 refuses it: {reason}" if reason else "")
 
 
 def test_pods_of_the_preview_hold_their_pins() -> None:
-    placer = Kube32Placer(ClusterState([board("b0")], []))
+    placer = make_placer("kube32", ClusterState([board("b0")], []))
     notes = [placer.place(WantedPod(pod(name, gpio_5="1")), details=False).note for name in ("a", "b")]
     assert notes == ["", "b0 refuses it: OutOfesp32.io/gpio-5"]
 
 
 def test_a_pod_with_a_node_name_is_bound_there_and_counts() -> None:
-    placer = Kube32Placer(ClusterState([board("b0", memory="100Ki")], []))
+    placer = make_placer("kube32", ClusterState([board("b0", memory="100Ki")], []))
     bound = pod("a", "b0", memory="80Ki")
     del bound["status"]
     assert placer.place(WantedPod(bound), details=False).message == "spec.nodeName is set: the scheduler is not asked"
@@ -131,16 +130,16 @@ def test_a_pod_with_a_node_name_is_bound_there_and_counts() -> None:
 
 def test_pods_that_wait_already_are_told_of() -> None:
     waiting = [{**pod(f"w{number}"), "status": {"phase": "Pending"}} for number in range(5)]
-    placer = Kube32Placer(ClusterState([board("b0")], waiting))
+    placer = make_placer("kube32", ClusterState([board("b0")], waiting))
     (warning,) = placer.warnings
     names = ", ".join(f"default/w{number}" for number in range(5))
     assert warning == f"{names}: without a node, and left out, but may take a place first"
-    assert Kube32Placer(ClusterState([board("b0")], [])).warnings == ()
+    assert make_placer("kube32", ClusterState([board("b0")], [])).warnings == ()
 
 
 def test_a_cluster_without_boards_is_told_what_does_not_count() -> None:
     node = {"metadata": {"name": "vm"}, "status": {"allocatable": {"memory": "100Mi", "cpu": "1"}}}
-    (warning,) = Kube32Placer(ClusterState([node], [])).warnings
+    (warning,) = make_placer("kube32", ClusterState([node], [])).warnings
     assert warning.startswith("no node is a board")
 
 
@@ -150,7 +149,7 @@ def test_a_node_that_is_no_board_gets_nothing_back() -> None:
         "metadata": {"name": "vm", "resourceVersion": "5"},
         "status": {"allocatable": room, "capacity": room, "conditions": [{"type": "Ready", "status": "True"}]},
     }
-    placer = Kube32Placer(ClusterState([node], [], replaced=[pod("a", "vm", memory="40Mi")]))
+    placer = make_placer("kube32", ClusterState([node], [], replaced=[pod("a", "vm", memory="40Mi")]))
     assert placer.place(WantedPod(pod("b", memory="120Mi")), details=False).node == ""
 
 
@@ -161,7 +160,7 @@ async def test_verification_counts_pods_as_old_as_their_node_as_the_preview_does
     nodes = [board("b0", of_node, memory="100Ki"), board("b1", of_node, memory="90Ki")]
     state = ClusterState(nodes, [pod("stays", "b0", of_pod, memory="40Ki")])
     wanted = WantedPod(new("new", memory="80Ki"))
-    placement = Kube32Placer(state).place(wanted, details=False)
+    placement = make_placer("kube32", state).place(wanted, details=False)
     assert placement.node == "b0"
     assert await differences([placement], state) == []
 
@@ -169,7 +168,7 @@ async def test_verification_counts_pods_as_old_as_their_node_as_the_preview_does
 async def test_verification_of_replaced_pods() -> None:
     stays, goes = pod("a", "b0", 9, memory="40Ki"), pod("b", "b0", 8, memory="40Ki")
     state = ClusterState([board("b0", memory="208Ki")], [stays], replaced=[goes])
-    placement = Kube32Placer(state).place(WantedPod(new("c", memory="248Ki")), details=False)
+    placement = make_placer("kube32", state).place(WantedPod(new("c", memory="248Ki")), details=False)
     assert placement.node == "b0"
     assert await differences([placement], state) == []
 
@@ -177,13 +176,13 @@ async def test_verification_of_replaced_pods() -> None:
 async def test_verification_refuses_what_has_no_namespace() -> None:
     wanted = WantedPod({**new("c"), "metadata": {"name": "c", "namespace": "mine"}})
     state = ClusterState([board("b0")], [], namespaces=["default"])
-    placement = Kube32Placer(state).place(wanted, details=False)
+    placement = make_placer("kube32", state).place(wanted, details=False)
     assert await differences([placement], state) == ['mine/c: refused: namespaces "mine" not found']
     assert await differences([placement], replace(state, namespaces=["mine"])) == []
     assert await differences([placement], replace(state, namespaces=None)) == []
 
 
 def test_a_node_that_is_named_and_not_there() -> None:
-    placer = Kube32Placer(ClusterState([board("b0")], []))
+    placer = make_placer("kube32", ClusterState([board("b0")], []))
     placement = placer.place(WantedPod(pod("a", "nowhere")), details=False)
     assert (placement.node, placement.message) == ("", "spec.nodeName is set, and there is no node nowhere")

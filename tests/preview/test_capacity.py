@@ -7,7 +7,7 @@ import pytest
 from kube32_sim.features.preview.capacity import MOST, Template, how_many, templates_of
 from kube32_sim.features.preview.explain import runs
 from kube32_sim.features.preview.placements import ClusterState, PreviewError, WantedPod
-from kube32_sim.features.preview.placers import make_placer
+from kube32_sim.features.preview.placer import make_placer
 from tests.preview.random_states import Draw
 
 PROFILES = ("kube32", "kestrel")

@@ -11,7 +11,7 @@ from kube32_sim.cli.commands.verify import differences
 from kube32_sim.client import PODS, Resource
 from kube32_sim.client.manifests import read_manifests
 from kube32_sim.features.preview.placements import ClusterState, PreviewError
-from kube32_sim.features.preview.placers import make_placer, place_all
+from kube32_sim.features.preview.placer import make_placer, place_all
 from kube32_sim.features.preview.state import read_cluster
 from kube32_sim.features.preview.workloads import wanted_pods
 from tests.snapshot.loads import load_files

@@ -9,7 +9,7 @@ import pytest
 from kube32_sim.apimachinery import quantity
 from kube32_sim.features.preview.explain import applied, explanation, runs
 from kube32_sim.features.preview.placements import ClusterState, PreviewError, WantedPod
-from kube32_sim.features.preview.placers import make_placer
+from kube32_sim.features.preview.placer import make_placer
 from kube32_sim.features.preview.pod_changes import KINDS
 from tests.preview.random_states import Draw
 

@@ -2,11 +2,11 @@
 
 import pytest
 
-from kube32_sim.features.preview.kestrel import KestrelPlacer
 from kube32_sim.features.preview.placements import ClusterState, PreviewError, WantedPod
+from kube32_sim.features.preview.placer import make_placer
 from kube32_sim.kestrel.models import NODE, ZONE, Taint, Term, Toleration
+from kube32_sim.scheduler.kestrel import kestrel_node, translation
 from kube32_sim.scheduler.translation.affinity import NAMESPACE
-from kube32_sim.scheduler.translation.kubernetes import kestrel_node, translation
 from tests.preview.translated import (
     REQUIRED,
     TOPOLOGY_KEYS,
@@ -93,7 +93,7 @@ def test_nodes_without_a_zone_share_none():
 def test_what_is_wrong_with_a_node_is_said_with_its_name_and_field():
     bad = node({"cpu": "four", "memory": "1Gi"}, taints=[{"key": "k", "effect": "Never"}])
     with pytest.raises(PreviewError) as refused:
-        KestrelPlacer(ClusterState([bad], []), [])
+        make_placer("kestrel", ClusterState([bad], []), [])
     first, second = str(refused.value).splitlines()
     assert first.startswith("node n: status.allocatable[cpu]: quantities must match")
     assert second == "node n: spec.taints[0].effect: 'Never' is no effect"
@@ -264,13 +264,13 @@ def test_a_term_without_a_selector_is_about_no_pod():
 def test_terms_that_kube_scheduler_reads_together_are_told():
     both = affinity(term({"a": "1"}), term({"b": "2"}), kind="podAffinity")
     state = ClusterState([node_object("n", ROOM)], [])
-    placer = KestrelPlacer(state, [WantedPod(pod(affinity=both), source="app.yaml")])
+    placer = make_placer("kestrel", state, [WantedPod(pod(affinity=both), source="app.yaml")])
     assert list(placer.warnings) == [
         "app.yaml: spec.affinity.podAffinity: Kestrel lets each term be met by other pods, "
         "where kube-scheduler counts only pods that all of them match"
     ]
     alike = affinity(term({"a": "1"}), term({"a": "1"}, "zone"), kind="podAffinity")
-    assert KestrelPlacer(state, [WantedPod(pod(affinity=alike))]).warnings == ()
+    assert make_placer("kestrel", state, [WantedPod(pod(affinity=alike))]).warnings == ()
 
 
 # domains
@@ -293,7 +293,7 @@ def test_terms_about_zones_want_every_node_in_one():
     assert refusal(state, WantedPod(ZONAL, source="app.yaml")) == [
         "no label topology.kubernetes.io/zone on node n2: app.yaml has affinity terms about zones"
     ]
-    placer = KestrelPlacer(state, [WantedPod(LONELY)])
+    placer = make_placer("kestrel", state, [WantedPod(LONELY)])
     assert placer.warnings == ()
 
 
@@ -302,9 +302,9 @@ def test_terms_about_nodes_want_names_that_tell_them_apart():
     assert refusal(twins, WantedPod(LONELY)) == [
         "one kubernetes.io/hostname=x on nodes n1, n2: pod default/p has affinity terms about nodes"
     ]
-    assert KestrelPlacer(twins, [WantedPod(pod())]).warnings == ()
+    assert make_placer("kestrel", twins, [WantedPod(pod())]).warnings == ()
     unnamed = ClusterState([bare("n1"), bare("n2", hostname="other"), bare("n3")], [])
-    assert list(KestrelPlacer(unnamed, [WantedPod(LONELY)]).warnings) == [
+    assert list(make_placer("kestrel", unnamed, [WantedPod(LONELY)]).warnings) == [
         "no label kubernetes.io/hostname on node n1, n3: its name stands for it in affinity terms"
     ]
 
@@ -323,7 +323,7 @@ def test_a_pod_in_no_zone_that_is_evicted_has_terms_that_did_not_count():
     evicted = on_node(pod(container({"cpu": "1"}), affinity=ZONAL["spec"]["affinity"]), "n")
     text = "pod default/p is evicted, and its new place is found without spec.affinity: has terms about zones"
     for zone, told in (({}, True), ({"zone": "a"}, False)):
-        placer = KestrelPlacer(ClusterState([bare("n", hostname="n", **zone)], [evicted]), [everything])
+        placer = make_placer("kestrel", ClusterState([bare("n", hostname="n", **zone)], [evicted]), [everything])
         assert len(placer.place(everything, details=False).victims) == 1
         assert any(warning.startswith(text) for warning in placer.warnings) == told
 
@@ -337,7 +337,7 @@ def test_soft_taints_are_told_with_their_nodes():
         for number in range(7)
     ]
     nodes[0]["spec"]["taints"] = [{"key": "k", "value": "v", "effect": "PreferNoSchedule"}]
-    assert list(KestrelPlacer(ClusterState(nodes, []), []).warnings) == [
+    assert list(make_placer("kestrel", ClusterState(nodes, []), []).warnings) == [
         "taint k=v:PreferNoSchedule of node n0 does not count: Kestrel has no preferences",
         "taint k:PreferNoSchedule of node n1, n2, n3, n4, n5 and 1 more does not count: Kestrel has no preferences",
     ]
@@ -351,13 +351,13 @@ def test_a_node_with_nothing_takes_only_pods_that_ask_for_nothing():
     assert (found.node, found.score, found.verdicts[0].percentages) == ("n", 37, (("cpu", 0), ("memory", 75)))
     [refused] = placements(state, pod(container({"cpu": "1m"})))
     assert refused.message == "0/1 nodes are available: 1 Insufficient cpu."
-    assert list(KestrelPlacer(state, []).warnings) == [
+    assert list(make_placer("kestrel", state, []).warnings) == [
         "no allocatable cpu on node n: only pods that ask for none can be placed there"
     ]
 
 
 def test_pods_on_nodes_that_are_not_there_are_told():
     state = ClusterState([node_object("n", ROOM)], [on_node(pod_object("lost", SMALL), "gone")])
-    assert list(KestrelPlacer(state, []).warnings) == [
+    assert list(make_placer("kestrel", state, []).warnings) == [
         "pod default/lost on node gone: there is no such node, and the pod does not count"
     ]

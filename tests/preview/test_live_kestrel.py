@@ -11,9 +11,8 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.cli.commands.verify import differences
 from kube32_sim.client import NODES, PODS, Resource
-from kube32_sim.features.preview.kestrel import KestrelPlacer
 from kube32_sim.features.preview.placements import ClusterState, Placement, WantedPod
-from kube32_sim.features.preview.placers import place_all
+from kube32_sim.features.preview.placer import make_placer, place_all
 from tests.kestrel.sequences import FLAVOURS, Writer
 from tests.preview.translated import node_object, pod_object
 from tests.support.seeds import seeds
@@ -65,7 +64,7 @@ async def test_pods_fare_as_previewed(flavour: str) -> None:
         nodes, pods = world(flavour, seed)
         state = ClusterState(nodes, (), classes(pods))
         wanted = [WantedPod(pod) for pod in pods]
-        placements = place_all(KestrelPlacer(state, wanted), wanted, details=False)
+        placements = place_all(make_placer("kestrel", state, wanted), wanted, details=False)
         assert await differences(placements, state, "kestrel") == [], (flavour, seed)
         evicting += any(placement.victims for placement in placements)
     assert evicting or flavour in ("static", "lonely")
@@ -76,7 +75,7 @@ async def step(cluster: Cluster, pod: JsonObject) -> Placement:
     nodes = (await cluster.client.list(NODES)).items
     pods = (await cluster.client.list(PODS)).items
     wanted = [WantedPod(pod)]
-    return KestrelPlacer(ClusterState(nodes, pods), wanted).place(wanted[0], details=False)
+    return make_placer("kestrel", ClusterState(nodes, pods), wanted).place(wanted[0], details=False)
 
 
 async def finish(cluster: Cluster, names: set[str]) -> None:

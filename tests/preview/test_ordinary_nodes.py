@@ -13,7 +13,7 @@ from kube32_sim.cli.top.cache import ClusterCache
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.kubelet.resume import running_nodes
 from kube32_sim.scheduler.cache import SchedulerCache
-from kube32_sim.scheduler.kestrel_cache import KestrelCache
+from kube32_sim.scheduler.framework import load_plugin_set
 from tests.snapshot.loads import load_files
 
 PREVIEWS = Resource("sim.kube32.io", "v1alpha1", "schedulingpreviews")
@@ -119,12 +119,12 @@ async def test_live_scheduler_and_previews_subtract_running_pods(tmp_path: Path,
             assert (await client.create(PODS, "default", pod))["spec"].get("nodeName") == expected
 
 
-@pytest.mark.parametrize(("cache_type", "memory_index"), [(SchedulerCache, 0), (KestrelCache, 1)])
+@pytest.mark.parametrize(("profile", "memory_index"), [("kube32", 0), ("kestrel", 1)])
 @pytest.mark.parametrize("deleted", [False, True])
 def test_pods_are_recounted_when_a_board_becomes_an_ordinary_node(
-    cache_type: type[SchedulerCache], memory_index: int, deleted: bool
+    profile: str, memory_index: int, deleted: bool
 ) -> None:
-    cache = cache_type()
+    cache = SchedulerCache(load_plugin_set(profile).model)
     cache.put_pod(RESIDENT, 1)
     cache.put_node(make_node(**{"esp32.io/gpio": "1"}), 2)
     assert cache.table.nodes["linux-0"].free[memory_index] == 15 << 30

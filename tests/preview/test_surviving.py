@@ -9,10 +9,10 @@ import pytest
 
 from kube32_sim.features.preview.capacity import Filling, templates_of
 from kube32_sim.features.preview.explain import runs
-from kube32_sim.features.preview.kestrel_state import age
 from kube32_sim.features.preview.node_failure import domains_of, survive, survive_more
 from kube32_sim.features.preview.placements import ClusterState, PreviewError, WantedPod
-from kube32_sim.features.preview.placers import make_placer
+from kube32_sim.features.preview.placer import make_placer
+from kube32_sim.scheduler.kestrel import age
 from kube32_sim.scheduler.translation.affinity import name_of
 from tests.preview.random_states import Draw
 

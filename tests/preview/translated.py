@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.features.preview.kestrel import KestrelPlacer
 from kube32_sim.features.preview.placements import ClusterState, Placement, PreviewError, WantedPod
+from kube32_sim.features.preview.placer import make_placer
 
 JsonObject = dict[str, Any]
 
@@ -73,7 +73,7 @@ def wanted_of(operations: list[Any]) -> list[WantedPod]:
 
 def placements(state: ClusterState, *pods: JsonObject, details: bool = False) -> list[Placement]:
     wanted = [WantedPod(pod) for pod in pods]
-    placer = KestrelPlacer(state, wanted)
+    placer = make_placer("kestrel", state, wanted)
     return [placer.place(pod, details=details) for pod in wanted]
 
 
@@ -106,5 +106,5 @@ def term(match: Any = None, topology: str = "node", **more: Any) -> JsonObject:
 def refusal(state: ClusterState, *pods: WantedPod) -> list[str]:
     """Lines of the error."""
     with pytest.raises(PreviewError) as refused:
-        KestrelPlacer(state, pods)
+        make_placer("kestrel", state, pods)
     return str(refused.value).splitlines()

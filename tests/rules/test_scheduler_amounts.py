@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import NODES, PODS
 from kube32_sim.kestrel.filters import evaluate
 from kube32_sim.kestrel.policies import KUBE32
-from kube32_sim.scheduler.resources import node_resources, pod_request
+from kube32_sim.scheduler.kube32 import node_resources, pod_request
 from tests.rules.conftest import MakeWorld
 from tests.rules.scheduling import (
     ROOM,

@@ -10,7 +10,7 @@ import pytest_asyncio
 from kube32_sim.client import NODES
 from kube32_sim.kestrel.filters import evaluate
 from kube32_sim.kestrel.policies import KUBE32
-from kube32_sim.scheduler.resources import node_resources, pod_request
+from kube32_sim.scheduler.kube32 import node_resources, pod_request
 from tests.rules.conftest import MakeWorld
 from tests.rules.scheduling import add_node, asking, container, fits, get_pod, place, report, verdict
 from tests.rules.world import JsonObject, World

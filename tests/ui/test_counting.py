@@ -16,8 +16,9 @@ from hypothesis import strategies as st
 from kube32_sim.apimachinery.serializer.yamltext import YamlError, loads
 from kube32_sim.apiserver import ui
 from kube32_sim.kestrel.policies import KUBE32
+from kube32_sim.scheduler import kube32
 from kube32_sim.scheduler.cache import SchedulerCache
-from kube32_sim.scheduler.resources import amount, pod_request
+from kube32_sim.scheduler.kube32 import amount, pod_request
 from tests.support import programs
 
 pytestmark = pytest.mark.slow
@@ -138,7 +139,7 @@ def made(step: dict[str, Any], revision: int) -> dict[str, Any]:
 @NO_FIXTURE
 @given(steps=st.lists(pods | nodes, max_size=14))
 def test_what_is_free_is_what_the_scheduler_counts(modules: Modules, steps: list[dict[str, Any]]) -> None:
-    cache, heard = SchedulerCache(), []
+    cache, heard = SchedulerCache(kube32.PLUGINS.model), []
     bound: dict[str, str] = {}
     for revision, step in enumerate(map(dict, steps), 1):
         if step["what"] == "pod":

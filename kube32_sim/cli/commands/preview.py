@@ -124,16 +124,22 @@ def _read(path: str) -> str:
 # -f
 
 
+def _uses_upstream_controllers(profile: str) -> bool:
+    from kube32_sim.features.preview.profiles import PROFILES
+
+    return not PROFILES[profile].models_boards
+
+
 def place(parsed: argparse.Namespace) -> int:
     from kube32_sim.client.manifests import read_manifests
-    from kube32_sim.features.preview.placers import MOST_VERDICTS, made_by_nobody, make_placer, place_all
+    from kube32_sim.features.preview.placer import MOST_VERDICTS, made_by_nobody, make_placer, place_all
     from kube32_sim.features.preview.printer import render
     from kube32_sim.features.preview.workloads import wanted_pods
 
     state, namespace = read_state(parsed)
     manifests = read_manifests(parsed.filename, parsed.namespace or namespace)
     profile = parsed.profile or "kube32"
-    wanted, state = wanted_pods(manifests, state, of_kubernetes=profile == "kestrel")
+    wanted, state = wanted_pods(manifests, state, of_kubernetes=_uses_upstream_controllers(profile))
     placer = make_placer(profile, state, wanted)
     output = parsed.output or "table"
     told = min(len(state.nodes), parsed.limit or len(state.nodes))
@@ -283,13 +289,15 @@ def _pod_of_manifests(
     from kube32_sim.features.preview.workloads import wanted_pods
 
     profile = _profile(parsed)
-    wanted, state = wanted_pods(read_manifests(parsed.filename, namespace), state, of_kubernetes=profile == "kestrel")
+    wanted, state = wanted_pods(
+        read_manifests(parsed.filename, namespace), state, of_kubernetes=_uses_upstream_controllers(profile)
+    )
     place = _place_of(parsed.explain, wanted, namespace)
     return beside(state, wanted[:place], wanted[place], profile), wanted[place]
 
 
 def _place_of(text: str, wanted: Sequence[WantedPod], namespace: str) -> int:
-    from kube32_sim.features.preview.details import some
+    from kube32_sim.features.preview.placements import some
 
     where, name = _name(text, namespace)
     named = "/" in text.removeprefix("pod/").removeprefix("pods/").removeprefix("po/")
@@ -308,7 +316,7 @@ def _pending_pod(text: str, state: ClusterState, namespace: str) -> tuple[Cluste
     from dataclasses import replace
 
     from kube32_sim.apis.core.pod.state import finished
-    from kube32_sim.features.preview.details import some
+    from kube32_sim.features.preview.placements import some
 
     where, name = _name(text, namespace)
     pods = {(pod["metadata"].get("namespace", "default"), pod["metadata"]["name"]): pod for pod in state.pods}
@@ -350,7 +358,7 @@ def _how_many(parsed: argparse.Namespace) -> int:
     profile = _profile(parsed)
     manifests = read_manifests(parsed.filename, parsed.namespace or namespace)
     # without the pods that are there none is taken for replaced: all of them stay
-    wanted, made = wanted_pods(manifests, replace(state, pods=()), of_kubernetes=profile == "kestrel")
+    wanted, made = wanted_pods(manifests, replace(state, pods=()), of_kubernetes=_uses_upstream_controllers(profile))
     state = replace(made, pods=state.pods)
     templates = templates_of(wanted, dict(parsed.count))
     with progress_bar(MOST, "pods") as progress:
@@ -373,6 +381,6 @@ def _survive(parsed: argparse.Namespace) -> int:
     state, namespace = read_state(parsed)
     profile = _profile(parsed)
     manifests = read_manifests(parsed.filename, parsed.namespace or namespace)
-    wanted, state = wanted_pods(manifests, state, of_kubernetes=profile == "kestrel")
+    wanted, state = wanted_pods(manifests, state, of_kubernetes=_uses_upstream_controllers(profile))
     found = survive(state, wanted, profile, parsed.survive)
     return _answer(render(profile, None, found, parsed.output or "table"), (*state.warnings, *found.warnings))

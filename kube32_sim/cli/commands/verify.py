@@ -17,11 +17,11 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.prepare import unmerge_label_keys
 from kube32_sim.apis.core.pod.state import finished, terminating
 from kube32_sim.client import NAMESPACES, PODS
-from kube32_sim.features.preview.boards import at_rest, revision_of
-from kube32_sim.features.preview.kube32 import Kube32Placer
+from kube32_sim.features.preview.boards import release_pods, revision_of
 from kube32_sim.features.preview.placements import ClusterState, Placement, WantedPod
+from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, PROFILES
+from kube32_sim.scheduler.kestrel import age
 from kube32_sim.scheduler.translation.affinity import name_of
-from kube32_sim.scheduler.translation.kubernetes import age
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.cluster import Cluster
@@ -42,7 +42,7 @@ PASS = "1s"
 
 
 async def differences(
-    placements: Sequence[Placement], state: ClusterState, profile: str = Kube32Placer.profile
+    placements: Sequence[Placement], state: ClusterState, profile: str = DEFAULT_PROFILE
 ) -> list[str]:
     """One line for each pod that goes elsewhere than the preview says, or is refused in other words."""
     from kube32_sim.cluster.cluster import Cluster
@@ -50,12 +50,12 @@ async def differences(
 
     # On a clock that stands still nothing moves but what is created.
     options = ServeOptions(port=0, nodes=0, controllers="scheduler", clock="virtual", scheduler_profile=profile)
-    state = at_rest(state, Kube32Placer.profile)  # what runs is in the nodes' reports still, by either profile
+    state = release_pods(state, state.replaced)  # what runs is in the nodes' reports still, by either profile
     async with Cluster(options) as cluster:
-        await _load(cluster, _by_revision(state) if profile == Kube32Placer.profile else _by_age(state))
+        await _load(cluster, _by_revision(state) if PROFILES[profile].models_boards else _by_age(state))
         wanted = {placement.pod.namespace for placement in placements}
         await _make_namespaces(cluster, wanted if state.namespaces is None else wanted & {*state.namespaces})
-        if profile == Kube32Placer.profile:
+        if PROFILES[profile].models_boards:
             found = [await _difference(cluster, placement) for placement in placements]
         else:
             found = await Trial(cluster, state).differences(placements)
@@ -80,7 +80,7 @@ def _by_age(state: ClusterState) -> list[Stored]:
     To Kestrel a pod that is being deleted counts as any other, until it has gone.
     """
     from kube32_sim.scheduler.cache import waits_for_node
-    from kube32_sim.scheduler.translation.kubernetes import age
+    from kube32_sim.scheduler.kestrel import age
 
     pods = sorted((_staying(pod) for pod in state.pods if not waits_for_node(pod)), key=age)
     others = [

@@ -13,8 +13,9 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import finished
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client import WatchEvent
+from kube32_sim.scheduler import kube32
 from kube32_sim.scheduler.cache import SchedulerCache, key_of
-from kube32_sim.scheduler.resources import named
+from kube32_sim.scheduler.kube32 import named
 
 MEMORY, PSRAM, PINS = "memory", "esp32.io/psram", "esp32.io/gpio"
 SHOWN = (MEMORY, PSRAM, PINS)
@@ -71,7 +72,7 @@ class ClusterCache:
 
     def __init__(self, namespace: str = "") -> None:
         self._namespace = namespace
-        self._cache = SchedulerCache()
+        self._cache = SchedulerCache(kube32.PLUGINS.model)
         self._nodes: dict[str, _Node] = {}
         self._pods: dict[str, _Pod] = {}
         self.changes = 0

@@ -15,8 +15,7 @@ from kube32_sim.apis.core.node_state import reports_free, simulated
 from kube32_sim.apis.core.pod.state import finished, is_unsettled
 from kube32_sim.features.preview.placements import ClusterState
 from kube32_sim.kestrel.policies import KUBE32
-from kube32_sim.scheduler.cache import SchedulerCache
-from kube32_sim.scheduler.resources import node_resources
+from kube32_sim.scheduler.kube32 import node_resources
 
 if TYPE_CHECKING:
     from kube32_sim.apis.core.pod.requests import Amounts
@@ -31,30 +30,12 @@ def revision_of(obj: JsonObject) -> int:
     return int(version) if version.isascii() and version.isdigit() else 0
 
 
-def cache_of(nodes: Iterable[JsonObject], pods: Iterable[JsonObject]) -> SchedulerCache:
-    """The scheduler's picture of these nodes and pods."""
-    made = SchedulerCache()
-    for node in nodes:
-        made.put_node(node, revision_of(node))
-    for pod in pods:
-        made.put_pod(pod, revision_of(pod))
-    return made
-
-
 def profile_of(node: JsonObject) -> str:
     """The name of a board's profile, or of that of an ordinary node that is simulated; "" of any other."""
     return str((node["metadata"].get("labels") or {}).get(BOARD_LABEL, "")) or simulated(node)
 
 
-def at_rest(state: ClusterState, profile: str) -> ClusterState:
-    """The state with what boards report as free put in the terms of a profile.
-
-    To kube32's scheduler the report is what counts, so that replaced pods have to leave it; Kestrel counts pods itself.
-    """
-    return _relieved(state, state.replaced if profile == KUBE32.name else [*state.pods, *state.replaced])
-
-
-def _relieved(state: ClusterState, pods: Iterable[JsonObject]) -> ClusterState:
+def release_pods(state: ClusterState, pods: Iterable[JsonObject]) -> ClusterState:
     """The state as its boards will report it, a moment later, when these pods have gone: what they take is free again.
 
     A pod that does not run yet takes nothing from a report.
@@ -141,10 +122,10 @@ class Firewalls:
 
     def _change(self, pod: JsonObject, node: str, by: int) -> None:
         """Pods that name no single pin or bus count together: a board may have many, and each asks of all."""
-        from kube32_sim.kubelet.admission import named_unit, pod_requests
-
         if self._board(node) is None:
             return
+        from kube32_sim.kubelet.admission import named_unit, pod_requests
+
         asked = pod_requests(pod)
         if any(named_unit(name) for name in asked):
             naming = self._naming.setdefault(node, [])

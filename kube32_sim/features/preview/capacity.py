@@ -14,15 +14,13 @@ from math import gcd
 from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.placements import ClusterState, PreviewError, WantedPod
+from kube32_sim.features.preview.profiles import trial_of
 from kube32_sim.features.preview.simulation import (
-    KestrelSimulation,
+    BoundPod,
     SchedulingSimulation,
-    Stay,
     lacking,
     totals,
-    trial_of,
 )
-from kube32_sim.kestrel.models import PodSpec
 from kube32_sim.scheduler.translation.resources import most_pods
 
 MOST = 50_000
@@ -165,25 +163,24 @@ class Filling:
         self.before = _frees(self.trial)
         common = gcd(*(template.count for template in templates)) or 1
         self.share = tuple(template.count // common for template in templates)
-        self.rounds: list[list[Stay]] = []
+        self.rounds: list[list[BoundPod]] = []
         self.stop: Stop | None = None
         self.bounded = True
 
     def answer(self, *, mix: bool) -> Capacity:
         """The trial is left with all rounds placed."""
         fits: tuple[int, ...] = ()
-        stays: list[Stay] = []
+        stays: list[BoundPod] = []
         if mix:
-            stays, fits = self._place_wanted()
-            shown = self._shown(stays)
-            for stay in reversed(stays):
-                self.trial.leave(stay)
+            with self.trial.cache.transaction():
+                stays, fits = self._place_wanted()
+                shown = self._shown(stays)
         self.fill()
         if not mix:
             shown = self._shown([stay for stays in self.rounds for stay in stays])
         nodes, usage, by_node = shown
         return Capacity(
-            self.trial.profile.name,
+            self.trial.policy.name,
             self.templates,
             tuple(template.count for template in self.templates) if mix else None,
             fits,
@@ -197,13 +194,13 @@ class Filling:
             (*self.trial.warnings, *self._uncounted(nodes)),
         )
 
-    def _place_wanted(self) -> tuple[list[Stay], tuple[int, ...]]:
+    def _place_wanted(self) -> tuple[list[BoundPod], tuple[int, ...]]:
         """All wanted pods in their order; after the first of a template that has no place no other of it has."""
-        stays, fits = list[Stay](), []
+        stays, fits = list[BoundPod](), []
         for template in self.templates:
             number = 0
             while number < min(template.count, MOST):
-                stay = self.trial.enter(template.pod.obj)
+                stay = self.trial.schedule(template.pod.obj)
                 if isinstance(stay, str):
                     break
                 stays.append(stay)
@@ -226,35 +223,33 @@ class Filling:
                 break
         self.bounded = False
 
-    def _round(self) -> list[Stay] | None:
-        stays: list[Stay] = []
+    def _round(self) -> list[BoundPod] | None:
+        stays: list[BoundPod] = []
         for template, number in zip(self.templates, self.share, strict=True):
             for _ in range(number):
-                stay = self.trial.enter(template.pod.obj)
+                stay = self.trial.schedule(template.pod.obj)
                 if isinstance(stay, str):
                     self.stop = self._why(template, stay)
                     for one in reversed(stays):
-                        self.trial.leave(one)
+                        self.trial.remove(one)
                     return None
                 stays.append(stay)
                 self._progress(1)
         return stays
 
     def _takes_something(self, template: Template) -> bool:
-        if any(self.trial.request(template.pod.obj).amounts):
-            return True
-        spec: PodSpec | None = self.trial.spec(template.pod.obj) if isinstance(self.trial, KestrelSimulation) else None
-        return spec is not None and bool(spec.anti_terms)
+        spec = self.trial.spec(template.pod.obj)
+        return any(spec.request.amounts) or bool(spec.anti_terms)
 
     def _why(self, template: Template, refusal: str) -> Stop:
         obj = template.pod.obj
-        reasons = {} if refusal else dict(self.trial.reasons(obj).most_common())
+        reasons = {} if refusal else dict(self.trial.framework.count_rejections(self.trial.spec(obj)).most_common())
         return Stop(template.name, refusal, reasons, {} if refusal else lacking(self.trial, obj))
 
     # how full it is
 
     def _shown(
-        self, stays: Sequence[Stay]
+        self, stays: Sequence[BoundPod]
     ) -> tuple[dict[str, tuple[int, ...]], tuple[Usage, ...], dict[str, tuple[Usage, ...]]]:
         """(pods by node and template, the usage of all nodes, that of each node)."""
         places = {id(template.pod.obj): place for place, template in enumerate(self.templates)}
@@ -283,7 +278,7 @@ class Filling:
         if not over:
             return []
         which = over[0] if len(over) == 1 else f"{over[0]} and {len(over) - 1} more"
-        profile = self.trial.profile.name
+        profile = self.trial.policy.name
         return [f"node {which} gets more pods than its `pods` allows, which the profile {profile} does not count"]
 
 

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_table, printable
 from kube32_sim.features.preview.capacity import MOST, Capacity, Usage
-from kube32_sim.features.preview.details import some
 from kube32_sim.features.preview.node_failure import Loss, Survival
+from kube32_sim.features.preview.placements import some
 from kube32_sim.features.preview.pod_changes import format_quantity
 from kube32_sim.features.preview.printer import NONE, Row, yaml_text
 

@@ -13,11 +13,12 @@ from functools import partial
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.node_changes import cures, more_boards, removals, with_cures
 from kube32_sim.features.preview.placements import ClusterState, Placement, PreviewError, WantedPod
-from kube32_sim.features.preview.placers import make_placer
+from kube32_sim.features.preview.placer import make_placer
 from kube32_sim.features.preview.pod_changes import Change, asked, growth, of_pod, pod_changes, reductions, relaxations
-from kube32_sim.features.preview.simulation import SchedulingSimulation, trial_of
+from kube32_sim.features.preview.profiles import trial_of
+from kube32_sim.features.preview.simulation import SchedulingSimulation
+from kube32_sim.scheduler.kestrel import Reading, Translations
 from kube32_sim.scheduler.translation.affinity import name_of
-from kube32_sim.scheduler.translation.kubernetes import Reading, Translations
 
 TOLD = 3
 """Nodes to be cured, and pods to be deleted, are told so many at most; changes of the pod all, and one board."""
@@ -159,7 +160,7 @@ class Proving:
         victims = tuple(victim.pod for victim in placement.victims)
         nodes: Sequence[str] = [placement.node]
         if state is self._state and not victims:
-            nodes = self._trial.nodes(wanted.obj) or nodes
+            nodes = sorted(self._trial.feasible_nodes(wanted.obj)) or nodes
         return tuple(replace(change, nodes=tuple(nodes), victims=victims) for change in changes)
 
     def pair(self) -> tuple[Change, ...]:
@@ -188,7 +189,7 @@ class Proving:
         yield from with_cures(self._state, trial, pod)
 
     def _to_nothing(self) -> Iterator[Change]:
-        for one in asked(self._wanted.obj, defaults=self._profile == "kube32"):
+        for one in asked(self._wanted.obj, defaults=bool(self._trial.policy.defaults)):
             edit = of_pod(partial(one.set, amount=0))
             yield Change("request", "", one.field, one.text, None, "", edit)
 

@@ -2,23 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+import sys
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import overload
 
-from kube32_controllers.scheduler import Scheduler
-
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free
+from kube32_sim.apis.core.pod.state import finished
 from kube32_sim.client.manifests import Manifest
-from kube32_sim.features.preview.boards import Firewalls, reported_by_node, reporting_anew
-from kube32_sim.features.preview.kube32 import Picture, warnings_about
+from kube32_sim.features.preview.boards import Firewalls, relieved_nodes, reported_by_node, reporting_anew
 from kube32_sim.features.preview.objects import POD, WORKLOADS, row_of
 from kube32_sim.features.preview.placements import ClusterState, PreviewError
-from kube32_sim.features.preview.savepoint import Savepoint
-from kube32_sim.kestrel.models import Amounts
+from kube32_sim.features.preview.profiles import warnings_about
+from kube32_sim.features.preview.simulation import SchedulingSimulation
+from kube32_sim.kestrel.models import Node
 from kube32_sim.scheduler.cache import key_of
-from kube32_sim.scheduler.resources import node_resources
+from kube32_sim.scheduler.framework import Framework
+from kube32_sim.scheduler.kestrel import Reading, Translation, kestrel_node, translation
+from kube32_sim.scheduler.translation.unsupported import Problem
 from kube32_sim.storage.interface import Storage, Store
 from kube32_sim.storage.objects import StoredObject
 
@@ -101,15 +103,9 @@ def _owned(store: Store, uid: str) -> Iterator[StoredObject]:
             yield from (pod for pod in store.by_owner(stored.uid) if pod.storage == PODS)
 
 
-# on the scheduler's own picture
-
-
 @contextmanager
-def picture_to_change(scheduler: Scheduler, store: Store, state: ClusterState) -> Iterator[Picture]:
-    """The scheduler's picture as a state has it, with nodes of manifests and without the pods that are replaced.
-
-    It is as before in the end; nobody else may have a turn meanwhile.
-    """
+def simulate_live(framework: Framework, store: Store, state: ClusterState) -> Iterator[SchedulingSimulation]:
+    """Apply a state's added nodes and replaced pods to the live cache, in a transaction that is rolled back."""
     added = {} if isinstance(state.nodes, StoredObjects) else _added(state.nodes, store)
     gone = {key_of(pod) for pod in state.replaced}
 
@@ -121,19 +117,18 @@ def picture_to_change(scheduler: Scheduler, store: Store, state: ClusterState) -
         found = store.by_field(PODS, "spec.nodeName", name)
         return (stored.object() for stored in found if stored.key not in gone)
 
-    with scheduler.supposing() as cache:
-        savepoint = Savepoint(cache)
-        try:
-            for node in added.values():
-                figures = node_resources(node)
-                for pod in cache.unreported(figures.name).values():
-                    figures.free = _less(figures.free, pod.request.amounts)
-                savepoint.put(figures)
-            _without(savepoint, state.replaced, gone, node_of)
-            waiting = sorted(key for key in cache.waiting if key not in gone)
-            yield Picture(savepoint, Firewalls(node_of, pods_on), tuple(warnings_about(state.nodes, waiting)))
-        finally:
-            savepoint.rollback()
+    cache = framework.cache
+    with cache.transaction():
+        for obj in added.values():
+            cache.put_node(obj, 0)
+        for key in gone:
+            cache.drop_pod(key)
+        for name, pods in reported_by_node(state.replaced).items():
+            if (node := node_of(name)) is not None and reports_free(node):
+                # The board's next report is newer than all of its pods.
+                cache.put_node(reporting_anew(node, pods, 0), sys.maxsize)
+        warnings = warnings_about(state.nodes, sorted(cache.waiting))
+        yield SchedulingSimulation(framework, Firewalls(node_of, pods_on), warnings)
 
 
 def _added(nodes: Iterable[JsonObject], store: Store) -> dict[str, JsonObject]:
@@ -141,26 +136,77 @@ def _added(nodes: Iterable[JsonObject], store: Store) -> dict[str, JsonObject]:
     return {name: node for name, node in named.items() if store.get(NODES, name) is None}
 
 
-def _without(
-    savepoint: Savepoint, replaced: Sequence[JsonObject], gone: set[str], node_of: Callable[[str], JsonObject | None]
-) -> None:
-    """As `boards.at_rest` has it: boards report anew what pods free, and all that is settled is in that report."""
-    reported, cache = reported_by_node(replaced), savepoint.cache
-    for name in dict.fromkeys(pod["spec"].get("nodeName", "") for pod in replaced):
-        node = node_of(name) if name in cache.table.nodes else None
-        if node is None:
-            continue
-        unreported = cache.unreported(name)
-        if name in reported and reports_free(node):
-            figures = node_resources(reporting_anew(node, reported[name], 0))
-            for key, pod in unreported.items():
-                if pod.unsettled and key not in gone:
-                    figures.free = _less(figures.free, pod.request.amounts)
-            savepoint.put(figures)
-        else:
-            for key in gone & unreported.keys():
-                savepoint.give(name, unreported[key].request.amounts)
+class TranslationCache(Reading):
+    """pods, nodes: as they are stored now; of boards what they report is put as if no pod ran on them."""
+
+    at_rest = True
+
+    def __init__(self, store: Store) -> None:
+        self._store = store
+        self._pods: dict[str, tuple[int, JsonObject]] = {}
+        self._nodes: dict[str, tuple[int, JsonObject]] = {}
+        self._relieved: dict[str, tuple[tuple[int, ...], JsonObject]] = {}
+        self._read_pods: dict[int, Translation] = {}
+        self._read_nodes: dict[int, tuple[Node, list[Problem]]] = {}
+        self.pods: list[JsonObject] = []
+        self.nodes: list[JsonObject] = []
+
+    def look(self) -> None:
+        """Bring everything up to date."""
+        self._pods = _objects(self._store.list(PODS), self._pods)
+        self._nodes = _objects(self._store.list(NODES), self._nodes)
+        self.pods = [obj for _, obj in self._pods.values()]
+        self.nodes = self._at_rest([obj for _, obj in self._nodes.values()])
+        alive = {id(obj) for obj in (*self.pods, *self.nodes)}
+        self._read_pods = {key: read for key, read in self._read_pods.items() if key in alive}
+        self._read_nodes = {key: read for key, read in self._read_nodes.items() if key in alive}
+
+    @property
+    def size(self) -> int:
+        """How many objects are kept."""
+        return len(self._pods) + len(self._nodes)
+
+    def _at_rest(self, nodes: list[JsonObject]) -> list[JsonObject]:
+        there: dict[str, list[JsonObject]] = {}
+        for pod in self.pods:
+            if not finished(pod):
+                there.setdefault(pod["spec"].get("nodeName", ""), []).append(pod)
+        relieved: dict[str, tuple[tuple[int, ...], JsonObject]] = {}
+        for node in nodes:
+            name = node["metadata"]["name"]
+            pods = there.get(name, [])
+            made_of = (id(node), *map(id, pods))
+            before = self._relieved.get(name)
+            if before is None or before[0] != made_of:
+                before = made_of, relieved_nodes([node], pods)[0]
+            relieved[name] = before
+        self._relieved = relieved
+        return [node for _, node in relieved.values()]
+
+    def node(self, obj: JsonObject) -> tuple[Node, list[Problem]]:
+        found = self._read_nodes.get(id(obj))
+        if found is None:
+            found = kestrel_node(obj)
+            if obj is self._relieved.get(obj["metadata"]["name"], ((), None))[1]:
+                self._read_nodes[id(obj)] = found
+        return found
+
+    def pod(self, obj: JsonObject) -> Translation:
+        found = self._read_pods.get(id(obj))
+        if found is None:
+            found = translation(obj)
+            metadata = obj["metadata"]
+            if obj is self._pods.get(f"{metadata['namespace']}/{metadata['name']}", (0, None))[1]:
+                self._read_pods[id(obj)] = found
+        return found
 
 
-def _less(free: Amounts, amounts: Amounts) -> Amounts:
-    return tuple(map(int.__sub__, free, amounts))
+def _objects(
+    stored: Iterable[StoredObject], before: dict[str, tuple[int, JsonObject]]
+) -> dict[str, tuple[int, JsonObject]]:
+    """By key: what was decoded once is the same object as long as it has its revision."""
+    found = {}
+    for one in stored:
+        kept = before.get(one.key)
+        found[one.key] = kept if kept is not None and kept[0] == one.revision else (one.revision, one.object())
+    return found

@@ -12,13 +12,13 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.boards import Firewalls
 from kube32_sim.features.preview.placements import ClusterState
 from kube32_sim.features.preview.pod_changes import Change, Edit, pod_changes
-from kube32_sim.features.preview.simulation import Altered, KestrelSimulation, SchedulingSimulation, Stay
+from kube32_sim.features.preview.profiles import PROFILES
+from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
 from kube32_sim.kestrel.filters import evaluate, static_reason
 from kube32_sim.kestrel.models import Node
-from kube32_sim.kestrel.policies import KUBE32
-from kube32_sim.scheduler.resources import node_resources
-from kube32_sim.scheduler.translation.affinity import ZONE_LABEL, name_of
-from kube32_sim.scheduler.translation.kubernetes import UNSCHEDULABLE, kestrel_node
+from kube32_sim.scheduler.cache import ZONE_LABEL
+from kube32_sim.scheduler.kestrel import UNSCHEDULABLE
+from kube32_sim.scheduler.translation.affinity import name_of
 
 MOST_TRIED = 500
 """Pods that are taken away on paper to see whether another fits then."""
@@ -37,26 +37,16 @@ def cures(state: ClusterState, trial: SchedulingSimulation, pod: JsonObject) -> 
     for obj in state.nodes:
         name = obj["metadata"]["name"]
         for change, cured in _cures_of(obj):
-            free = _as_free(trial, cured)
-            value = evaluate(trial.profile, trial.request(pod), free)
-            if not isinstance(value, str) and not _kept_out(trial, pod, free):
-                found.append((-value, name, change))
+            scores, _ = trial.framework.evaluate(trial.spec(pod), [_as_free(trial, cured)])
+            if scores:
+                found.append((-scores[name], name, change))
     yield from (change for _, _, change in sorted(found, key=lambda item: item[:2]))
-
-
-def _record(trial: SchedulingSimulation, obj: JsonObject) -> Node:
-    return kestrel_node(obj)[0] if isinstance(trial, KestrelSimulation) else node_resources(obj)
 
 
 def _as_free(trial: SchedulingSimulation, obj: JsonObject) -> Node:
     """A node as it would be, with what is free on it now."""
-    record = _record(trial, obj)
+    record = trial.cache.model.read_node(obj)
     return replace(record, free=trial.table.nodes[record.name].free)
-
-
-def _kept_out(trial: SchedulingSimulation, pod: JsonObject, node: Node) -> bool:
-    rules = trial.rules(pod) if isinstance(trial, KestrelSimulation) else None
-    return rules is not None and bool(rules.reason(node))
 
 
 def _cures_of(obj: JsonObject) -> Iterator[tuple[Change, JsonObject]]:
@@ -96,11 +86,12 @@ def with_cures(state: ClusterState, trial: SchedulingSimulation, pod: JsonObject
     """Two changes, in the order in which they are made: of a pod and of a node that takes none, or two of the node."""
     cured = ((obj, change, after) for obj in state.nodes for change, after in _cures_of(obj))
     for obj, change, after in islice(cured, _CURED):
-        record = _record(trial, after)
+        record = trial.cache.model.read_node(after)
         for second, last in _cures_of(after):
-            if not isinstance(evaluate(trial.profile, trial.request(pod), _as_free(trial, last)), str):
+            if not isinstance(evaluate(trial.policy, trial.request(pod), _as_free(trial, last)), str):
                 yield change, second
-        with Altered(trial.table, {obj["metadata"]["name"]: (record.barred, record.taints)}):
+        with trial.cache.transaction():
+            trial.cache.restrict_node(obj["metadata"]["name"], record.barred, record.taints)
             for first in pod_changes(trial, pod):
                 yield first, change
 
@@ -112,23 +103,23 @@ def removals(trial: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
     """Pods without which the pod fits: those of the lowest priority first, of these the smallest."""
     candidates = sorted(_in_the_way(trial, pod), key=lambda item: item[0])
     for _, stay in candidates[:MOST_TRIED]:
-        trial.leave(stay)
-        reachable = trial.reachable(pod)
-        trial.put_back(stay)
+        with trial.cache.transaction():
+            trial.remove(stay)
+            reachable = trial.can_run(pod)
         if reachable:
             yield _removal(stay.obj)
 
 
-def _in_the_way(trial: SchedulingSimulation, pod: JsonObject) -> Iterator[tuple[tuple[int, float, str], Stay]]:
+def _in_the_way(trial: SchedulingSimulation, pod: JsonObject) -> Iterator[tuple[tuple[int, float, str], BoundPod]]:
     """Pods on nodes that would do but for what is on them; who holds too little of what is lacking is left out."""
     request = trial.request(pod)
     for name, stays in trial.residents.items():
         node = trial.table.nodes[name]
-        if static_reason(trial.profile, request, node):
+        if static_reason(trial.policy, request, node):
             continue
         lacks = [(check.place, check.least - node.free[check.place]) for check in request.checks]
         for stay in stays:
-            amounts = trial.amounts(stay)
+            amounts = stay.entry.spec.request.amounts
             if all(amounts[place] >= lack for place, lack in lacks if lack > 0):
                 taken = zip(amounts, node.capacity, strict=True)
                 size = sum(amount / capacity for amount, capacity in taken if capacity > 0)
@@ -156,16 +147,15 @@ def more_boards(state: ClusterState, trial: SchedulingSimulation, pod: JsonObjec
     from kube32_sim.kubelet.node_object import node_object
     from kube32_sim.kubelet.node_types import boards, machines
 
-    kinds = {**boards(), **(machines() if isinstance(trial, KestrelSimulation) else {})}
+    models_boards = PROFILES[trial.framework.plugins.name].models_boards
+    kinds = {**boards(), **({} if models_boards else machines())}
     for profile in sorted(kinds.values(), key=lambda one: _size(one.allocatable())):
         name = _unused(f"{profile.name}-new", trial.table.nodes)
         node = node_object(name, profile, profile.allocatable(), 0.0)
         for zone in _zones(state):
             added = _in_zone(node, zone)
-            fits = not isinstance(evaluate(trial.profile, trial.request(pod), _record(trial, added)), str)
-            if fits and not (
-                trial.profile is KUBE32 and Firewalls.of_state(ClusterState([added], ())).refusal(pod, name)
-            ):
+            fits = not isinstance(evaluate(trial.policy, trial.request(pod), trial.cache.model.read_node(added)), str)
+            if fits and not (models_boards and Firewalls.of_state(ClusterState([added], ())).refusal(pod, name)):
                 yield _one_more(added, profile.name, zone)
 
 

@@ -17,11 +17,12 @@ from dataclasses import dataclass
 from kube32_controllers.util.pod_control import controlling
 
 from kube32_sim.features.preview.capacity import Filling
-from kube32_sim.features.preview.details import some
-from kube32_sim.features.preview.placements import ClusterState, PreviewError, WantedPod
-from kube32_sim.features.preview.simulation import KestrelSimulation, SchedulingSimulation, Stay, closed, trial_of
+from kube32_sim.features.preview.placements import ClusterState, PreviewError, WantedPod, some
+from kube32_sim.features.preview.profiles import trial_of
+from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
 from kube32_sim.kestrel.filters import static_ok
-from kube32_sim.scheduler.translation.affinity import ZONE_LABEL, name_of
+from kube32_sim.scheduler.cache import ZONE_LABEL
+from kube32_sim.scheduler.translation.affinity import name_of
 from kube32_sim.scheduler.translation.unsupported import only_node
 
 NODE, ZONE = "node", "zone"
@@ -106,9 +107,9 @@ def survive(state: ClusterState, wanted: Sequence[WantedPod], profile: str, of: 
     """Whether what is there and what is wanted survives every loss of one node or zone."""
     domains, told = domains_of(state, of)
     trial = trial_of(state, profile, wanted)
-    stays, unplaced = list[Stay](), []
+    stays, unplaced = list[BoundPod](), []
     for pod in wanted:
-        stay = trial.enter(pod.obj)
+        stay = trial.schedule(pod.obj)
         if isinstance(stay, str):
             unplaced.append(name_of(pod.obj))
         else:
@@ -127,25 +128,25 @@ class NodeFailureAnalyzer:
     """The pods of a trial, and the nodes that can be lost together.  stays: new pods, in the order they were placed."""
 
     def __init__(
-        self, trial: SchedulingSimulation, domains: Mapping[str, tuple[str, ...]], stays: Sequence[Stay]
+        self, trial: SchedulingSimulation, domains: Mapping[str, tuple[str, ...]], stays: Sequence[BoundPod]
     ) -> None:
         self._trial, self._domains = trial, domains
         self._likely_first = list(domains)
-        self._new: dict[str, list[Stay]] = {}
+        self._new: dict[str, list[BoundPod]] = {}
         for stay in stays:
             self._new.setdefault(stay.node, []).append(stay)
         self._room = Room(trial, stays)
 
-    def take_away(self, stays: Sequence[Stay]) -> None:
+    def take_away(self, stays: Sequence[BoundPod]) -> None:
         """The pods that were placed last."""
         for stay in reversed(stays):
-            self._trial.leave(stay)
+            self._trial.remove(stay)
             self._new[stay.node].pop()
             self._room.count(stay, -1)
 
-    def bring_back(self, stays: Sequence[Stay]) -> None:
+    def bring_back(self, stays: Sequence[BoundPod]) -> None:
         for stay in stays:
-            self._trial.put_back(stay)
+            self._trial.add(stay)
             self._new.setdefault(stay.node, []).append(stay)
             self._room.count(stay, 1)
 
@@ -166,25 +167,20 @@ class NodeFailureAnalyzer:
         """All is as it was afterwards.  enough: so many stranded pods are all that is asked for; 0: all of them."""
         trial, nodes = self._trial, self._domains[domain]
         gone = sorted(self._movable(nodes), key=lambda stay: -(stay.obj["spec"].get("priority") or 0))
-        for stay in gone:
-            trial.leave(stay)
-        stranded, moved = list[str](), list[Stay]()
-        with closed(trial.table, nodes):
+        stranded = []
+        with trial.cache.transaction():
             for stay in gone:
-                found = trial.enter(stay.obj)
-                if isinstance(found, str):
+                trial.remove(stay)
+            for node in nodes:
+                trial.cache.restrict_node(node, "node(s) were lost", trial.table.nodes[node].taints)
+            for stay in gone:
+                if isinstance(trial.schedule(stay.obj), str):
                     stranded.append(name_of(stay.obj))
                     if len(stranded) == enough:
                         break
-                else:
-                    moved.append(found)
-            for stay in reversed(moved):
-                trial.leave(stay)
-        for stay in gone:
-            trial.put_back(stay)
         return Loss(domain, nodes, len(gone), tuple(stranded))
 
-    def _movable(self, nodes: Sequence[str]) -> Iterator[Stay]:
+    def _movable(self, nodes: Sequence[str]) -> Iterator[BoundPod]:
         """Those that are there, oldest first, then the new ones."""
         for node in nodes:
             yield from filter(_is_movable, self._trial.residents.get(node, ()))
@@ -193,11 +189,9 @@ class NodeFailureAnalyzer:
 
     def doubts(self) -> Iterator[str]:
         """What Kestrel does not look at when it finds new places for pods that are there."""
-        if not isinstance(self._trial, KestrelSimulation):
-            return
         found: dict[str, list[str]] = {}
         for stay in self._movable([node for nodes in self._domains.values() for node in nodes]):
-            for problem in self._trial.doubts(stay.obj):
+            for problem in map(str, stay.ignored):
                 found.setdefault(problem, []).append(name_of(stay.obj))
         for problem, names in found.items():
             yield f"new places of pod {some(names)} are found without {problem}"
@@ -208,7 +202,7 @@ class Room:
     the nodes that its selector and tolerations leave.  Says nothing where there is enough: it may lie in pieces.
     """
 
-    def __init__(self, trial: SchedulingSimulation, stays: Sequence[Stay]) -> None:
+    def __init__(self, trial: SchedulingSimulation, stays: Sequence[BoundPod]) -> None:
         self._trial = trial
         self._counts: dict[int, Counter[str]] = {}
         self._eligible: dict[int, frozenset[str]] = {}
@@ -218,12 +212,12 @@ class Room:
             if key not in self._counts:
                 request = trial.request(stay.obj)
                 nodes = trial.table.nodes.values()
-                fit = frozenset(node.name for node in nodes if static_ok(trial.profile, request, node))
+                fit = frozenset(node.name for node in nodes if static_ok(trial.policy, request, node))
                 self._counts[key], self._eligible[key] = Counter(), fit
                 self._amounts[key] = request.amounts
             self.count(stay, 1)
 
-    def count(self, stay: Stay, by: int) -> None:
+    def count(self, stay: BoundPod, by: int) -> None:
         if id(stay.obj) in self._counts:
             self._counts[id(stay.obj)][stay.node] += by
 
@@ -240,7 +234,7 @@ class Room:
         return False
 
 
-def _is_movable(stay: Stay) -> bool:
+def _is_movable(stay: BoundPod) -> bool:
     metadata = stay.obj["metadata"]
     owner = controlling(stay.obj)
     of_the_node = owner is not None and owner.get("kind") == "DaemonSet"

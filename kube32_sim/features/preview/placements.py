@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from heapq import nsmallest
-from typing import Protocol
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.options import CommandError
+
+NAMED = 5
+"""How many objects a message names before it counts the others."""
 
 
 class PreviewError(CommandError):
@@ -118,21 +120,6 @@ def best(placement: Placement, limit: int) -> Placement:
     return replace(placement, verdicts=tuple(kept), omitted=len(placement.verdicts) - limit)
 
 
-def shared(tied: Sequence[str]) -> tuple[str, ...]:
-    """`Placement.tied` of the nodes of a score: one alone ties with nobody."""
-    return tuple(tied) if len(tied) > 1 else ()
-
-
-class Placer(Protocol):
-    """The rules of a profile, at work on a cluster's state.  Each pod placed counts for the next."""
-
-    profile: str
-
-    @property
-    def warnings(self) -> Sequence[str]:
-        """What is to be known beside the placements; asked for after the last one."""
-
-    def place(self, pod: WantedPod, *, details: bool) -> Placement: ...
-
-    def in_the_end(self, placements: Sequence[Placement]) -> Sequence[Placement]:
-        """All placements again, as they are when the last pod has been placed: earlier ones may have been evicted."""
+def some(names: Collection[str]) -> str:
+    shown = ", ".join(list(names)[:NAMED])
+    return f"{shown} and {len(names) - NAMED} more" if len(names) > NAMED else shown

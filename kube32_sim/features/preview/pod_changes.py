@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import DEFAULT_MEMORY, declared
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES
 from kube32_sim.features.preview.placements import ClusterState
-from kube32_sim.features.preview.simulation import KestrelSimulation, Kube32Simulation, SchedulingSimulation
+from kube32_sim.features.preview.simulation import SchedulingSimulation
 from kube32_sim.kestrel.filters import untolerated
 from kube32_sim.scheduler.translation.affinity import name_of
 from kube32_sim.scheduler.translation.resources import STEPS
@@ -78,9 +78,9 @@ def pod_changes(trial: SchedulingSimulation, pod: JsonObject) -> Iterator[Change
     """Each by itself makes the pod reach a node of the trial."""
     yield from reductions(trial, pod)
     for change in relaxations(trial, pod):
-        if trial.reachable(change.edit(_NO_STATE, pod)[1]):
+        if trial.can_run(change.edit(_NO_STATE, pod)[1]):
             yield change
-    if isinstance(trial, KestrelSimulation):
+    if trial.policy.preemption:
         yield from _priority(trial, pod)
 
 
@@ -165,7 +165,7 @@ def reductions(trial: SchedulingSimulation, pod: JsonObject, only: str = "") -> 
     only: of this resource.  That less never closes a node makes halving exact.
     """
     best: dict[str, Change] = {}
-    for one in asked(pod, defaults=isinstance(trial, Kube32Simulation)):
+    for one in asked(pod, defaults=bool(trial.policy.defaults)):
         if only and one.resource != only:
             continue
         most = _most(trial, one, pod)
@@ -179,12 +179,12 @@ def reductions(trial: SchedulingSimulation, pod: JsonObject, only: str = "") -> 
 
 def _most(trial: SchedulingSimulation, one: Asked, pod: JsonObject) -> int | None:
     """The largest amount below what is asked that reaches a node."""
-    if not trial.reachable(one.set(pod, 0)):
+    if not trial.can_run(one.set(pod, 0)):
         return None
     low, high = 0, one.amount
     while high - low > 1:
         middle = (low + high) // 2
-        low, high = (middle, high) if trial.reachable(one.set(pod, middle)) else (low, middle)
+        low, high = (middle, high) if trial.can_run(one.set(pod, middle)) else (low, middle)
     return low
 
 
@@ -212,15 +212,15 @@ def growth(trial: SchedulingSimulation, pod: JsonObject) -> list[tuple[Asked, in
     What nothing bounds is left out.
     """
     found = []
-    for one in asked(pod, defaults=isinstance(trial, Kube32Simulation)):
+    for one in asked(pod, defaults=bool(trial.policy.defaults)):
         low, high = one.amount, 2 * one.amount
-        while high < _NOWHERE_NEAR and trial.reachable(one.set(pod, high)):
+        while high < _NOWHERE_NEAR and trial.can_run(one.set(pod, high)):
             low, high = high, 2 * high
         if high >= _NOWHERE_NEAR:
             continue
         while high - low > 1:
             middle = (low + high) // 2
-            low, high = (middle, high) if trial.reachable(one.set(pod, middle)) else (low, middle)
+            low, high = (middle, high) if trial.can_run(one.set(pod, middle)) else (low, middle)
         found.append((one, low))
     return sorted(found, key=lambda item: (item[1] - item[0].amount) / item[0].amount)
 
@@ -234,7 +234,7 @@ def relaxations(trial: SchedulingSimulation, pod: JsonObject) -> Iterator[Change
     for key, value in sorted((spec.get("nodeSelector") or {}).items()):
         edit = of_pod(partial(_without_selector, key=key))
         yield Change("selector", of, f"spec.nodeSelector[{key}]", value, None, f"without selector {key}={value}", edit)
-    if isinstance(trial, KestrelSimulation):
+    if trial.policy.taints or trial.policy.affinity:
         yield from _terms(of, pod)
         yield from _tolerations(trial, of, pod)
     else:
@@ -277,7 +277,7 @@ def _without_term(pod: JsonObject, kind: str, index: int) -> JsonObject:
     return _with_spec(pod, affinity={**affinity, kind: {**affinity[kind], REQUIRED: terms}})
 
 
-def _tolerations(trial: KestrelSimulation, of: str, pod: JsonObject) -> Iterator[Change]:
+def _tolerations(trial: SchedulingSimulation, of: str, pod: JsonObject) -> Iterator[Change]:
     borne = trial.request(pod).tolerations
     taints = {taint for node in trial.table.nodes.values() for taint in node.taints}
     given = pod["spec"].get("tolerations") or []
@@ -310,19 +310,19 @@ def _left_alone(of: str, pod: JsonObject) -> Iterator[Change]:
         yield Change("scheduling", of, "spec.schedulerName", name, "default-scheduler", text, edit)
 
 
-def _priority(trial: KestrelSimulation, pod: JsonObject) -> Iterator[Change]:
+def _priority(trial: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
     """The lowest priority with which the pod may evict those in its way."""
     spec = trial.spec(pod)
     if not spec.preempts:
         return
     residents = (stay for stays in trial.residents.values() for stay in stays)
     above = sorted({stay.spec.spec.priority + 1 for stay in residents} - set(range(spec.priority + 1)))
-    if not above or not trial.reachable(_with_spec(pod, priority=above[-1])):
+    if not above or not trial.can_run(_with_spec(pod, priority=above[-1])):
         return
     low, high = -1, len(above) - 1
     while high - low > 1:
         middle = (low + high) // 2
-        low, high = (low, middle) if trial.reachable(_with_spec(pod, priority=above[middle])) else (middle, high)
+        low, high = (low, middle) if trial.can_run(_with_spec(pod, priority=above[middle])) else (middle, high)
     value = above[high]
     edit = of_pod(partial(_with_spec, priority=value))
     of, before = f"pod/{name_of(pod)}", spec.priority

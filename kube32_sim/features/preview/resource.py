@@ -23,18 +23,15 @@ from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.virtual_resources import demand_reading
 from kube32_sim.client.manifests import Manifest, ManifestError, manifests_of
-from kube32_sim.features.preview.kestrel import KestrelPlacer
-from kube32_sim.features.preview.kube32 import Kube32Placer
-from kube32_sim.features.preview.live import picture_to_change, state_about, state_of, whole_state
-from kube32_sim.features.preview.placements import ClusterState, Placer, PreviewError, WantedPod
-from kube32_sim.features.preview.placers import MOST_VERDICTS, made_by_nobody, place_all
+from kube32_sim.features.preview.live import TranslationCache, simulate_live, state_about, state_of, whole_state
+from kube32_sim.features.preview.placements import ClusterState, PreviewError, WantedPod
+from kube32_sim.features.preview.placer import MOST_VERDICTS, Placer, made_by_nobody, make_placer, place_all
 from kube32_sim.features.preview.printer import document
-from kube32_sim.features.preview.translation_cache import TranslationCache
+from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, PROFILES
 from kube32_sim.features.preview.workloads import wanted_pods
 from kube32_sim.storage.gc_pause import without_collector
 
 KIND = "SchedulingPreview"
-PROFILES = ("kestrel", "kube32")
 MOST_PODS = 5_000
 """Of one request: those of a StatefulSet take half a millisecond each, in which nobody else has a turn."""
 MOST_KEPT = 20_000
@@ -91,20 +88,20 @@ class Previews:
 
     def _status(self, request: _Request) -> JsonObject:
         store, scheduler = self._registry.store, self._scheduler
-        if request.profile == KestrelPlacer.profile:
+        if not PROFILES[request.profile].models_boards:
             remembered = self._look()
             wanted, state = self._wanted(request, state_of(store, remembered.nodes, remembered.pods))
-            return _placed(KestrelPlacer(state, wanted, reading=remembered), wanted, state, request)
-        if scheduler is None or scheduler.profile != request.profile:
+            return _placed(make_placer(request.profile, state, wanted, remembered), wanted, state, request)
+        if scheduler is None or scheduler.framework.plugins.name != request.profile:
             wanted, state = self._wanted(request, whole_state(store))
-            return _placed(Kube32Placer(state), wanted, state, request)
+            return _placed(make_placer(request.profile, state, wanted), wanted, state, request)
         wanted, state = self._wanted(request, state_about(store, request.manifests))
-        with picture_to_change(scheduler, store, state) as picture:
-            return _placed(Kube32Placer(state, picture), wanted, state, request)
+        with simulate_live(scheduler.framework, store, state) as simulation:
+            return _placed(Placer(simulation), wanted, state, request)
 
     def _wanted(self, request: _Request, state: ClusterState) -> tuple[list[WantedPod], ClusterState]:
         most = min(MOST_PODS, MOST_VERDICTS // max(1, len(state.nodes)))
-        of_kubernetes = request.profile == KestrelPlacer.profile
+        of_kubernetes = not PROFILES[request.profile].models_boards
         return wanted_pods(request.manifests, state, of_kubernetes=of_kubernetes, most=most)
 
     def _look(self) -> TranslationCache:
@@ -134,10 +131,10 @@ def _placed(placer: Placer, wanted: Sequence[WantedPod], state: ClusterState, re
 
 def _read(name: str, spec: JsonObject) -> _Request:
     """Raises ApiError 422 with a cause for everything that is wrong with the request itself."""
-    profile, limit = spec.get("profile") or Kube32Placer.profile, spec.get("limit") or 0
+    profile, limit = spec.get("profile") or DEFAULT_PROFILE, spec.get("limit") or 0
     failures = []
     if profile not in PROFILES:
-        failures.append(errors.not_supported("spec.profile", profile, PROFILES))
+        failures.append(errors.not_supported("spec.profile", profile, sorted(PROFILES)))
     if limit < 0:
         failures.append(errors.invalid_value("spec.limit", limit, "must be greater than or equal to 0"))
     pods, objects = spec.get("pods") or [], spec.get("objects") or []
@@ -174,7 +171,7 @@ def _causes(error: PreviewError | ManifestError, request: _Request) -> Iterator[
     Else it is about the cluster, which a profile may not be able to express.
     """
     titles = {manifest.source: manifest.title for manifest in request.manifests}
-    elsewhere = "spec.profile" if request.profile == "kestrel" else "spec"
+    elsewhere = "spec" if PROFILES[request.profile].models_boards else "spec.profile"
     for line in str(error).split("\n"):
         place = _PLACE.match(line)
         if place is None:

@@ -12,9 +12,9 @@ from typing import NamedTuple
 from kube32_sim.apimachinery.selectors import label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kestrel.models import NODE, ZONE, Labels, Term
+from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 from kube32_sim.scheduler.translation.unsupported import PREFERRED, REQUIRED, Problem, beyond
 
-HOSTNAME_LABEL, ZONE_LABEL = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
 TOPOLOGY_KEYS = {HOSTNAME_LABEL: NODE, ZONE_LABEL: ZONE}
 NAMESPACE = ""
 """The label that says a pod's namespace: no label of Kubernetes has an empty key."""

@@ -1,12 +1,7 @@
-"""Pods and nodes in Kestrel's terms: what a pod asks for and what a node has, by the profile `kube32`.
-
-Pure functions from objects to small records (`Request`, `Node`), made once per revision and kept by `cache`.
-Filters, score and choice are Kestrel's; the words for them are kube-scheduler's.
-"""
+"""The `kube32` plugin set, which schedules by memory, GPIO pins and peripherals."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from typing import Any
@@ -16,18 +11,26 @@ import orjson
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import declared, pod_totals
-from kube32_sim.kestrel.models import Amounts, Check, Node, Request
+from kube32_sim.kestrel.models import Amounts, Check, Node, PodSpec, Request
 from kube32_sim.kestrel.policies import KUBE32
+from kube32_sim.scheduler.cache import HOSTNAME_LABEL, PodInfo, Requirements, ResourceModel
+from kube32_sim.scheduler.framework import PluginSet
+from kube32_sim.scheduler.plugins.gpio import NAMED_BUS, filter_gpio, filter_peripherals
+from kube32_sim.scheduler.plugins.node_constraints import (
+    filter_node_name,
+    filter_node_selector,
+    filter_unschedulable,
+)
+from kube32_sim.scheduler.plugins.node_resources import NodeResourcesFit, score_least_allocated
 
 PSRAM = "esp32.io/psram"
 ALIASES = {"esp.io/psram": PSRAM}
-HOSTNAME = "kubernetes.io/hostname"
+
 
 UNSCHEDULABLE = "node(s) were unschedulable"
 NOT_READY = "node(s) were not ready"
 
 _INDEX = {name: place for place, name in enumerate(KUBE32.fitted)}
-_NAMED_BUS = re.compile(r"(esp32\.io/(?:i2c|uart))-(?:bus-)?\d+")
 
 
 def amount(text: object) -> int:
@@ -44,7 +47,7 @@ def _place(name: str) -> tuple[int, bool] | None:
     found = _INDEX.get(name)
     if found is not None:
         return found, False
-    bus = _NAMED_BUS.fullmatch(name)
+    bus = NAMED_BUS.fullmatch(name)
     return (_INDEX[bus[1]], True) if bus else None
 
 
@@ -94,13 +97,17 @@ def _request(asked: bytes, node_name: str) -> Request:
             taken[place] += 1 if named else totals[name]
             checks.append(Check(place, taken[place], f"Insufficient {words.get(name, name)}"))
     selector = tuple(sorted((spec.get("nodeSelector") or {}).items()))
-    return _shared(Request(tuple(taken), tuple(checks), selector, node_name=node_name))
+    return _requirements(Request(tuple(taken), tuple(checks), selector, node_name=node_name)).spec.request
 
 
 @lru_cache(maxsize=4096)
-def _shared(request: Request) -> Request:
-    """The one object for equal requests, however they were written."""
-    return request
+def _requirements(request: Request) -> Requirements:
+    """Share one record among all pods with equal requests."""
+    return Requirements(PodSpec(request), request.amounts)
+
+
+def _read_pod(pod: JsonObject, previous: PodInfo | None) -> Requirements:
+    return previous.requirements if previous else _requirements(pod_request(pod.get("spec") or {}))
 
 
 def _by_name(amounts: Mapping[str, Any]) -> JsonObject:
@@ -128,8 +135,8 @@ def node_resources(node: JsonObject) -> Node:
     """The record of a Node object, with nothing subtracted yet.  Taints and zones mean nothing in this profile."""
     metadata, status = node["metadata"], node.get("status") or {}
     labels = metadata.get("labels") or {}
-    if HOSTNAME not in labels:  # its name stands for it: so a DaemonSet leads its pods to such a node
-        labels = {**labels, HOSTNAME: metadata["name"]}
+    if HOSTNAME_LABEL not in labels:  # its name stands for it: so a DaemonSet leads its pods to such a node
+        labels = {**labels, HOSTNAME_LABEL: metadata["name"]}
     allocatable, capacity = status.get("allocatable") or {}, status.get("capacity") or {}
     return Node(
         metadata["name"],
@@ -145,3 +152,19 @@ def node_resources(node: JsonObject) -> Node:
 def named(amounts: Amounts) -> dict[str, int]:
     """Amounts of the fitted resources by their names."""
     return dict(zip(KUBE32.fitted, amounts, strict=True))
+
+
+PLUGINS = PluginSet(
+    KUBE32.name,
+    ResourceModel(KUBE32, KUBE32.fitted, node_resources, _read_pod),
+    filters=(
+        filter_unschedulable,
+        filter_node_name,
+        filter_node_selector,
+        NodeResourcesFit("memory", PSRAM),
+        filter_gpio,
+        filter_peripherals,
+    ),
+    scores=((score_least_allocated, 1),),
+    vectorized=True,
+)

@@ -1,18 +1,32 @@
-"""Nodes and pods of Kubernetes as Kestrel's records: exactly, or with a word for what cannot be said.
+"""The `kestrel` plugin set: CPU and memory, taints, inter-pod affinity and preemption.
 
-`resources` counts what pods take, `affinity` reads affinity terms, `unsupported` finds what Kestrel has not.
+API objects are translated exactly. Fields that Kestrel does not support are reported, never ignored.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.requests import declared, pod_totals
 from kube32_sim.kestrel.models import Node, PodSpec, Request, Taint, Term, Toleration, fit
+from kube32_sim.kestrel.policies import KESTREL
+from kube32_sim.scheduler.cache import ZONE_LABEL, PodInfo, Requirements, ResourceModel, SchedulerCache
+from kube32_sim.scheduler.framework import PluginSet
+from kube32_sim.scheduler.kube32 import amount as parse_amount
+from kube32_sim.scheduler.plugins.inter_pod_affinity import check_topology, filter_inter_pod_affinity
+from kube32_sim.scheduler.plugins.node_constraints import (
+    filter_node_name,
+    filter_node_selector,
+    filter_taints,
+    filter_unschedulable,
+)
+from kube32_sim.scheduler.plugins.node_resources import NodeResourcesFit, score_least_allocated
+from kube32_sim.scheduler.plugins.preemption import PriorityPreemption
 from kube32_sim.scheduler.translation.affinity import (
-    ZONE_LABEL,
+    NAMESPACE,
     ReadTerm,
     labels_of,
     name_of,
@@ -195,3 +209,76 @@ def _notes(spec: PodSpec) -> Iterator[Problem]:
             "spec.affinity.podAffinity",
             "lets each term be met by other pods, where kube-scheduler counts only pods that all of them match",
         )
+
+
+# Plugin set
+
+
+def _read_node(obj: JsonObject) -> Node:
+    node, problems = kestrel_node(obj)
+    if problems:
+        node.barred = f"node(s) had what Kestrel cannot read ({problems[0].field})"
+    return node
+
+
+def _read_pod(pod: JsonObject, previous: PodInfo | None) -> Requirements:
+    if previous is not None and _is_reusable(previous, pod):
+        old, labels = previous.requirements, labels_of(pod)
+        return old if old.spec.labels == labels else replace(old, spec=replace(old.spec, labels=labels))
+    result = translation(pod)
+    return Requirements(
+        result.spec,
+        usage=(0, pod_totals(pod["spec"], _board_memory).get("memory", 0)),
+        unsupported="; ".join(map(str, problems_of_new(pod, result))),
+        uncountable=result.lasting[0].field if result.lasting else "",
+        unsupported_terms=result.repelling,
+    )
+
+
+def _is_reusable(previous: PodInfo, pod: JsonObject) -> bool:
+    """Return false if the pod was unbound, or if its status affects its requests, as during a resize."""
+    status = pod.get("status") or {}
+    containers = (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
+    return not (
+        previous.requirements.uncountable
+        or previous.node not in ("", pod["spec"].get("nodeName"))
+        or status.get("nodeAllocatableResourceClaimStatuses")
+        or any(container.get("resources") or container.get("allocatedResources") for container in containers)
+    )
+
+
+def _board_memory(container: JsonObject) -> dict[str, int]:
+    """Round a container's memory up to whole KiB, as boards do."""
+    memory = declared(container).get("memory")
+    return {} if memory is None else {"memory": -(-parse_amount(memory) // 1024) * 1024}
+
+
+def check_supported(cache: SchedulerCache, pod: PodInfo) -> str:
+    """Reject a pod that uses unsupported fields, or that an unsupported anti-affinity term may select."""
+    if pod.requirements.unsupported or not cache.unsupported:
+        return pod.requirements.unsupported
+    labels = dict(pod.requirements.spec.labels)
+    identity = {"metadata": {"namespace": labels.pop(NAMESPACE), "labels": labels}}
+    for key, other in sorted(cache.unsupported.items()):
+        for term in other.requirements.unsupported_terms:
+            if key != pod.key and term.may_select(identity):
+                return f"pod {key} on node {other.node}: {'; '.join(map(str, term.problems))}"
+    return ""
+
+
+PLUGINS = PluginSet(
+    KESTREL.name,
+    ResourceModel(KESTREL, RESOURCES, _read_node, _read_pod, capacity_is_allocatable=True, load_order=age),
+    pre_filters=(check_supported, check_topology),
+    filters=(
+        filter_unschedulable,
+        filter_node_name,
+        filter_node_selector,
+        filter_taints,
+        NodeResourcesFit(*RESOURCES),
+        filter_inter_pod_affinity,
+    ),
+    scores=((score_least_allocated, 1),),
+    post_filters=(PriorityPreemption,),
+    vectorized=True,
+)

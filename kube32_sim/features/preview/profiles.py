@@ -1,23 +1,32 @@
-"""Where a preview by Kestrel's rules starts: the nodes and pods of a cluster, checked together with the wanted pods.
-
-`kubernetes` translates one object; here is what takes several to know.  Every problem is found before a pod is placed.
-"""
+"""Validate a cluster state for a plugin set and load it into a simulation."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import reports_free
 from kube32_sim.apis.core.pod.state import finished
-from kube32_sim.features.preview.details import about_waiting, some
-from kube32_sim.features.preview.placements import ClusterState, PreviewError, WantedPod
-from kube32_sim.kestrel.models import NODE, ZONE, Node, PodSpec
-from kube32_sim.scheduler.cache import waits_for_node
-from kube32_sim.scheduler.translation.affinity import HOSTNAME_LABEL, ZONE_LABEL, name_of
-from kube32_sim.scheduler.translation.kubernetes import Reading, Translation, age, problems_of_new, soft_taints
-from kube32_sim.scheduler.translation.resources import RESOURCES
+from kube32_sim.features.preview.boards import Firewalls, release_pods, revision_of
+from kube32_sim.features.preview.placements import ClusterState, PreviewError, WantedPod, some
+from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
+from kube32_sim.kestrel.models import NODE, ZONE, Node
+from kube32_sim.scheduler import kestrel, kube32
+from kube32_sim.scheduler.cache import (
+    HOSTNAME_LABEL,
+    ZONE_LABEL,
+    NodeInfo,
+    SchedulerCache,
+    effective_spec,
+    key_of,
+    waits_for_node,
+)
+from kube32_sim.scheduler.framework import Framework
+from kube32_sim.scheduler.kestrel import Reading, Translation, age, problems_of_new, soft_taints
+from kube32_sim.scheduler.translation.affinity import name_of
+from kube32_sim.scheduler.translation.resources import RESOURCES, most_pods
 from kube32_sim.scheduler.translation.unsupported import Problem
 
 _VOLUME = re.compile(r"spec\.volumes\[(\d+)\]")
@@ -39,30 +48,49 @@ class Subject:
 
 
 @dataclass(frozen=True, slots=True)
-class BoundPod:
-    """A pod that has its node.
+class PreviewProfile:
+    """Preview settings for a plugin set.
 
-    spec: what counts while it stays there.  doubts: what spec does not say, which matters when it is placed again.
+    Attributes:
+        load: Builds a simulation from the state and the pods that will be placed.
+        models_boards: Follow kube32's controllers, node reports and kubelet admission instead of upstream's behavior.
     """
 
-    obj: JsonObject
-    read: Translation
-    node: Node
-    spec: PodSpec
-    doubts: tuple[Problem, ...]
+    load: Callable[[ClusterState, Sequence[WantedPod], Reading], SchedulingSimulation]
+    models_boards: bool
 
 
-@dataclass(frozen=True, slots=True)
-class Start:
-    """residents: in the order of their seq."""
+def trial_of(
+    state: ClusterState, profile: str, wanted: Sequence[WantedPod], reading: Reading | None = None
+) -> SchedulingSimulation:
+    """Load a state for placing the `wanted` pods. Pass `reading` to reuse translations between similar states.
 
-    nodes: tuple[Node, ...]
-    residents: tuple[BoundPod, ...]
-    warnings: tuple[str, ...]
+    Raises:
+        PreviewError: The plugin set does not support a node or pod. The message has one line per problem.
+    """
+    return PROFILES[profile].load(state, wanted, reading or Reading())
 
 
-def start(state: ClusterState, wanted: Sequence[WantedPod], reading: Reading) -> Start:
-    """state: at rest.  PreviewError with a line for each problem of a node, a wanted pod, or a pod that is there."""
+def _load_kube32(state: ClusterState, wanted: Sequence[WantedPod], reading: Reading) -> SchedulingSimulation:
+    state, framework = release_pods(state, state.replaced), Framework(kube32.PLUGINS)
+    cache = framework.cache
+    for node in state.nodes:
+        cache.put_node(node, revision_of(node))
+    for pod in state.pods:
+        cache.put_pod(pod, revision_of(pod))
+
+    def list_existing() -> Iterator[BoundPod]:
+        for pod in sorted({key_of(pod): pod for pod in state.pods}.values(), key=age):
+            if entry := cache.assigned_pod(key_of(pod)):
+                yield BoundPod(pod, pod["spec"]["nodeName"], entry)
+
+    warnings = warnings_about(state.nodes, sorted(cache.waiting))
+    return SchedulingSimulation(framework, Firewalls.of_state(state), warnings, list_existing)
+
+
+def _load_kestrel(state: ClusterState, wanted: Sequence[WantedPod], reading: Reading) -> SchedulingSimulation:
+    if not reading.at_rest:
+        state = release_pods(state, [*state.pods, *state.replaced])
     read = [reading.node(node) for node in state.nodes]
     new = [_subject(pod, reading) for pod in wanted]
     there = (_with_priority(pod, state) for pod in sorted(filter(_is_bound, state.pods), key=age))
@@ -81,7 +109,20 @@ def start(state: ClusterState, wanted: Sequence[WantedPod], reading: Reading) ->
         *_warnings_about_pods(new, bound, nodes),
         *about_waiting([name_of(pod) for pod in state.pods if waits_for_node(pod)]),
     ]
-    return Start(tuple(nodes.values()), tuple(_residents(bound, nodes, state.nodes)), tuple(dict.fromkeys(warnings)))
+    framework = Framework(kestrel.PLUGINS)
+    for node in nodes.values():
+        framework.cache.set_node(NodeInfo(node))
+    existing = list(_assume_existing(framework.cache, bound, state.nodes))
+    limits = {node["metadata"]["name"]: most_pods(node) for node in state.nodes}
+    admit_all = Firewalls.of_state(ClusterState((), ()))
+    return SchedulingSimulation(framework, admit_all, dict.fromkeys(warnings), lambda: existing, limits)
+
+
+PROFILES = {
+    kestrel.PLUGINS.name: PreviewProfile(_load_kestrel, models_boards=False),
+    kube32.PLUGINS.name: PreviewProfile(_load_kube32, models_boards=True),
+}
+DEFAULT_PROFILE = kube32.PLUGINS.name
 
 
 def _subject(pod: WantedPod, reading: Reading) -> Subject:
@@ -171,24 +212,36 @@ def _by_hostname(nodes: Iterable[JsonObject]) -> dict[str, list[str]]:
 # pods that are there
 
 
-def _residents(
-    bound: Iterable[Subject], nodes: Mapping[str, Node], objects: Sequence[JsonObject]
+def _assume_existing(
+    cache: SchedulerCache, bound: Iterable[Subject], objects: Sequence[JsonObject]
 ) -> Iterator[BoundPod]:
     outside = dict.fromkeys(_without(objects, ZONE_LABEL))
     for pod in bound:
-        node, spec = nodes.get(pod.obj["spec"]["nodeName"]), pod.read.spec
+        node = cache.table.nodes.get(pod.obj["spec"]["nodeName"])
         if node is None:
             continue
         doubts = [*pod.read.placing, *pod.read.notes]
         if outside and any(term.topology == ZONE for term in pod.read.terms):
             doubts.append(Problem("spec.affinity", f"has terms about zones, and node {some(outside)} is in none"))
-        if spec.anti_terms and node.name in outside:
-            # Nobody is kept out of a zone by a pod that is in none; Kestrel would take the node for one.
-            spec = replace(spec, anti_terms=tuple(term for term in spec.anti_terms if term.topology != ZONE))
-        yield BoundPod(pod.obj, pod.read, node, spec, tuple(doubts))
+        entry = cache.new_pod(effective_spec(pod.read.spec, node))
+        cache.assume(entry, node.name)
+        yield BoundPod(pod.obj, node.name, entry, tuple(doubts), pod.read.repelling)
 
 
 # warnings
+
+
+def warnings_about(nodes: Sequence[JsonObject], waiting: Sequence[str]) -> Iterator[str]:
+    """waiting: the pods that have no node."""
+    if nodes and not any(map(reports_free, nodes)):
+        yield "no node is a board: cpu, taints and affinity do not count in this profile; they do in --profile kestrel"
+    yield from about_waiting(waiting)
+
+
+def about_waiting(names: Collection[str]) -> Iterator[str]:
+    """names: of pods of the cluster that have no node."""
+    if names:
+        yield f"{some(names)}: without a node, and left out, but may take a place first"
 
 
 def _warnings_about_nodes(objects: Sequence[JsonObject], nodes: Collection[Node], hostnames: bool) -> Iterator[str]:

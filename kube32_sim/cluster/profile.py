@@ -1,0 +1,78 @@
+"""Profiles select the system that a cluster simulates.
+
+Only the composition root reads a profile. Each component receives its own settings and never sees the profile's name.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+from kube32_sim.options import LOOPS, ServeOptions
+from kube32_sim.scheduler import kube32
+from kube32_sim.scheduler.framework import PluginSet, load_plugin_set
+
+if TYPE_CHECKING:
+    from kube32_sim.kubelet.node_types import NodeType
+
+
+@dataclass(frozen=True, slots=True)
+class ApiRules:
+    """API server behavior that differs between profiles.
+
+    Attributes:
+        bind_on_create: Schedule a pod during its create request.
+        computed_endpoints: Compute Endpoints and EndpointSlices on read instead of storing them.
+        taint_new_nodes: Add the not-ready taint to a node on creation.
+        quota_in_admission: Admission, rather than a controller, updates the usage in a ResourceQuota's status.
+    """
+
+    bind_on_create: bool
+    computed_endpoints: bool
+    taint_new_nodes: bool
+    quota_in_admission: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Profile:
+    """The API rules, controllers, scheduler plugins and node types of a cluster.
+
+    Attributes:
+        controllers: Names as in `--controllers`.
+        load_node_types: Returns the node types by name. Deferred, so that a cluster without nodes starts faster.
+    """
+
+    name: str
+    api: ApiRules
+    controllers: frozenset[str]
+    scheduler_plugins: PluginSet
+    load_node_types: Callable[[], Mapping[str, NodeType]]
+
+
+def _load_builtin_node_types() -> Mapping[str, NodeType]:
+    from kube32_sim.kubelet.node_types import profiles
+
+    return profiles()
+
+
+KUBE32 = Profile(
+    name="kube32",
+    api=ApiRules(bind_on_create=True, computed_endpoints=True, taint_new_nodes=False, quota_in_admission=False),
+    controllers=frozenset(LOOPS),
+    scheduler_plugins=kube32.PLUGINS,
+    load_node_types=_load_builtin_node_types,
+)
+
+
+def resolve_profile(options: ServeOptions) -> Profile:
+    """Apply `--controllers` and `--scheduler-profile`. An API rule reverts to upstream's if its controller is off."""
+    base = KUBE32
+    controllers = base.controllers & options.loops
+    api = ApiRules(
+        bind_on_create=base.api.bind_on_create and "scheduler" in controllers,
+        computed_endpoints=base.api.computed_endpoints and "endpoints" in controllers,
+        taint_new_nodes=base.api.taint_new_nodes or "node-lifecycle" not in controllers,
+        quota_in_admission=base.api.quota_in_admission or not controllers,
+    )
+    return replace(base, api=api, controllers=controllers, scheduler_plugins=load_plugin_set(options.scheduler_profile))

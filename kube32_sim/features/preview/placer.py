@@ -1,0 +1,236 @@
+"""Schedule the pods of a preview in order, and describe each decision."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from dataclasses import replace
+from functools import lru_cache
+
+from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.features.preview.placements import ClusterState, NodeResult, Placement, Victim, WantedPod, best
+from kube32_sim.features.preview.profiles import PROFILES, trial_of
+from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
+from kube32_sim.kestrel.bindings import Pod, dearest_first
+from kube32_sim.kestrel.filters import MISMATCH, UNTOLERATED, percentages, untolerated
+from kube32_sim.kestrel.models import Node, PodSpec, Request
+from kube32_sim.scheduler.cache import waits_for_node
+from kube32_sim.scheduler.framework import Framework
+from kube32_sim.scheduler.kestrel import Reading
+from kube32_sim.scheduler.kube32 import PSRAM
+from kube32_sim.scheduler.translation.affinity import name_of
+from kube32_sim.scheduler.translation.resources import STEPS
+
+MOST_VERDICTS = 250_000
+"""Of nodes about pods, in one answer: each takes some hundred bytes of it, and ten times as much memory."""
+NO_CONTROLLER = frozenset(("StatefulSet", "ReplicaSet", "ReplicationController"))
+
+
+class Placer:
+    """Places pods in a simulation. Each placed pod counts for the following ones."""
+
+    def __init__(self, simulation: SchedulingSimulation) -> None:
+        self.profile = simulation.framework.plugins.name
+        self.warnings = simulation.warnings
+        self._simulation, self._framework, self._cache = simulation, simulation.framework, simulation.cache
+        self._evaluator = NodeEvaluator(self._framework)
+        self._placed: list[Pod] = []
+        self._names: dict[Pod, str] = {}
+        self._used_names: set[str] = set()
+        self._preemptors: dict[Pod, str] = {}
+        # Existing pods matter only as potential victims.
+        self._existing = {pod.entry: pod for pod in simulation.list_existing()} if simulation.policy.preemption else {}
+        for entry, pod in self._existing.items():
+            self._used_names.add(self._register(entry, pod.obj))
+
+    def place(self, pod: WantedPod, *, details: bool) -> Placement:
+        """Place one pod. With `details`, include every node's result from before the placement."""
+        spec = self._simulation.spec(pod.obj)
+        entry = self._cache.new_pod(spec)
+        self._placed.append(entry)
+        name = self._register(entry, pod.obj)
+        if skipped := why_left_alone(pod.obj):
+            node = pod.obj["spec"].get("nodeName", "")
+            if node and node not in self._cache.table.nodes:
+                return Placement(pod, "", None, f"spec.nodeName is set, and there is no node {node}")
+            return Placement(pod, node, None, skipped, note=self._bind(pod, entry, node) if node else "")
+        results = self._evaluator.evaluate(spec) if details else ()
+        decision = self._framework.decide(spec)
+        node = decision.node or decision.nominated
+        if not node:
+            return Placement(pod, "", None, decision.message, verdicts=results)
+        tied = self._framework.nodes_with_score(spec, decision.score) if decision.node else []
+        evicted = [self._cache.bindings.pods_on(node)[key] for key in decision.victims]
+        for victim in evicted:
+            self._cache.forget(victim)
+        note = self._bind(pod, entry, node)
+        for victim in sorted(evicted, key=dearest_first):
+            if found := self._framework.select_node(victim.spec):
+                self._cache.assume(victim, found[1].name)
+        victims = tuple(self._record_victim(victim, name) for victim in evicted)
+        self._check_pod_limits({node, *(victim.node for victim in victims)})
+        message = f"Successfully assigned {name} to {node}"
+        if victims:
+            message += f" after evicting {len(victims)} pod{'s' if len(victims) > 1 else ''}"
+        score = decision.score if decision.node else None
+        return Placement(pod, node, score, message, tuple(tied) if len(tied) > 1 else (), victims, results, note)
+
+    def in_the_end(self, placements: Sequence[Placement]) -> Sequence[Placement]:
+        """Update the placements of pods that a later pod preempted."""
+        return [self._finalize(placement, pod) for placement, pod in zip(placements, self._placed, strict=True)]
+
+    def _finalize(self, placement: Placement, pod: Pod) -> Placement:
+        preemptor = self._preemptors.get(pod)
+        if preemptor is None:
+            return placement
+        now = pod.node.name if pod.node is not None else ""
+        note = f"evicted from {placement.node} for {preemptor}" + ("" if now else ", and pending")
+        message = f"Preempted by {preemptor} on node {placement.node}"
+        if now:
+            message = f"Successfully assigned {name_of(placement.pod.obj)} to {now}"
+        return replace(placement, node=now, score=None, message=message, tied=(), note=note)
+
+    def _register(self, entry: Pod, obj: JsonObject) -> str:
+        name = self._names[entry] = name_of(obj)
+        if name in self._used_names and self._simulation.policy.preemption:  # Victims are reported by name.
+            self._warn(f"there are several pods {name}: each counts")
+        return name
+
+    def _bind(self, pod: WantedPod, entry: Pod, node: str) -> str:
+        """Assume the pod on the node, and return the kubelet's rejection or ""."""
+        self._used_names.add(self._names[entry])
+        self._cache.assume(entry, node)
+        return self._simulation.firewalls.admit(pod.obj, node)
+
+    def _warn(self, text: str) -> None:
+        if text not in self.warnings:
+            self.warnings = (*self.warnings, text)
+
+    def _record_victim(self, pod: Pod, preemptor: str) -> Victim:
+        self._preemptors[pod] = preemptor
+        if pod in self._existing:
+            self._warn("there are evictions: Kestrel does not look at PodDisruptionBudgets")
+            for constraint in self._ignored_constraints(self._existing[pod]):
+                self._warn(f"pod {self._names[pod]} is evicted, and its new place is found without {constraint}")
+        return Victim(self._names[pod], pod.spec.priority, pod.node.name if pod.node is not None else "")
+
+    def _ignored_constraints(self, victim: BoundPod) -> Iterator[str]:
+        yield from map(str, victim.ignored)
+        for other in self._existing.values() if victim.entry.node is not None else ():
+            for term in other.unsupported_terms:
+                if other is not victim and other.entry.node is not None and term.may_select(victim.obj):
+                    yield f"{term.problems[0].field} of pod {name_of(other.obj)}"
+
+    def _check_pod_limits(self, nodes: Iterable[str]) -> None:
+        for name in sorted(nodes):
+            limit = self._simulation.pod_limits.get(name)
+            if limit is not None and len(self._cache.bindings.pods_on(name)) > limit:
+                self._warn(f"node {name} gets more pods than the {limit} that it allows: Kestrel does not count pods")
+
+
+class NodeEvaluator:
+    """Builds per-node results, reusing them across equal nodes and consecutive equal pods."""
+
+    def __init__(self, framework: Framework) -> None:
+        self._framework, self._model = framework, framework.plugins.model
+        self._scored = [self._model.resources[index] for index in self._model.policy.scored_places]
+        self._request: Request | None = None
+        self._position = 0
+        self._results: dict[str, NodeResult] = {}
+
+    def evaluate(self, spec: PodSpec) -> tuple[NodeResult, ...]:
+        """Return the results of all nodes, sorted by name."""
+        framework, table, request = self._framework, self._framework.cache.table, spec.request
+        # Reuse requires that a node's result depends on no other node.
+        reusable = framework.plugins.vectorized and framework.affinity(spec) is None and not request.node_name
+        changed = table.changed_since(self._position) if reusable and request == self._request else None
+        if changed is None:
+            changed = sorted(table.nodes)
+            self._results = dict.fromkeys(changed, NodeResult(""))
+        groups: dict[Hashable, list[Node]] = {}
+        for name in changed:
+            node = table.nodes[name]
+            labels = request.selector and tuple(node.labels.get(key) for key, _ in request.selector)
+            key = (node.barred, node.capacity, node.free, node.taints, labels) if reusable else name
+            groups.setdefault(key, []).append(node)
+        scores, rejected = framework.evaluate(spec, [group[0] for group in groups.values()])
+        for group in groups.values():
+            node = group[0]
+            reason, score = rejected.get(node.name, ""), scores.get(node.name)
+            detail = self._describe(reason, request, node) if reason else ""
+            free = (
+                () if reason else tuple(zip(self._scored, percentages(self._model.policy, request, node), strict=True))
+            )
+            for node in group:
+                self._results[node.name] = NodeResult(node.name, reason, score, free, detail)
+        self._request, self._position = request if reusable else None, table.position
+        return tuple(self._results.values())
+
+    def _describe(self, reason: str, request: Request, node: Node) -> str:
+        """Name the taint, the labels or all insufficient resources behind a rejection."""
+        if reason == UNTOLERATED:
+            taint = untolerated(node.taints, request.tolerations)
+            return f"{taint.key}={taint.value}:{taint.effect}" if taint is not None else ""
+        if reason == MISMATCH:
+            return ", ".join(f"{key}={value}" for key, value in request.selector if node.labels.get(key) != value)
+        shortages = []
+        for index, required, message in request.checks:
+            if required > node.free[index]:
+                amounts = (required, node.free[index], node.capacity[index])
+                requested, free, capacity = (_format_amount(self._model.resources[index], value) for value in amounts)
+                text = f"{requested} asked, {free} free of {capacity}"
+                shortages.append(text if message == reason else f"{message}: {text}")
+        return "; ".join(shortages)
+
+
+@lru_cache(maxsize=4096)
+def _format_amount(resource: str, amount: int) -> str:
+    suffixes = quantity.BINARY_SI if resource in ("memory", PSRAM) else quantity.DECIMAL_SI
+    return quantity.from_nanos(amount * STEPS.get(resource, quantity.NANO), suffixes).text
+
+
+def why_left_alone(pod: JsonObject) -> str:
+    """Why the scheduler does not look for a node for a new pod, or "" (`waits_for_node`)."""
+    if waits_for_node(pod):
+        return ""
+    spec = pod["spec"]
+    if spec.get("nodeName"):
+        return "spec.nodeName is set: the scheduler is not asked"
+    if spec.get("schedulingGates"):
+        return "Scheduling is blocked due to non-empty scheduling gates"
+    return f"left to the scheduler {spec.get('schedulerName', '')!r} (spec.schedulerName)"
+
+
+def make_placer(
+    profile: str, state: ClusterState, wanted: Sequence[WantedPod] = (), reading: Reading | None = None
+) -> Placer:
+    """Create a placer on a new simulation. See `trial_of` for the arguments and errors."""
+    return Placer(trial_of(state, profile, wanted, reading))
+
+
+def place_all(
+    placer: Placer,
+    wanted: Sequence[WantedPod],
+    *,
+    details: bool,
+    limit: int = 0,
+    progress: Callable[[int], object] = int,
+) -> list[Placement]:
+    """One after the other, each counting for the next.
+
+    limit: with the verdicts of so many nodes at most, of the best; 0: of all.  progress: called with 1 after each.
+    """
+    placements = []
+    for pod in wanted:
+        placements.append(best(placer.place(pod, details=details), limit))
+        progress(1)
+    return list(placer.in_the_end(placements))
+
+
+def made_by_nobody(wanted: Sequence[WantedPod], profile: str) -> Iterator[str]:
+    """kube32 has no controllers for some kinds, whose pods a preview shows all the same."""
+    if not PROFILES[profile].models_boards:
+        return
+    owners = {pod.owner: pod.source for pod in wanted if pod.owner.partition("/")[0] in NO_CONTROLLER}
+    for source in owners.values():
+        yield f"{source}: kube32 runs no controller for it: on a simulator nothing makes these pods"

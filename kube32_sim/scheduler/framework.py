@@ -1,0 +1,195 @@
+"""Run filter, score and post-filter plugins against the scheduler cache.
+
+Live scheduling, preview and capacity planning all get their decisions here. The framework never binds a pod.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass
+from importlib import import_module
+
+from kube32_sim.apimachinery.util.causes import Placement
+from kube32_sim.kestrel.affinity import Barrier, barrier
+from kube32_sim.kestrel.filters import no_fit
+from kube32_sim.kestrel.models import Node, PodSpec
+from kube32_sim.scheduler.cache import PodInfo, ResourceModel, SchedulerCache
+
+
+@dataclass(slots=True)
+class CycleState:
+    """Plugin input for one pod, valid until the cache changes. `affinity` holds the inter-pod constraints, if any."""
+
+    cache: SchedulerCache
+    spec: PodSpec
+    affinity: Barrier | None
+
+
+Nomination = tuple[str, tuple[str, ...]]
+"""A node, and the keys of the pods to evict from it in order."""
+PreFilterPlugin = Callable[[SchedulerCache, PodInfo], str]
+"""Returns the reason to reject a pod on every node, or ""."""
+FilterPlugin = Callable[[CycleState, Collection[Node]], Mapping[str, str]]
+"""Returns a reason for each rejected node. Receives only the nodes that passed the earlier filters."""
+ScorePlugin = Callable[[CycleState, Collection[Node]], Mapping[str, int]]
+"""Returns a normalized score for each feasible node."""
+PostFilterPlugin = Callable[[PodSpec, Node | None], Nomination | None]
+"""Makes room for an unschedulable pod. Also receives the node that the pod is already nominated to."""
+
+
+@dataclass(frozen=True, slots=True)
+class PluginSet:
+    """A scheduler configuration.
+
+    Attributes:
+        scores: Score plugins with their weights.
+        post_filters: Factories, called once per framework.
+        vectorized: Select nodes with Kestrel's vectorized, incremental evaluator. Set this only if the filters and
+            scores are exactly equivalent to `model.policy`. Per-node results always come from the plugins.
+    """
+
+    name: str
+    model: ResourceModel
+    filters: tuple[FilterPlugin, ...]
+    scores: tuple[tuple[ScorePlugin, int], ...]
+    pre_filters: tuple[PreFilterPlugin, ...] = ()
+    post_filters: tuple[Callable[[Framework], PostFilterPlugin], ...] = ()
+    vectorized: bool = False
+
+
+def load_plugin_set(name: str) -> PluginSet:
+    """Import the plugin set for a validated `--scheduler-profile` value."""
+    plugins: PluginSet = import_module(f"kube32_sim.scheduler.{name}").PLUGINS
+    return plugins
+
+
+@dataclass(frozen=True, slots=True)
+class Decision:
+    """The result of a scheduling cycle.
+
+    Attributes:
+        node: The selected node, or None if the pod is unschedulable for the reason in `message`.
+        nominated: A node that will fit the pod after preemption.
+        victims: Keys of the pods to evict, in order.
+    """
+
+    node: str | None
+    message: str = ""
+    score: int = 0
+    nominated: str = ""
+    victims: tuple[str, ...] = ()
+
+    def placement(self, runner_up: tuple[int, str] | None) -> Placement:
+        return Placement(self.node or "", self.score if self.node else None, runner_up, self.message)
+
+
+class Framework:
+    """A plugin set and the cache that it evaluates."""
+
+    def __init__(self, plugins: PluginSet) -> None:
+        self.plugins = plugins
+        self.cache = SchedulerCache(plugins.model)
+        self._post_filters = [create(self) for create in plugins.post_filters]
+        self._last_failure: tuple[int, PodSpec, Decision] | None = None
+
+    def schedule(self, pod: PodInfo) -> Decision:
+        """Run a full scheduling cycle. A nominated pod does not compete with its own reservation."""
+        if reason := self._run_pre_filters(pod):
+            return Decision(None, reason)
+        reservation = self.cache.assigned_pod(pod.key)
+        if reservation is None:
+            return self.decide(pod.requirements.spec)
+        nominated = reservation.node
+        with self.cache.transaction():
+            self.cache.forget(reservation)
+            return self.decide(pod.requirements.spec, nominated)
+
+    def explain(self, pod: PodInfo, nodes: Collection[Node]) -> dict[str, str]:
+        """Return each node's reason for rejecting the pod, or "" if it fits."""
+        if reason := self._run_pre_filters(pod):
+            return {node.name: reason for node in nodes}
+        with self.cache.transaction():
+            if reservation := self.cache.assigned_pod(pod.key):
+                self.cache.forget(reservation)
+            rejected = self.run_filters(pod.requirements.spec, nodes)
+        return {node.name: rejected.get(node.name, "") for node in nodes}
+
+    def decide(self, spec: PodSpec, nominated: Node | None = None) -> Decision:
+        """Select a node, preferring the nominated one, and run the post-filters if none fits."""
+        cache, last = self.cache, self._last_failure
+        if nominated is not None:
+            if not self.run_filters(spec, (nominated,)):
+                return Decision(nominated.name)
+        elif last is not None and last[:2] == (cache.position, spec):  # Replicas arrive in a row.
+            return last[2]
+        if best := self.select_node(spec):
+            return Decision(best[1].name, score=best[0])
+        message = no_fit(self.count_rejections(spec), len(cache.table.nodes))
+        node, victims = self.run_post_filters(spec, nominated) or ("", ())
+        decision = Decision(None, message, nominated=node, victims=victims)
+        if not cache.in_transaction:  # Positions are reused after a rollback.
+            self._last_failure = cache.position, spec, decision
+        return decision
+
+    def affinity(self, spec: PodSpec) -> Barrier | None:
+        """Return the inter-pod constraints that currently apply to a pod."""
+        return barrier(self.cache.bindings.affinity.relations(spec)) if self.plugins.model.policy.affinity else None
+
+    # Extension points
+
+    def _run_pre_filters(self, pod: PodInfo) -> str:
+        for plugin in self.plugins.pre_filters:
+            if reason := plugin(self.cache, pod):
+                return reason
+        return ""
+
+    def run_filters(self, spec: PodSpec, nodes: Collection[Node]) -> dict[str, str]:
+        """Return the reason of the first failing filter for each rejected node."""
+        state, rejected = CycleState(self.cache, spec, self.affinity(spec)), dict[str, str]()
+        for plugin in self.plugins.filters:
+            if reasons := plugin(state, nodes):
+                rejected.update(reasons)
+                nodes = [node for node in nodes if node.name not in reasons]
+        return rejected
+
+    def evaluate(self, spec: PodSpec, nodes: Collection[Node]) -> tuple[dict[str, int], dict[str, str]]:
+        """Return the total scores of the feasible nodes and the reasons of the rejected nodes."""
+        state, rejected = CycleState(self.cache, spec, self.affinity(spec)), self.run_filters(spec, nodes)
+        feasible = [node for node in nodes if node.name not in rejected]
+        totals = {node.name: 0 for node in feasible}
+        for plugin, weight in self.plugins.scores:
+            for name, score in plugin(state, feasible).items():
+                totals[name] += weight * score
+        return totals, rejected
+
+    def run_post_filters(self, spec: PodSpec, nominated: Node | None = None) -> Nomination | None:
+        """Return the first nomination that a post-filter plugin makes."""
+        return next(filter(None, (plugin(spec, nominated) for plugin in self._post_filters)), None)
+
+    # Queries over all nodes
+
+    def select_node(self, spec: PodSpec) -> tuple[int, Node] | None:
+        """Return the highest score and its node. Ties are broken by name."""
+        if self.plugins.vectorized:
+            return self.cache.chooser.choose(spec.request, self.affinity(spec))
+        scores, _ = self.evaluate(spec, self.cache.table.nodes.values())
+        best = min(scores, key=lambda name: (-scores[name], name), default=None)
+        return None if best is None else (scores[best], self.cache.table.nodes[best])
+
+    def count_rejections(self, spec: PodSpec) -> Counter[str]:
+        """Count the rejected nodes by reason."""
+        if self.plugins.vectorized:
+            return self.cache.chooser.reasons(spec.request, self.affinity(spec))
+        return Counter(self.run_filters(spec, self.cache.table.nodes.values()).values())
+
+    def nodes_with_score(self, spec: PodSpec, score: int) -> list[str]:
+        """Return the sorted names of the feasible nodes that have this score."""
+        if self.plugins.vectorized:
+            return self.cache.chooser.tied(spec.request, score, self.affinity(spec))
+        scores, _ = self.evaluate(spec, self.cache.table.nodes.values())
+        return sorted(name for name in scores if scores[name] == score)
+
+    def runner_up(self) -> tuple[int, str] | None:
+        """Return the second-best score and node of the last selection. Unknown if nominations can bypass scoring."""
+        return None if self._post_filters else self.cache.chooser.second()

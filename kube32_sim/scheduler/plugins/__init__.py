@@ -1,0 +1,1 @@
+"""Filter, score and post-filter plugins. `scheduler.framework` defines their signatures."""

@@ -1,0 +1,32 @@
+"""Filters on node readiness, name, labels and taints."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from kube32_sim.kestrel.filters import MISMATCH, UNTOLERATED, WRONG_NAME, selector_matches, untolerated
+from kube32_sim.kestrel.models import Node
+from kube32_sim.scheduler.framework import CycleState
+
+
+def filter_unschedulable(state: CycleState, nodes: Collection[Node]) -> dict[str, str]:
+    """Reject nodes that accept no pods, such as cordoned or unready boards."""
+    return {node.name: node.barred for node in nodes if node.barred}
+
+
+def filter_node_name(state: CycleState, nodes: Collection[Node]) -> dict[str, str]:
+    """Reject all other nodes if the pod requires one by name."""
+    name = state.spec.request.node_name
+    return {node.name: WRONG_NAME for node in nodes if node.name != name} if name else {}
+
+
+def filter_node_selector(state: CycleState, nodes: Collection[Node]) -> dict[str, str]:
+    """Reject nodes that do not match `spec.nodeSelector`."""
+    selector = state.spec.request.selector
+    return {node.name: MISMATCH for node in nodes if not selector_matches(selector, node.labels)} if selector else {}
+
+
+def filter_taints(state: CycleState, nodes: Collection[Node]) -> dict[str, str]:
+    """Reject nodes with a taint that the pod does not tolerate."""
+    tolerations = state.spec.request.tolerations
+    return {node.name: UNTOLERATED for node in nodes if node.taints and untolerated(node.taints, tolerations)}

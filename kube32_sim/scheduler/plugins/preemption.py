@@ -1,0 +1,35 @@
+"""Make room for a pod by evicting pods of lower priority."""
+
+from __future__ import annotations
+
+from kube32_sim.kestrel.bindings import eviction_order
+from kube32_sim.kestrel.models import Node, PodSpec
+from kube32_sim.kestrel.preemption import Preemption
+from kube32_sim.scheduler.framework import Framework, Nomination
+
+
+class PriorityPreemption:
+    """Post-filter that nominates the node with the lowest-priority and fewest victims."""
+
+    def __init__(self, framework: Framework) -> None:
+        self._framework, self._cache = framework, framework.cache
+        self._search = Preemption(self._cache.bindings, self._cache.chooser)
+
+    def __call__(self, spec: PodSpec, nominated: Node | None) -> Nomination | None:
+        if not spec.preempts or min(self._cache.priorities, default=spec.priority) >= spec.priority:
+            return None
+        if nominated is not None and self._fits_after_termination(spec, nominated):
+            return nominated.name, ()
+        found = self._search.preempt_for(self._cache.new_pod(spec))
+        if found is None:
+            return None
+        node, victims = found
+        return node.name, tuple(victim.name for victim in sorted(victims, key=eviction_order))
+
+    def _fits_after_termination(self, spec: PodSpec, node: Node) -> bool:
+        cache = self._cache
+        with cache.transaction():
+            for key, pod in list(cache.bindings.pods_on(node.name).items()):
+                if pod.spec.priority < spec.priority and key in cache.pods and cache.pods[key].terminating:
+                    cache.forget(pod)
+            return not self._framework.run_filters(spec, (node,))
