@@ -20,6 +20,7 @@ from kube32_sim.apimachinery.serializer.decode.leaves import InvalidScalarError,
 from kube32_sim.apimachinery.strategy import Context, Lookup, Strategy
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata
+from kube32_sim.apis import scheduling
 from kube32_sim.apis.apps import strategy as workloads
 from kube32_sim.apis.batch import strategy as batch
 from kube32_sim.apis.core import config_strategy
@@ -38,6 +39,7 @@ _STRATEGIES: Mapping[tuple[str, str], Strategy] = {
     **batch.STRATEGIES,
     **config_strategy.STRATEGIES,
     **core.STRATEGIES,
+    **scheduling.STRATEGIES,
 }
 _GIVEN_BY_SERVER = ("resourceVersion", "uid", "creationTimestamp", "generation", "managedFields", "selfLink")
 _GIVEN_WHEN_DELETED = ("deletionTimestamp", "deletionGracePeriodSeconds")
