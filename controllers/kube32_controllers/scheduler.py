@@ -133,6 +133,7 @@ class Scheduler(SweepingLoop):
     heartbeats: tuple[Resource, ...] = (NODES,)
 
     def __init__(self, plugins: PluginSet, interval: float = 1.0) -> None:
+        self.profile = plugins.name  # Metrics label.
         self.framework = Framework(plugins)
         self.cache = self.framework.cache
         self._interval = interval

@@ -110,8 +110,10 @@ def _read_pod(pod: JsonObject, previous: PodInfo | None) -> Requirements:
     return previous.requirements if previous else _requirements(pod_request(pod.get("spec") or {}))
 
 
-def _by_name(amounts: Mapping[str, Any]) -> JsonObject:
+def _by_name(amounts: Mapping[str, Any]) -> Mapping[str, Any]:
     """The same amounts with aliases under their proper name (which wins where both are given)."""
+    if ALIASES.keys().isdisjoint(amounts):
+        return amounts
     proper = {name: value for name, value in amounts.items() if name not in ALIASES}
     return {**{ALIASES[name]: value for name, value in amounts.items() if name in ALIASES}, **proper}
 
@@ -119,7 +121,13 @@ def _by_name(amounts: Mapping[str, Any]) -> JsonObject:
 def _amounts(first: JsonObject, second: JsonObject) -> Amounts:
     """Of each fitted resource: what the first map says, or the second where the first does not name it."""
     merged = {**_by_name(second), **_by_name(first)}
-    return tuple(amount(merged[name]) if name in merged else 0 for name in KUBE32.fitted)
+    return _parse_amounts(*[str(merged.get(name, "0")) for name in KUBE32.fitted])
+
+
+@lru_cache(maxsize=1024)
+def _parse_amounts(*quantities: str) -> Amounts:
+    """Parse quantities once for all boards that report the same values."""
+    return tuple(map(amount, quantities))
 
 
 def _barred(node: JsonObject) -> str:

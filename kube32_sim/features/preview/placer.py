@@ -150,7 +150,7 @@ class NodeEvaluator:
         groups: dict[Hashable, list[Node]] = {}
         for name in changed:
             node = table.nodes[name]
-            labels = request.selector and tuple(node.labels.get(key) for key, _ in request.selector)
+            labels = tuple(node.labels.get(key) for key, _ in request.selector) if request.selector else ()
             key = (node.barred, node.capacity, node.free, node.taints, labels) if reusable else name
             groups.setdefault(key, []).append(node)
         scores, rejected = framework.evaluate(spec, [group[0] for group in groups.values()])

@@ -316,7 +316,7 @@ def _priority(trial: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
     if not spec.preempts:
         return
     residents = (stay for stays in trial.residents.values() for stay in stays)
-    above = sorted({stay.spec.spec.priority + 1 for stay in residents} - set(range(spec.priority + 1)))
+    above = sorted({stay.entry.spec.priority + 1 for stay in residents} - set(range(spec.priority + 1)))
     if not above or not trial.can_run(_with_spec(pod, priority=above[-1])):
         return
     low, high = -1, len(above) - 1
