@@ -63,6 +63,8 @@ def on_node(pod: JsonObject, node: str, start: str = "") -> JsonObject:
 def state_of(operations: list[Any], *pods: JsonObject) -> ClusterState:
     """The nodes that operations add, and pods."""
     nodes = [node_object(*arguments) for name, *arguments in operations if name == "add_node"]
+    for node in nodes:  # Without this label, a node with a few MiB of memory counts as a board.
+        node["metadata"]["labels"]["kubernetes.io/os"] = "linux"
     return ClusterState(nodes, pods)
 
 
