@@ -151,7 +151,7 @@ class Scheduler(SweepingLoop):
     def bind_on_create(self, pod: JsonObject, now: str) -> list[Emit]:
         """Place a pod that is about to be stored (changed in place); answers the events to record once it is.
 
-        Between this and the store's append nothing else may run: the picture learns of the binding from the append.
+        Between this and the store's append nothing else may run: the cache learns of the binding from the append.
         """
         if not waits_for_node(pod):
             return []
@@ -210,7 +210,7 @@ class Scheduler(SweepingLoop):
     def _some_of(self, refused: list[PodInfo]) -> list[str]:
         """As many of the pods to be told no as one pass may tell, the others' turn being the next.
 
-        It is the last of them that brings the next pass about (see `plan`): no change of any object may.
+        It is the last of them that brings the next pass about (see `reconcile`): no change of any object may.
         """
         self._left = len(refused) > REFUSALS
         if len(refused) > REFUSALS:

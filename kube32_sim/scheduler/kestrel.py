@@ -44,9 +44,10 @@ UNTIMED = "~"
 
 
 class Reading:
-    """Reads objects; others remember what they come to.
+    """Translates API objects. Subclasses cache the results.
 
-    at_rest: whether the nodes that it reads are as if no pod ran on them.
+    Attributes:
+        releases_pods: The usage of running pods was already added back to the boards' reports.
     """
 
     at_rest = False
@@ -99,11 +100,14 @@ def _taints(node: JsonObject) -> list[Taint]:
 
 @dataclass(frozen=True, slots=True)
 class Translation:
-    """A pod in Kestrel's terms, and what they do not say.
+    """A translated pod.
 
-    spec: without what has a problem.  lasting: problems that matter wherever the pod is.  placing: those that matter
-    when it is placed.  repelling: anti-affinity terms that spec has not, which keep other pods away while it stays.
-    notes: what means the same to Kestrel in most cases.
+    Attributes:
+        spec: The supported part of the pod.
+        accounting_problems: Problems that make the pod's usage or priority unknown.
+        placement_problems: Problems that matter only when the pod is scheduled.
+        unsupported_terms: Anti-affinity terms that are missing from `spec`.
+        notes: Fields that Kestrel evaluates slightly differently from kube-scheduler.
     """
 
     spec: PodSpec

@@ -1,6 +1,6 @@
 """What a pod takes of a node's cpu and memory, counted as kube-scheduler counts it: cpu in millicores, memory in bytes.
 
-`kubernetes` makes requests of it, `unsupported` asks whether other resources are wanted.
+`scheduler.kestrel` makes requests of it, `unsupported` asks whether other resources are wanted.
 """
 
 from __future__ import annotations
