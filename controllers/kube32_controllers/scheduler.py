@@ -27,18 +27,18 @@ from kube32_sim.client.runtime.controller import (
     Update,
     reference,
 )
-from kube32_sim.scheduler.cache import PodInfo, key_of, scheduled_condition, waits_for_node
+from kube32_sim.scheduler.cache import PodInfo, needs_scheduling, pod_key, scheduled_condition
 from kube32_sim.scheduler.framework import Decision, Framework, PluginSet
 
 COMPONENT = "default-scheduler"
 PREEMPTING = f"{COMPONENT}: preempting to accommodate a higher priority pod"
-EAGER_TRIES, PATIENT_PERIOD = 30, 10.0
+FAST_RETRIES, MAX_BACKOFF = 30, 10.0
 """A hopeless pod is tried every interval so many times, then at this period (kube-scheduler's longest back-off)."""
-TRIES_A_SECOND = 100
+RETRIES_PER_SECOND = 100
 """Hopeless pods tried again a second, at most, while nothing changes: more of them wait longer."""
-REFUSALS = 500
+MAX_FAILURES_PER_PASS = 500
 """Pods that one pass tells that they fit nowhere, at most: each costs two writes."""
-STRIDE = 64
+BATCH_SIZE = 64
 """Pods looked at before others get their turn."""
 
 Attempt = tuple[str, int | None]
@@ -105,7 +105,7 @@ def bind_actions(pod: JsonObject, node: str, placement: Placement | None = None)
     return (bind,)
 
 
-def refuse_actions(pod: JsonObject, message: str, now: str) -> tuple[Action, ...]:
+def unschedulable_actions(pod: JsonObject, message: str, now: str) -> tuple[Action, ...]:
     """Tell that a stored pod fits nowhere; the condition is written only where it says something new."""
     event = failed_event(pod, message)
     old = scheduled_condition(pod)
@@ -121,8 +121,8 @@ def refuse_actions(pod: JsonObject, message: str, now: str) -> tuple[Action, ...
 
 def retry_period(tries: int, waiting: int, interval: float) -> float:
     """Seconds until a pod that fits nowhere is tried again though nothing has changed."""
-    period = interval if tries < EAGER_TRIES else max(interval, PATIENT_PERIOD)
-    return max(period, waiting / TRIES_A_SECOND)
+    period = interval if tries < FAST_RETRIES else max(interval, MAX_BACKOFF)
+    return max(period, waiting / RETRIES_PER_SECOND)
 
 
 class Scheduler(SweepingLoop):
@@ -139,8 +139,8 @@ class Scheduler(SweepingLoop):
         self._interval = interval
         self._tries: dict[Attempt, int] = {}
         self._swept = -1
-        self._told: tuple[int, str, int] | tuple[()] = ()
-        self._left = False
+        self._last_reported: tuple[int, str, int] | tuple[()] = ()
+        self._has_backlog = False
 
     def load(self, store: Store) -> None:
         """Read what is stored; the caller subscribes `cache.observe` to Nodes and Pods in the same breath."""
@@ -153,7 +153,7 @@ class Scheduler(SweepingLoop):
 
         Between this and the store's append nothing else may run: the cache learns of the binding from the append.
         """
-        if not waits_for_node(pod):
+        if not needs_scheduling(pod):
             return []
         decision = self.framework.schedule(self.cache.read_incoming_pod(pod))
         if decision.node is None:
@@ -175,7 +175,7 @@ class Scheduler(SweepingLoop):
 
     def verdicts(self, pod: JsonObject) -> dict[str, str]:
         """Return each node's reason for rejecting a pod, or "" if it fits, sorted by node name."""
-        info = self.cache.waiting.get(key_of(pod)) or self.cache.read_pod(pod)
+        info = self.cache.waiting.get(pod_key(pod)) or self.cache.read_pod(pod)
         return dict(sorted(self.framework.explain(info, self.cache.table.nodes.values()).items()))
 
     # the retry loop
@@ -192,9 +192,9 @@ class Scheduler(SweepingLoop):
         waiting = sorted(self.cache.waiting.values(), key=lambda pod: pod.order)
         self._tries = {pod.attempt: self._tries[pod.attempt] for pod in waiting if pod.attempt in self._tries}
         still, self._swept = self.cache.position == self._swept, self.cache.position
-        refused = []
+        rejected = []
         for place, pod in enumerate(waiting, 1):
-            if place % STRIDE == 0:
+            if place % BATCH_SIZE == 0:
                 yield None
             if still and pod.attempt in self._tries and self.cache.position == self._swept:
                 continue
@@ -204,21 +204,21 @@ class Scheduler(SweepingLoop):
             if decision.node is not None or decision.nominated:
                 yield pod.key
             elif pod.attempt not in self._tries or decision.message != pod.message:
-                refused.append(pod)
-        yield from self._some_of(refused)
+                rejected.append(pod)
+        yield from self._limit_failures(rejected)
 
-    def _some_of(self, refused: list[PodInfo]) -> list[str]:
+    def _limit_failures(self, rejected: list[PodInfo]) -> list[str]:
         """As many of the pods to be told no as one pass may tell, the others' turn being the next.
 
         It is the last of them that brings the next pass about (see `reconcile`): no change of any object may.
         """
-        self._left = len(refused) > REFUSALS
-        if len(refused) > REFUSALS:
+        self._has_backlog = len(rejected) > MAX_FAILURES_PER_PASS
+        if len(rejected) > MAX_FAILURES_PER_PASS:
             self._swept = -1
-            later = [pod for pod in refused if pod.order > self._told]
-            refused = [*later, *refused][:REFUSALS]
-            self._told = refused[-1].order
-        return [pod.key for pod in refused]
+            later = [pod for pod in rejected if pod.order > self._last_reported]
+            rejected = [*later, *rejected][:MAX_FAILURES_PER_PASS]
+            self._last_reported = rejected[-1].order
+        return [pod.key for pod in rejected]
 
     def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
         record = self.cache.waiting.get(key)
@@ -231,14 +231,14 @@ class Scheduler(SweepingLoop):
             return ReconcileResult(bind_actions(pod, decision.node, decision.placement(self.framework.runner_up())))
         tries = self._tries[record.attempt] = self._tries.get(record.attempt, 0) + 1
         again = now + retry_period(tries, len(self.cache.waiting), self._interval)
-        if self._left and record.order == self._told:
+        if self._has_backlog and record.order == self._last_reported:
             again = now + self._interval
         return ReconcileResult(self._handle_failure(pod, decision, view, rfc3339(now)), again)
 
     def _handle_failure(self, pod: JsonObject, decision: Decision, view: Lister, now: str) -> tuple[Action, ...]:
         """Mark a pod as unschedulable, update its nomination and evict its victims."""
         if not self.framework.plugins.post_filters:
-            return refuse_actions(pod, decision.message, now)
+            return unschedulable_actions(pod, decision.message, now)
         actions = list(_nominate(pod, decision, now))
         for key in decision.victims:
             namespace, _, name = key.partition("/")
@@ -252,9 +252,9 @@ def _nominate(pod: JsonObject, decision: Decision, now: str) -> tuple[Action, ..
     status = pod.get("status") or {}
     if (status.get("nominatedNodeName") or "") != decision.nominated:
         condition = unschedulable(decision.message, now, pod["metadata"].get("generation"))
-        changed = with_condition(_nominated(status, decision.nominated), condition)
+        changed = with_condition(_with_nomination(status, decision.nominated), condition)
         return _update(pod, changed), failed_event(pod, decision.message)
-    actions = refuse_actions(pod, decision.message, now)
+    actions = unschedulable_actions(pod, decision.message, now)
     return () if decision.nominated and len(actions) == 1 else actions  # what it waits for has been told
 
 
@@ -262,7 +262,7 @@ def _evict(victim: JsonObject, preemptor: JsonObject, node: str, now: str) -> tu
     """What kube-scheduler does to a victim; one for which only room was kept loses that."""
     metadata, status = victim["metadata"], victim.get("status") or {}
     if not victim["spec"].get("nodeName"):
-        return (_update(victim, _nominated(status, "")),)
+        return (_update(victim, _with_nomination(status, "")),)
     target = disruption_target("PreemptionByScheduler", PREEMPTING, now)
     message = f"Preempted by pod {preemptor['metadata']['uid']} on node {node}"
     whom = f"{preemptor['metadata']['namespace']}/{preemptor['metadata']['name']}"
@@ -275,7 +275,7 @@ def _evict(victim: JsonObject, preemptor: JsonObject, node: str, now: str) -> tu
     )
 
 
-def _nominated(status: JsonObject, node: str) -> JsonObject:
+def _with_nomination(status: JsonObject, node: str) -> JsonObject:
     others = {key: value for key, value in status.items() if key != "nominatedNodeName"}
     return {**others, "nominatedNodeName": node} if node else others
 

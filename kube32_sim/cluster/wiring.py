@@ -33,7 +33,7 @@ from kube32_sim.options import OptionError, ServeOptions
 if TYPE_CHECKING:
     from kube32_sim.features.fork.fork import Fork
     from kube32_sim.features.fork.resource import ForkQuota, Forks
-    from kube32_sim.features.preview.resource import Previews
+    from kube32_sim.features.preview.resource import PreviewResource
     from kube32_sim.features.snapshot.importer.resource import Snapshots
 
 T = TypeVar("T")
@@ -258,11 +258,11 @@ class _Previewing:
 
     def __init__(self, parts: Parts) -> None:
         self._parts = parts
-        self._previews: Previews | None = None
+        self._previews: PreviewResource | None = None
 
     async def post(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
         if self._previews is None:
-            from kube32_sim.features.preview.resource import Previews
+            from kube32_sim.features.preview.resource import PreviewResource
 
-            self._previews = Previews(self._parts.registry, self._parts.scheduler)
+            self._previews = PreviewResource(self._parts.registry, self._parts.scheduler)
         return self._previews.answer(asked, obj)

@@ -117,11 +117,11 @@ class ResourceModel:
     load_order: Callable[[JsonObject], tuple[str, str]] | None = None
 
 
-def key_of(pod: JsonObject) -> str:
+def pod_key(pod: JsonObject) -> str:
     return f"{pod['metadata'].get('namespace', '')}/{pod['metadata']['name']}"
 
 
-def waits_for_node(pod: JsonObject) -> bool:
+def needs_scheduling(pod: JsonObject) -> bool:
     """Whether this scheduler is to find a node for the pod."""
     spec = pod.get("spec") or {}
     return (
@@ -315,12 +315,12 @@ class SchedulerCache:
     def read_pod(self, obj: JsonObject, revision: int = 0, previous: PodInfo | None = None) -> PodInfo:
         """Convert a pod without adding it. `previous` is an earlier record of the same pod."""
         metadata, status = obj["metadata"], obj.get("status") or {}
-        generation, pending = metadata.get("generation"), waits_for_node(obj)
+        generation, pending = metadata.get("generation"), needs_scheduling(obj)
         same_spec = previous is not None and generation is not None and previous.generation == generation
         requirements = self.model.read_pod(obj, previous if same_spec else None)
         arrival = previous.order[2] if previous else next(self._sequence)
         return PodInfo(
-            key_of(obj) if "name" in metadata else "",
+            pod_key(obj) if "name" in metadata else "",
             metadata.get("uid", ""),
             (-requirements.spec.priority, metadata.get("creationTimestamp", ""), arrival),
             generation,
@@ -341,7 +341,7 @@ class SchedulerCache:
         return pod
 
     def put_pod(self, obj: JsonObject, revision: int) -> None:
-        key = key_of(obj)
+        key = pod_key(obj)
         previous, self._incoming = self.pods.get(key) or self._incoming, None
         if finished(obj):
             self.drop_pod(key)

@@ -27,59 +27,73 @@ from kube32_sim.scheduler.plugins.node_resources import NodeResourcesFit, score_
 from kube32_sim.scheduler.plugins.preemption import PriorityPreemption
 from kube32_sim.scheduler.translation.affinity import (
     NAMESPACE,
-    ReadTerm,
-    labels_of,
-    name_of,
+    ParsedTerm,
+    labels_with_namespace,
+    namespaced_name,
     preferred_terms,
     required_terms,
 )
-from kube32_sim.scheduler.translation.resources import RESOURCES, asked_for, given_by, room, taken, why_no_quantity
-from kube32_sim.scheduler.translation.unsupported import EFFECTS, Problem, beyond, of_any_pod, of_new_pods, only_node
+from kube32_sim.scheduler.translation.resources import (
+    RESOURCES,
+    effective_requests,
+    iter_requests,
+    node_allocatable,
+    node_quantities,
+    quantity_error,
+)
+from kube32_sim.scheduler.translation.unsupported import (
+    EFFECTS,
+    Problem,
+    check_creation_fields,
+    check_pod_spec,
+    pinned_node,
+    unsupported_field,
+)
 
 UNSCHEDULABLE = Taint("node.kubernetes.io/unschedulable", "", "NoSchedule")
 """What kube-scheduler takes spec.unschedulable for: a pod that tolerates this taint may be placed there."""
 PREFER_NO_SCHEDULE = "PreferNoSchedule"
-UNTIMED = "~"
+NO_TIMESTAMP = "~"
 """After every time: a pod that nothing tells the age of is a new one."""
 
 
-class Reading:
+class Translator:
     """Translates API objects. Subclasses cache the results.
 
     Attributes:
         releases_pods: The usage of running pods was already added back to the boards' reports.
     """
 
-    at_rest = False
+    releases_pods = False
 
     def node(self, obj: JsonObject) -> tuple[Node, list[Problem]]:
-        return kestrel_node(obj)
+        return translate_node(obj)
 
     def pod(self, obj: JsonObject) -> Translation:
-        return translation(obj)
+        return translate_pod(obj)
 
 
 # nodes
 
 
-def kestrel_node(node: JsonObject) -> tuple[Node, list[Problem]]:
+def translate_node(node: JsonObject) -> tuple[Node, list[Problem]]:
     """The record of a node, and what is wrong with it; percentages are of what pods may take.
 
     A node in no zone is in one of its own, and PreferNoSchedule taints are left out: the caller's to tell.
     """
     name, labels = node["metadata"]["name"], node["metadata"].get("labels") or {}
     zone = labels.get(ZONE_LABEL, f"/{name}")  # no label has a value with a slash
-    taints, problems = _taints(node), list(_problems_of_node(node))
-    amounts = (0, 0) if problems else room(node)
+    taints, problems = _taints(node), list(_validate_node(node))
+    amounts = (0, 0) if problems else node_allocatable(node)
     keeping_away = tuple(taint for taint in taints if taint.effect in EFFECTS)
     if (node.get("spec") or {}).get("unschedulable") and UNSCHEDULABLE not in keeping_away:
         keeping_away = (UNSCHEDULABLE, *keeping_away)
     return Node(name, zone, labels, keeping_away, amounts, amounts), problems
 
 
-def _problems_of_node(node: JsonObject) -> Iterator[Problem]:
-    for resource, amount in given_by(node).items():
-        if resource in (*RESOURCES, "pods") and (why := why_no_quantity(amount)):
+def _validate_node(node: JsonObject) -> Iterator[Problem]:
+    for resource, amount in node_quantities(node).items():
+        if resource in (*RESOURCES, "pods") and (why := quantity_error(amount)):
             yield Problem(f"status.allocatable[{resource}]", why, beyond=False)
     for index, taint in enumerate(_taints(node)):
         if taint.effect not in (*EFFECTS, PREFER_NO_SCHEDULE):
@@ -111,9 +125,9 @@ class Translation:
     """
 
     spec: PodSpec
-    lasting: tuple[Problem, ...]
-    placing: tuple[Problem, ...]
-    repelling: tuple[ReadTerm, ...]
+    accounting_problems: tuple[Problem, ...]
+    placement_problems: tuple[Problem, ...]
+    unsupported_terms: tuple[ParsedTerm, ...]
     notes: tuple[Problem, ...]
 
     @property
@@ -121,31 +135,33 @@ class Translation:
         return (*self.spec.affinity_terms, *self.spec.anti_terms)
 
 
-def translation(pod: JsonObject) -> Translation:
-    """Of a pod that is bound or will be; `problems_of_new` has more about one that is not created yet."""
+def translate_pod(pod: JsonObject) -> Translation:
+    """Of a pod that is bound or will be; `validate_new_pod` has more about one that is not created yet."""
     spec = pod["spec"]
     affinity, anti = required_terms(pod, "podAffinity"), required_terms(pod, "podAntiAffinity")
-    lasting = list(_lasting(pod))
+    accounting_problems = list(_accounting_problems(pod))
     try:
-        amounts = taken(pod)
+        amounts = effective_requests(pod)
     except QuantityError as error:
         amounts = (0, 0)
-        lasting += _bad_quantities(spec) or [Problem("status", str(error), beyond=False)]
+        accounting_problems += _bad_quantities(spec) or [Problem("status", str(error), beyond=False)]
     record = PodSpec(
         _request(spec, amounts),
         spec.get("priority") or 0,
-        labels_of(pod),
+        labels_with_namespace(pod),
         tuple(read.term for read in affinity if read.term is not None),
         tuple(read.term for read in anti if read.term is not None),
         spec.get("preemptionPolicy") != "Never",
     )
-    placing = [*of_any_pod(spec), *preferred_terms(pod)]
-    placing += [problem for read in (*affinity, *anti) for problem in read.problems]
-    repelling = tuple(read for read in anti if read.term is None)
-    return Translation(record, tuple(lasting), tuple(placing), repelling, tuple(_notes(record)))
+    placement_problems = [*check_pod_spec(spec), *preferred_terms(pod)]
+    placement_problems += [problem for read in (*affinity, *anti) for problem in read.problems]
+    unsupported_terms = tuple(read for read in anti if read.term is None)
+    return Translation(
+        record, tuple(accounting_problems), tuple(placement_problems), unsupported_terms, tuple(_notes(record))
+    )
 
 
-class Translations(Reading):
+class CachingTranslator(Translator):
     """Of pods that are not changed meanwhile: where states are much alike each is translated once."""
 
     def __init__(self) -> None:
@@ -154,30 +170,30 @@ class Translations(Reading):
     def pod(self, obj: JsonObject) -> Translation:
         found = self._made.get(id(obj))
         if found is None:
-            found = self._made[id(obj)] = obj, translation(obj)
+            found = self._made[id(obj)] = obj, translate_pod(obj)
         return found[1]
 
 
-def problems_of_new(pod: JsonObject, read: Translation) -> tuple[Problem, ...]:
+def validate_new_pod(pod: JsonObject, read: Translation) -> tuple[Problem, ...]:
     """Everything that keeps a pod which is not created yet from being previewed."""
-    return (*of_new_pods(pod["spec"]), *read.lasting, *read.placing)
+    return (*check_creation_fields(pod["spec"]), *read.accounting_problems, *read.placement_problems)
 
 
-def age(pod: JsonObject) -> tuple[str, str]:
+def binding_order(pod: JsonObject) -> tuple[str, str]:
     """Order of the seq of pods that are bound: when they came to their node, as nearly as it is told, then by name.
 
     status.startTime is what kube-scheduler compares; a pod that no kubelet has seen yet was bound or created at a time.
     """
     status = pod.get("status") or {}
     bound = (one.get("lastTransitionTime") for one in status.get("conditions") or () if one["type"] == "PodScheduled")
-    times = (status.get("startTime"), *bound, pod["metadata"].get("creationTimestamp"), UNTIMED)
-    return next(str(time) for time in times if time), name_of(pod)
+    times = (status.get("startTime"), *bound, pod["metadata"].get("creationTimestamp"), NO_TIMESTAMP)
+    return next(str(time) for time in times if time), namespaced_name(pod)
 
 
 def _request(spec: JsonObject, amounts: tuple[int, ...]) -> Request:
     selector = tuple(sorted((spec.get("nodeSelector") or {}).items()))
-    borne = tuple(tolerations(spec.get("tolerations") or ()))
-    return fit(amounts, selector, borne)._replace(node_name=only_node(spec))
+    tolerated = tuple(tolerations(spec.get("tolerations") or ()))
+    return fit(amounts, selector, tolerated)._replace(node_name=pinned_node(spec))
 
 
 def tolerations(given: Iterable[JsonObject]) -> Iterator[Toleration]:
@@ -189,12 +205,12 @@ def tolerations(given: Iterable[JsonObject]) -> Iterator[Toleration]:
             yield Toleration(key, operator, value, effect)
 
 
-def _lasting(pod: JsonObject) -> Iterator[Problem]:
+def _accounting_problems(pod: JsonObject) -> Iterator[Problem]:
     spec = pod["spec"]
     if spec.get("resources"):
-        yield beyond("spec.resources", "counts what containers ask for")
+        yield unsupported_field("spec.resources", "counts what containers ask for")
     if (pod.get("status") or {}).get("nodeAllocatableResourceClaimStatuses"):
-        yield beyond("status.nodeAllocatableResourceClaimStatuses", "counts what containers ask for")
+        yield unsupported_field("status.nodeAllocatableResourceClaimStatuses", "counts what containers ask for")
     if spec.get("priorityClassName") and spec.get("priority") is None:
         yield Problem("spec.priorityClassName", f"what priority is {spec['priorityClassName']!r}?", beyond=False)
 
@@ -202,14 +218,14 @@ def _lasting(pod: JsonObject) -> Iterator[Problem]:
 def _bad_quantities(spec: JsonObject) -> list[Problem]:
     return [
         Problem(field, why, beyond=False)
-        for field, name, amount in asked_for(spec)
-        if name in RESOURCES and (why := why_no_quantity(amount))
+        for field, name, amount in iter_requests(spec)
+        if name in RESOURCES and (why := quantity_error(amount))
     ]
 
 
 def _notes(spec: PodSpec) -> Iterator[Problem]:
     if len({term.match for term in spec.affinity_terms}) > 1:
-        yield beyond(
+        yield unsupported_field(
             "spec.affinity.podAffinity",
             "lets each term be met by other pods, where kube-scheduler counts only pods that all of them match",
         )
@@ -219,7 +235,7 @@ def _notes(spec: PodSpec) -> Iterator[Problem]:
 
 
 def _read_node(obj: JsonObject) -> Node:
-    node, problems = kestrel_node(obj)
+    node, problems = translate_node(obj)
     if problems:
         node.barred = f"node(s) had what Kestrel cannot read ({problems[0].field})"
     return node
@@ -227,15 +243,15 @@ def _read_node(obj: JsonObject) -> Node:
 
 def _read_pod(pod: JsonObject, previous: PodInfo | None) -> Requirements:
     if previous is not None and _is_reusable(previous, pod):
-        old, labels = previous.requirements, labels_of(pod)
+        old, labels = previous.requirements, labels_with_namespace(pod)
         return old if old.spec.labels == labels else replace(old, spec=replace(old.spec, labels=labels))
-    result = translation(pod)
+    result = translate_pod(pod)
     return Requirements(
         result.spec,
         usage=(0, pod_totals(pod["spec"], _board_memory).get("memory", 0)),
-        unsupported="; ".join(map(str, problems_of_new(pod, result))),
-        uncountable=result.lasting[0].field if result.lasting else "",
-        unsupported_terms=result.repelling,
+        unsupported="; ".join(map(str, validate_new_pod(pod, result))),
+        uncountable=result.accounting_problems[0].field if result.accounting_problems else "",
+        unsupported_terms=result.unsupported_terms,
     )
 
 
@@ -272,7 +288,7 @@ def check_supported(cache: SchedulerCache, pod: PodInfo) -> str:
 
 PLUGINS = PluginSet(
     KESTREL.name,
-    ResourceModel(KESTREL, RESOURCES, _read_node, _read_pod, capacity_is_allocatable=True, load_order=age),
+    ResourceModel(KESTREL, RESOURCES, _read_node, _read_pod, capacity_is_allocatable=True, load_order=binding_order),
     pre_filters=(check_supported, check_topology),
     filters=(
         filter_unschedulable,

@@ -42,7 +42,7 @@ def amount(text: object) -> int:
 
 
 @lru_cache(maxsize=1024)
-def _place(name: str) -> tuple[int, bool] | None:
+def _resource_index(name: str) -> tuple[int, bool] | None:
     """(place among the fitted resources, whether it is one named bus); None for what is never filtered on."""
     found = _INDEX.get(name)
     if found is not None:
@@ -53,11 +53,11 @@ def _place(name: str) -> tuple[int, bool] | None:
 
 def _declared(container: JsonObject) -> dict[str, int]:
     """A container's fitted resources under their proper names: its request, or its limit where it has no request."""
-    named = _by_name(declared(container))
-    return {name: amount(value) for name, value in named.items() if _place(name) is not None}
+    named = _resolve_aliases(declared(container))
+    return {name: amount(value) for name, value in named.items() if _resource_index(name) is not None}
 
 
-def _words(containers: Iterable[JsonObject]) -> dict[str, str]:
+def _aliases_used(containers: Iterable[JsonObject]) -> dict[str, str]:
     """What a pod calls the resources that it knows by their other names alone."""
     named = {name for container in containers for name in declared(container)}
     return {proper: alias for alias, proper in ALIASES.items() if alias in named and proper not in named}
@@ -65,7 +65,7 @@ def _words(containers: Iterable[JsonObject]) -> dict[str, str]:
 
 def _check_order(name: str) -> tuple[int, bool, int, str]:
     """Filter order; after a plain count the named buses, `-2` before `-10`."""
-    place, named = _place(name) or (len(KUBE32.fitted), False)
+    place, named = _resource_index(name) or (len(KUBE32.fitted), False)
     return place, named, len(name), name
 
 
@@ -88,7 +88,7 @@ def _request(asked: bytes, node_name: str) -> Request:
     """Of the encoded resources and node selector: pods are many, what they ask for is mostly the same."""
     spec = orjson.loads(asked)
     totals = pod_totals(spec, _declared, KUBE32.defaults)
-    words = _words(spec["containers"] + spec["initContainers"])
+    words = _aliases_used(spec["containers"] + spec["initContainers"])
     taken = [0] * len(KUBE32.fitted)
     checks = []
     for name in sorted(totals, key=_check_order):
@@ -110,7 +110,7 @@ def _read_pod(pod: JsonObject, previous: PodInfo | None) -> Requirements:
     return previous.requirements if previous else _requirements(pod_request(pod.get("spec") or {}))
 
 
-def _by_name(amounts: Mapping[str, Any]) -> Mapping[str, Any]:
+def _resolve_aliases(amounts: Mapping[str, Any]) -> Mapping[str, Any]:
     """The same amounts with aliases under their proper name (which wins where both are given)."""
     if ALIASES.keys().isdisjoint(amounts):
         return amounts
@@ -120,7 +120,7 @@ def _by_name(amounts: Mapping[str, Any]) -> Mapping[str, Any]:
 
 def _amounts(first: JsonObject, second: JsonObject) -> Amounts:
     """Of each fitted resource: what the first map says, or the second where the first does not name it."""
-    merged = {**_by_name(second), **_by_name(first)}
+    merged = {**_resolve_aliases(second), **_resolve_aliases(first)}
     return _parse_amounts(*[str(merged.get(name, "0")) for name in KUBE32.fitted])
 
 
@@ -130,7 +130,7 @@ def _parse_amounts(*quantities: str) -> Amounts:
     return tuple(map(amount, quantities))
 
 
-def _barred(node: JsonObject) -> str:
+def _unschedulable_reason(node: JsonObject) -> str:
     if (node.get("spec") or {}).get("unschedulable"):
         return UNSCHEDULABLE
     for condition in (node.get("status") or {}).get("conditions") or ():
@@ -153,11 +153,11 @@ def node_resources(node: JsonObject) -> Node:
         taints=(),
         capacity=_amounts(capacity, allocatable),
         free=_amounts(allocatable, capacity),
-        barred=_barred(node),
+        barred=_unschedulable_reason(node),
     )
 
 
-def named(amounts: Amounts) -> dict[str, int]:
+def amounts_by_name(amounts: Amounts) -> dict[str, int]:
     """Amounts of the fitted resources by their names."""
     return dict(zip(KUBE32.fitted, amounts, strict=True))
 

@@ -8,7 +8,7 @@ from kube32_controllers.namespace import Content, plan_namespace
 from kube32_controllers.node_lifecycle.controller import Observed, reconcile
 from kube32_controllers.node_lifecycle.taint_eviction import evict_actions
 from kube32_controllers.pod_garbage_collector import plan_finished, plan_orphans, plan_unscheduled
-from kube32_controllers.scheduler import bind_actions, refuse_actions
+from kube32_controllers.scheduler import bind_actions, unschedulable_actions
 from scheduling_objects import node
 from scheduling_objects import pod as lone_pod
 from workload_objects import NOW, deployment_pod, make_deployment, make_node, make_pod
@@ -200,10 +200,10 @@ def test_a_binding_carries_what_spoke_for_the_node():
 
 def test_only_the_first_refusal_is_told_of():
     pod = lone_pod("p")
-    update, _ = refuse_actions(pod, "0/1 nodes are available.", "2026-01-01T00:00:00Z")
+    update, _ = unschedulable_actions(pod, "0/1 nodes are available.", "2026-01-01T00:00:00Z")
     assert isinstance(update, Update)
     assert update.cause.placement == Placement("", message="0/1 nodes are available.")
-    again, _ = refuse_actions(update.obj, "0/2 nodes are available.", "2026-01-01T00:00:01Z")
+    again, _ = unschedulable_actions(update.obj, "0/2 nodes are available.", "2026-01-01T00:00:01Z")
     assert again.cause is None
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 from control_plane import control_plane
-from kube32_controllers.scheduler import Scheduler, bind_actions, refuse_actions, retry_period, unschedulable
+from kube32_controllers.scheduler import Scheduler, bind_actions, retry_period, unschedulable, unschedulable_actions
 from kube32_controllers.util.pod_conditions import with_condition
 from scheduling_objects import node, pod
 
@@ -89,13 +89,13 @@ def test_condition_keeps_its_transition_time_until_it_flips():
 
 def test_refusal_writes_the_condition_only_when_it_says_something_new():
     obj = pod("p", status={"conditions": [unschedulable("old", "2026-01-01T00:00:00Z")]})
-    update, event = refuse_actions(obj, "new", NOW)
+    update, event = unschedulable_actions(obj, "new", NOW)
     assert isinstance(update, Update)
     assert update.subresource == "status"
     assert condition(update.obj) == unschedulable("new", "2026-01-01T00:00:00Z", 1)
     assert obj["status"]["conditions"][0]["message"] == "old"
     obj["status"]["conditions"] = [unschedulable("old", "2026-01-01T00:00:00Z", 1)]
-    assert refuse_actions(obj, "old", NOW) == (
+    assert unschedulable_actions(obj, "old", NOW) == (
         Emit(event.about, "Warning", "FailedScheduling", "old", "default-scheduler"),
     )
 
@@ -151,7 +151,7 @@ def test_sweep_takes_pods_in_the_order_of_their_creation_and_only_where_there_is
 
 
 def test_a_pass_tells_only_so_many_that_they_fit_nowhere_and_the_others_next(monkeypatch):
-    monkeypatch.setattr("kube32_controllers.scheduler.REFUSALS", 4)
+    monkeypatch.setattr("kube32_controllers.scheduler.MAX_FAILURES_PER_PASS", 4)
     scheduler = scheduler_with(node("a", allocatable=ROOM))
     for number in range(10):
         scheduler.cache.put_pod(pod(f"p{number}", {"memory": "1Mi"}), 10 + number)

@@ -6,7 +6,7 @@ from collections import Counter
 import pytest
 from control_plane import control_plane
 from kube32_controllers import scheduler
-from kube32_controllers.scheduler import REFUSALS, STRIDE, unschedulable
+from kube32_controllers.scheduler import BATCH_SIZE, MAX_FAILURES_PER_PASS, unschedulable
 from scheduling_objects import container, node, pod
 
 from kube32_sim.apimachinery.util.clock import yield_to_loop
@@ -75,14 +75,14 @@ async def test_five_thousand_pods_that_fit_nowhere_leave_others_their_turn(monke
         plane.run(plane.scheduler, 1.0)
         done, most = await turns.during(plane.clock.advance(1.0))
         assert done["decided"] > 2 * 5000
-        assert done["written"] >= 2 * 2 * REFUSALS
-        assert most["decided"] <= 2 * STRIDE
-        assert most["written"] <= STRIDE
-        assert await messages(plane) == {"0/1 nodes are available: 1 Insufficient memory.": 2 * REFUSALS}
+        assert done["written"] >= 2 * 2 * MAX_FAILURES_PER_PASS
+        assert most["decided"] <= 2 * BATCH_SIZE
+        assert most["written"] <= BATCH_SIZE
+        assert await messages(plane) == {"0/1 nodes are available: 1 Insufficient memory.": 2 * MAX_FAILURES_PER_PASS}
 
 
 async def test_news_reach_all_pods_that_wait_a_part_at_a_time(monkeypatch):
-    monkeypatch.setattr(scheduler, "REFUSALS", 50)
+    monkeypatch.setattr(scheduler, "MAX_FAILURES_PER_PASS", 50)
     async with control_plane() as plane:
         await crowd(plane, 160)
         plane.run(plane.scheduler, 1.0)
@@ -96,7 +96,7 @@ async def test_news_reach_all_pods_that_wait_a_part_at_a_time(monkeypatch):
 
 
 async def test_each_of_many_pods_is_told_again_though_no_object_changes(monkeypatch):
-    monkeypatch.setattr(scheduler, "REFUSALS", 50)
+    monkeypatch.setattr(scheduler, "MAX_FAILURES_PER_PASS", 50)
     async with control_plane() as plane:
         await crowd(plane, 160, told="no nodes available to schedule pods")
         plane.run(plane.scheduler, 1.0)
@@ -108,7 +108,7 @@ async def test_each_of_many_pods_is_told_again_though_no_object_changes(monkeypa
 
 
 async def test_room_for_one_goes_to_the_oldest_of_those_that_wait_at_the_next_pass(monkeypatch):
-    monkeypatch.setattr(scheduler, "REFUSALS", 50)
+    monkeypatch.setattr(scheduler, "MAX_FAILURES_PER_PASS", 50)
     async with control_plane() as plane:
         await crowd(plane, 160)
         plane.run(plane.scheduler, 1.0)

@@ -9,9 +9,9 @@ import pytest
 
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.features.preview.placements import ClusterState, WantedPod
-from kube32_sim.features.preview.placer import make_placer
-from kube32_sim.features.preview.profiles import trial_of
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState
+from kube32_sim.features.preview.placer import create_placer
+from kube32_sim.features.preview.profiles import create_simulation
 from kube32_sim.kubelet import addresses
 from kube32_sim.kubelet.admission import admit, free
 from kube32_sim.kubelet.node_object import node_object
@@ -51,7 +51,7 @@ async def seen(cluster: Cluster) -> list[tuple[str, str]]:
 async def memory_left(cluster: Cluster, node: str = "linux-0") -> int:
     """Return the free memory of a node as the scheduler counts it."""
     state = ClusterState((await cluster.client.list(NODES)).items, (await cluster.client.list(PODS)).items)
-    cache = trial_of(state, "kube32", ()).cache
+    cache = create_simulation(state, "kube32", ()).cache
     return cache.table.nodes[node].free[0]
 
 
@@ -170,26 +170,26 @@ def board(name: str = "esp32-0") -> JsonObject:
 
 
 def test_the_preview_places_a_chart_beside_boards() -> None:
-    placer = make_placer("kube32", ClusterState([board(), machine(15 << 30)], []))
+    placer = create_placer("kube32", ClusterState([board(), machine(15 << 30)], []))
     spec = chart(1)["spec"]["template"]["spec"]
-    placement = placer.place(WantedPod(pod("web", spec)), details=True)
+    placement = placer.place(CandidatePod(pod("web", spec)), details=True)
     assert (placement.node, placement.note) == ("linux-0", "")
-    assert placer.place(WantedPod(pod("led", pod_spec({"esp32.io/gpio": "1"}))), details=True).node == "esp32-0"
+    assert placer.place(CandidatePod(pod("led", pod_spec({"esp32.io/gpio": "1"}))), details=True).node == "esp32-0"
 
 
 def test_preview_counts_a_running_pod_once_on_a_simulated_linux_node() -> None:
     running = pod("a", pod_spec({"memory": "10Gi"}, nodeName="linux-0")) | {"status": {"phase": "Running"}}
     running["metadata"] |= {"uid": "a", "resourceVersion": "1"}
     state = ClusterState([machine(15 << 30)], [running])
-    wanted = [WantedPod(pod("b", pod_spec({"memory": "5Gi"}))), WantedPod(pod("c", pod_spec({"memory": "1Gi"})))]
-    for placer in (make_placer("kube32", state), make_placer("kestrel", state, wanted)):
+    wanted = [CandidatePod(pod("b", pod_spec({"memory": "5Gi"}))), CandidatePod(pod("c", pod_spec({"memory": "1Gi"})))]
+    for placer in (create_placer("kube32", state), create_placer("kestrel", state, wanted)):
         assert [placer.place(one, details=False).node for one in wanted] == ["linux-0", ""], placer.profile
-    (warning,) = make_placer("kube32", state).warnings
+    (warning,) = create_placer("kube32", state).warnings
     assert warning.startswith("no node is a board")
 
 
 def test_the_preview_tells_what_an_ordinary_node_would_refuse() -> None:
-    placer = make_placer("kube32", ClusterState([machine(15 << 30)], []))
+    placer = create_placer("kube32", ClusterState([machine(15 << 30)], []))
     spec = pod_spec({"hardware.kube32.io/wifi": "1"})
-    note = placer.place(WantedPod(pod("p", spec)), details=False).note
+    note = placer.place(CandidatePod(pod("p", spec)), details=False).note
     assert note == "linux-0 refuses it: OutOfhardware.kube32.io/wifi"

@@ -4,7 +4,7 @@ import pytest
 
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.placements import ClusterState, PreviewError
-from kube32_sim.features.preview.workloads import wanted_pods
+from kube32_sim.features.preview.workloads import expand_manifests
 
 CONTAINER = {"name": "c", "image": "i"}
 HOSTNAME = "kubernetes.io/hostname"
@@ -58,7 +58,7 @@ def limit_range(namespace="default", **limit):
 
 
 def wanted(*manifests, **given):
-    return wanted_pods(manifests, state(**given))
+    return expand_manifests(manifests, state(**given))
 
 
 def names(*manifests, **given):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from typing import Any
 
-from kube32_sim.features.preview.placements import ClusterState, WantedPod
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 
 JsonObject = dict[str, Any]
@@ -80,5 +80,5 @@ class Draw:
             there.append({**pod, "status": {"phase": phase}})
         return ClusterState(made, there)
 
-    def wanted(self, name: str = "new", *, kestrel: bool) -> WantedPod:
-        return WantedPod(self.pod(name, kestrel=kestrel, hard=True))
+    def wanted(self, name: str = "new", *, kestrel: bool) -> CandidatePod:
+        return CandidatePod(self.pod(name, kestrel=kestrel, hard=True))

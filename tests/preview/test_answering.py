@@ -16,10 +16,10 @@ from worlds import ONLY_SCHEDULER, World, refusal
 from kube32_sim import Cluster, ServeOptions
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS, Resource
-from kube32_sim.features.preview.placer import make_placer, place_all
+from kube32_sim.features.preview.placer import create_placer, place_all
 from kube32_sim.features.preview.printer import document
 from kube32_sim.features.preview.state import read_cluster
-from kube32_sim.features.preview.workloads import wanted_pods
+from kube32_sim.features.preview.workloads import expand_manifests
 from tests.support.rbac import binding, rule
 from tests.support.seeds import seeds
 from tests.support.wire import Answer, connected
@@ -85,10 +85,10 @@ async def commanded(cluster: Cluster, pods: list[JsonObject], profile: str, limi
     from kube32_sim.client.manifests import manifests_of
 
     values = [({"apiVersion": "v1", "kind": "Pod", **one}, f"spec.pods[{index}]") for index, one in enumerate(pods)]
-    wanted, state = wanted_pods(
-        manifests_of(values), await read_cluster(cluster.access), of_kubernetes=profile == "kestrel"
+    wanted, state = expand_manifests(
+        manifests_of(values), await read_cluster(cluster.access), upstream=profile == "kestrel"
     )
-    placer = make_placer(profile, state, wanted)
+    placer = create_placer(profile, state, wanted)
     return document(place_all(placer, wanted, details=True, limit=limit), profile)["status"]
 
 
@@ -183,7 +183,7 @@ async def test_what_kestrel_remembers_is_bounded(cluster: Cluster, monkeypatch: 
     made = []
     monkeypatch.setattr(resource, "TranslationCache", lambda store: made.append(1) or live.TranslationCache(store))
     for kept, times in ((1, 2), (100, 1)):
-        monkeypatch.setattr(resource, "MOST_KEPT", kept)
+        monkeypatch.setattr(resource, "MAX_CACHED_OBJECTS", kept)
         made.clear()
         for _ in range(2):
             tolerating = pod(tolerations=[{"operator": "Exists"}])
@@ -338,7 +338,7 @@ async def test_names_of_any_letters_are_quoted_and_do_no_harm(cluster: Cluster) 
 async def test_an_answer_is_bounded(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     from kube32_sim.features.preview import resource
 
-    monkeypatch.setattr(resource, "MOST_VERDICTS", 6)
+    monkeypatch.setattr(resource, "MAX_NODE_RESULTS", 6)
     assert len((await preview(cluster, objects=[deployment(3)]))["placements"]) == 3
     assert "places 3 at most" in (await refused(cluster, objects=[deployment(4)]))["spec.objects[0]"]
 

@@ -3,9 +3,9 @@
 import pytest
 from preview_objects import wanted, workload
 
-from kube32_sim.features.preview.placements import ClusterState, WantedPod
-from kube32_sim.features.preview.placer import make_placer
-from kube32_sim.scheduler.kestrel import problems_of_new, translation
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState
+from kube32_sim.features.preview.placer import create_placer
+from kube32_sim.scheduler.kestrel import translate_pod, validate_new_pod
 from tests.preview.translated import (
     REQUIRED,
     affinity,
@@ -137,7 +137,7 @@ def test_what_kestrel_cannot_say_is_refused_by_name(spec, field, what):
     obj = pod(container({"cpu": "1"}))
     obj["spec"] |= spec
     source = "app.yaml, document 1 (Deployment web)"
-    lines = refusal(STATE, WantedPod(obj, "Deployment/web", source))
+    lines = refusal(STATE, CandidatePod(obj, "Deployment/web", source))
     assert f"{source}: spec.template.{field}: Kestrel {what}; remove it" in lines
     assert len(lines) == 1 + (spec.get("tolerations") is not None)
 
@@ -155,7 +155,7 @@ def test_what_kestrel_cannot_say_is_refused_by_name(spec, field, what):
     ],
 )
 def test_node_affinity_that_says_more_than_one_name(terms, more):
-    wanted = WantedPod(pod(affinity={"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": terms}, **more}}))
+    wanted = CandidatePod(pod(affinity={"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": terms}, **more}}))
     [line] = refusal(STATE, wanted)
     assert line.startswith("pod default/p: spec.affinity.nodeAffinity: Kestrel has node selectors only")
 
@@ -175,7 +175,7 @@ WRONG = [
 def test_what_is_wrong_is_said_without_advice(spec, line):
     obj = pod()
     obj["spec"] |= spec
-    assert refusal(STATE, WantedPod(obj)) == [f"pod default/p: {line}"]
+    assert refusal(STATE, CandidatePod(obj)) == [f"pod default/p: {line}"]
 
 
 @pytest.mark.parametrize(
@@ -191,13 +191,17 @@ def test_what_is_wrong_is_said_without_advice(spec, line):
 def test_what_says_nothing_is_not_refused(spec):
     obj = pod()
     obj["spec"] |= spec
-    assert problems_of_new(obj, translation(obj)) == ()
+    assert validate_new_pod(obj, translate_pod(obj)) == ()
 
 
 def test_all_problems_come_together_and_each_once():
     bad = pod(schedulerName="a", nodeName="n")
     worse = pod(topologySpreadConstraints=[{}])
-    wanted = [WantedPod(bad, source="a.yaml"), WantedPod(bad, source="a.yaml"), WantedPod(worse, source="b.yaml")]
+    wanted = [
+        CandidatePod(bad, source="a.yaml"),
+        CandidatePod(bad, source="a.yaml"),
+        CandidatePod(worse, source="b.yaml"),
+    ]
     fields = [line.split(":")[:2] for line in refusal(STATE, *wanted)]
     assert fields == [
         ["a.yaml", " spec.nodeName"],
@@ -220,14 +224,14 @@ def test_pods_that_stay_may_say_what_they_like(spec, field, what):
     """But for what they take, and for keeping away a pod that is wanted."""
     there = bound(**{key: value for key, value in spec.items() if key not in ("nodeName", "schedulingGates")})
     state = ClusterState([node_object("n", ROOM)], [there])
-    newcomer = WantedPod(pod(namespace="elsewhere"))
+    newcomer = CandidatePod(pod(namespace="elsewhere"))
     lasting = field == "spec.resources"
     repelling = field.startswith(f"{ANTI}.{REQUIRED}") and "namespaceSelector" in field
     if lasting or repelling:
         line = f"pod default/p on node n: {field}: Kestrel {what}"
         assert line in refusal(state, newcomer)
     else:
-        assert make_placer("kestrel", state, [newcomer]).place(newcomer, details=False).node == "n"
+        assert create_placer("kestrel", state, [newcomer]).place(newcomer, details=False).node == "n"
 
 
 @pytest.mark.parametrize(
@@ -247,13 +251,13 @@ def test_pods_that_stay_may_say_what_they_like(spec, field, what):
 )
 def test_terms_that_cannot_be_said_matter_where_they_are_about_a_wanted_pod(more, concerned):
     state = ClusterState([node_object("n", ROOM)], [bound(affinity=affinity({**term({}), **more}))])
-    newcomer = WantedPod(pod(labels={"app": "x"}))
+    newcomer = CandidatePod(pod(labels={"app": "x"}))
     if concerned:
         assert all(
             line.startswith(f"pod default/p on node n: {ANTI}.{REQUIRED}[0].") for line in refusal(state, newcomer)
         )
     else:
-        assert make_placer("kestrel", state, [newcomer]).place(newcomer, details=False).node == "n"
+        assert create_placer("kestrel", state, [newcomer]).place(newcomer, details=False).node == "n"
 
 
 def test_device_claims_that_count_as_cpu_are_refused():

@@ -7,8 +7,8 @@ import pytest
 
 from kube32_sim.cli.commands.verify import differences
 from kube32_sim.features.preview.boards import release_pods
-from kube32_sim.features.preview.placements import ClusterState, WantedPod
-from kube32_sim.features.preview.placer import make_placer
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState
+from kube32_sim.features.preview.placer import create_placer
 from kube32_sim.kubelet.node_object import amounts, node_labels
 from kube32_sim.kubelet.node_types import profiles
 
@@ -69,18 +69,18 @@ def test_when_some_have_gone_the_boards_report_is_of_that_moment() -> None:
     """Pods that run are in it, also those that were written after the last one: they are not counted twice."""
     stays, goes = pod("a", "b0", 9, memory="40Ki"), pod("b", "b0", 8, memory="40Ki")
     state = ClusterState([board("b0", memory="208Ki")], [stays], replaced=[goes])
-    placer = make_placer("kube32", state)
-    assert placer.place(WantedPod(new("c", memory="248Ki")), details=False).node == "b0"
+    placer = create_placer("kube32", state)
+    assert placer.place(CandidatePod(new("c", memory="248Ki")), details=False).node == "b0"
 
 
 def test_pods_that_stay_are_in_the_report_for_kube32_and_counted_by_kestrel() -> None:
     state = ClusterState([board("b0", memory="248Ki")], [pod("a", "b0", memory="40Ki")])
     assert allocatable(release_pods(state, state.replaced))["memory"] == "248Ki"
     assert allocatable(release_pods(state, [*state.pods, *state.replaced]))["memory"] == str(288 * 1024)
-    wanted = [WantedPod(pod("new", memory="248Ki")), WantedPod(pod("more", memory="1"))]
+    wanted = [CandidatePod(pod("new", memory="248Ki")), CandidatePod(pod("more", memory="1"))]
     for placer in (
-        make_placer("kube32", state),
-        make_placer("kestrel", state, wanted),
+        create_placer("kube32", state),
+        create_placer("kestrel", state, wanted),
     ):
         assert [placer.place(one, details=False).node for one in wanted] == ["b0", ""], placer.profile
 
@@ -107,39 +107,41 @@ def test_what_the_board_would_refuse_is_told(asked: dict[str, str], reason: str)
     state = ClusterState(
         [board("b0")], [pod("holds", "b0", gpio_5="1"), pod("done", "b0", phase="Succeeded", gpio_6="1")]
     )
-    placement = make_placer("kube32", state).place(WantedPod(pod("new", **asked)), details=False)
+    placement = create_placer("kube32", state).place(CandidatePod(pod("new", **asked)), details=False)
     assert placement.node == "b0"
     assert placement.note == (f"b0 refuses it: {reason}" if reason else "")
 
 
 def test_pods_of_the_preview_hold_their_pins() -> None:
-    placer = make_placer("kube32", ClusterState([board("b0")], []))
-    notes = [placer.place(WantedPod(pod(name, gpio_5="1")), details=False).note for name in ("a", "b")]
+    placer = create_placer("kube32", ClusterState([board("b0")], []))
+    notes = [placer.place(CandidatePod(pod(name, gpio_5="1")), details=False).note for name in ("a", "b")]
     assert notes == ["", "b0 refuses it: OutOfesp32.io/gpio-5"]
 
 
 def test_a_pod_with_a_node_name_is_bound_there_and_counts() -> None:
-    placer = make_placer("kube32", ClusterState([board("b0", memory="100Ki")], []))
+    placer = create_placer("kube32", ClusterState([board("b0", memory="100Ki")], []))
     bound = pod("a", "b0", memory="80Ki")
     del bound["status"]
-    assert placer.place(WantedPod(bound), details=False).message == "spec.nodeName is set: the scheduler is not asked"
-    assert placer.place(WantedPod(pod("b", memory="30Ki")), details=False).node == ""
-    too_much = placer.place(WantedPod({**pod("c", "b0", memory="1Mi"), "status": {}}), details=False)
+    assert (
+        placer.place(CandidatePod(bound), details=False).message == "spec.nodeName is set: the scheduler is not asked"
+    )
+    assert placer.place(CandidatePod(pod("b", memory="30Ki")), details=False).node == ""
+    too_much = placer.place(CandidatePod({**pod("c", "b0", memory="1Mi"), "status": {}}), details=False)
     assert too_much.note == "b0 refuses it: OutOfmemory"
 
 
 def test_pods_that_wait_already_are_told_of() -> None:
     waiting = [{**pod(f"w{number}"), "status": {"phase": "Pending"}} for number in range(5)]
-    placer = make_placer("kube32", ClusterState([board("b0")], waiting))
+    placer = create_placer("kube32", ClusterState([board("b0")], waiting))
     (warning,) = placer.warnings
     names = ", ".join(f"default/w{number}" for number in range(5))
     assert warning == f"{names}: without a node, and left out, but may take a place first"
-    assert make_placer("kube32", ClusterState([board("b0")], [])).warnings == ()
+    assert create_placer("kube32", ClusterState([board("b0")], [])).warnings == ()
 
 
 def test_a_cluster_without_boards_is_told_what_does_not_count() -> None:
     node = {"metadata": {"name": "vm"}, "status": {"allocatable": {"memory": "100Mi", "cpu": "1"}}}
-    (warning,) = make_placer("kube32", ClusterState([node], [])).warnings
+    (warning,) = create_placer("kube32", ClusterState([node], [])).warnings
     assert warning.startswith("no node is a board")
 
 
@@ -149,8 +151,8 @@ def test_a_node_that_is_no_board_gets_nothing_back() -> None:
         "metadata": {"name": "vm", "resourceVersion": "5"},
         "status": {"allocatable": room, "capacity": room, "conditions": [{"type": "Ready", "status": "True"}]},
     }
-    placer = make_placer("kube32", ClusterState([node], [], replaced=[pod("a", "vm", memory="40Mi")]))
-    assert placer.place(WantedPod(pod("b", memory="120Mi")), details=False).node == ""
+    placer = create_placer("kube32", ClusterState([node], [], replaced=[pod("a", "vm", memory="40Mi")]))
+    assert placer.place(CandidatePod(pod("b", memory="120Mi")), details=False).node == ""
 
 
 @pytest.mark.parametrize("revisions", [(0, 0), (5, 5)])
@@ -159,8 +161,8 @@ async def test_verification_counts_pods_as_old_as_their_node_as_the_preview_does
     of_node, of_pod = revisions
     nodes = [board("b0", of_node, memory="100Ki"), board("b1", of_node, memory="90Ki")]
     state = ClusterState(nodes, [pod("stays", "b0", of_pod, memory="40Ki")])
-    wanted = WantedPod(new("new", memory="80Ki"))
-    placement = make_placer("kube32", state).place(wanted, details=False)
+    wanted = CandidatePod(new("new", memory="80Ki"))
+    placement = create_placer("kube32", state).place(wanted, details=False)
     assert placement.node == "b0"
     assert await differences([placement], state) == []
 
@@ -168,21 +170,21 @@ async def test_verification_counts_pods_as_old_as_their_node_as_the_preview_does
 async def test_verification_of_replaced_pods() -> None:
     stays, goes = pod("a", "b0", 9, memory="40Ki"), pod("b", "b0", 8, memory="40Ki")
     state = ClusterState([board("b0", memory="208Ki")], [stays], replaced=[goes])
-    placement = make_placer("kube32", state).place(WantedPod(new("c", memory="248Ki")), details=False)
+    placement = create_placer("kube32", state).place(CandidatePod(new("c", memory="248Ki")), details=False)
     assert placement.node == "b0"
     assert await differences([placement], state) == []
 
 
 async def test_verification_refuses_what_has_no_namespace() -> None:
-    wanted = WantedPod({**new("c"), "metadata": {"name": "c", "namespace": "mine"}})
+    wanted = CandidatePod({**new("c"), "metadata": {"name": "c", "namespace": "mine"}})
     state = ClusterState([board("b0")], [], namespaces=["default"])
-    placement = make_placer("kube32", state).place(wanted, details=False)
+    placement = create_placer("kube32", state).place(wanted, details=False)
     assert await differences([placement], state) == ['mine/c: refused: namespaces "mine" not found']
     assert await differences([placement], replace(state, namespaces=["mine"])) == []
     assert await differences([placement], replace(state, namespaces=None)) == []
 
 
 def test_a_node_that_is_named_and_not_there() -> None:
-    placer = make_placer("kube32", ClusterState([board("b0")], []))
-    placement = placer.place(WantedPod(pod("a", "nowhere")), details=False)
+    placer = create_placer("kube32", ClusterState([board("b0")], []))
+    placement = placer.place(CandidatePod(pod("a", "nowhere")), details=False)
     assert (placement.node, placement.message) == ("", "spec.nodeName is set, and there is no node nowhere")

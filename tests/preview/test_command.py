@@ -217,7 +217,7 @@ def test_files_that_are_not_there(files: Path, capsys: pytest.CaptureFixture[str
 def test_too_many_verdicts_are_refused_before_they_are_made(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(placer, "MOST_VERDICTS", 2)
+    monkeypatch.setattr(placer, "MAX_NODE_RESULTS", 2)
     assert preview("-f", "app.yaml", "--nodes", "nodes.yaml", "-o", "json") == 1
     assert "-o json tells what each node says of each pod, too much for 3 pods on 1 nodes" in capsys.readouterr().err
     assert preview("-f", "app.yaml", "--nodes", "nodes.yaml") == 0
@@ -236,7 +236,7 @@ def test_the_best_nodes_alone(files: Path, capsys: pytest.CaptureFixture[str], m
     assert capsys.readouterr().out.count("  and 1 more node\n") == 3
     assert preview(*arguments, "-o", "yaml") == 0
     assert "*id" not in capsys.readouterr().out
-    monkeypatch.setattr(placer, "MOST_VERDICTS", 3)
+    monkeypatch.setattr(placer, "MAX_NODE_RESULTS", 3)
     assert preview(*arguments, "-o", "wide", "--limit", "1") == 0
     assert preview(*arguments, "-o", "wide") == 1
     assert "use -o table, or --limit" in capsys.readouterr().err

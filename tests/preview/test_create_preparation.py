@@ -11,9 +11,9 @@ from kube32_sim.cli.commands.verify import differences
 from kube32_sim.client import PODS, Resource
 from kube32_sim.client.manifests import read_manifests
 from kube32_sim.features.preview.placements import ClusterState, PreviewError
-from kube32_sim.features.preview.placer import make_placer, place_all
+from kube32_sim.features.preview.placer import create_placer, place_all
 from kube32_sim.features.preview.state import read_cluster
-from kube32_sim.features.preview.workloads import wanted_pods
+from kube32_sim.features.preview.workloads import expand_manifests
 from tests.snapshot.loads import load_files
 
 TERM = {"topologyKey": "zone", "labelSelector": {"matchLabels": {"app": "web"}}, "matchLabelKeys": ["version"]}
@@ -59,8 +59,8 @@ async def test_preview_and_verify_produce_the_selectors_that_the_server_stores(
         stored = await cluster.client.create(resource, "default", manifest)
         await cluster.advance(2)
         expected = [get_selectors(pod) for pod in (await cluster.client.list(PODS)).items]
-    wanted, state = wanted_pods(read_manifests([write(tmp_path, stored if exported else manifest)]), state)
-    placements = place_all(make_placer("kube32", state, wanted), wanted, details=False)
+    wanted, state = expand_manifests(read_manifests([write(tmp_path, stored if exported else manifest)]), state)
+    placements = place_all(create_placer("kube32", state, wanted), wanted, details=False)
     assert await differences(placements, state) == []
     assert [get_selectors(pod.obj) for pod in wanted] == expected
 
@@ -70,7 +70,7 @@ def test_preview_rejects_a_new_pod_whose_selector_repeats_a_label_key(tmp_path: 
     selector = pod["spec"]["topologySpreadConstraints"][0]["labelSelector"]
     selector["matchExpressions"] = [{"key": "version", "operator": "In", "values": ["1"]}]
     with pytest.raises(PreviewError, match="exists in both matchLabelKeys and labelSelector"):
-        wanted_pods(read_manifests([write(tmp_path, pod)]), ClusterState([], []))
+        expand_manifests(read_manifests([write(tmp_path, pod)]), ClusterState([], []))
 
 
 async def test_snapshot_load_preserves_merged_selectors(tmp_path: Path) -> None:

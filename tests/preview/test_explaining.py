@@ -7,23 +7,23 @@ from collections import Counter
 import pytest
 
 from kube32_sim.apimachinery import quantity
-from kube32_sim.features.preview.explain import applied, explanation, runs
-from kube32_sim.features.preview.placements import ClusterState, PreviewError, WantedPod
-from kube32_sim.features.preview.placer import make_placer
+from kube32_sim.features.preview.explain import apply_changes, explanation, would_run
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
+from kube32_sim.features.preview.placer import create_placer
 from kube32_sim.features.preview.pod_changes import KINDS
 from tests.preview.random_states import Draw
 
 PROFILES = ("kube32", "kestrel")
 
 
-def places(state: ClusterState, wanted: WantedPod, profile: str) -> bool:
+def places(state: ClusterState, wanted: CandidatePod, profile: str) -> bool:
     try:
-        return runs(make_placer(profile, state, [wanted]).place(wanted, details=False))
+        return would_run(create_placer(profile, state, [wanted]).place(wanted, details=False))
     except PreviewError:
         return False
 
 
-def drawn(seed: int, profile: str) -> tuple[ClusterState, WantedPod]:
+def drawn(seed: int, profile: str) -> tuple[ClusterState, CandidatePod]:
     draw, kestrel = Draw(seed), profile == "kestrel"
     state = draw.state(kestrel=kestrel, nodes=draw.rng.randrange(1, 6), pods=draw.rng.randrange(10))
     return state, draw.wanted(kestrel=kestrel)
@@ -38,7 +38,7 @@ def test_every_change_that_is_told_makes_the_pod_fit(profile: str) -> None:
         assert found.fits == places(state, wanted, profile)
         assert not (found.fits and found.changes)
         for told in (*((change,) for change in found.changes), *([found.pair] if found.pair else [])):
-            assert places(*applied(told, state, wanted), profile), (seed, told)
+            assert places(*apply_changes(told, state, wanted), profile), (seed, told)
             assert told[-1].nodes
         kinds.update(change.kind for change in found.changes)
         kinds["pair"] += bool(found.pair)
@@ -66,7 +66,7 @@ def test_of_a_resource_one_unit_less_would_not_do(profile: str) -> None:
             for part in ("requests", "limits"):
                 if resource in resources.get(part, {}):
                     resources[part][resource] = more
-            assert not places(state, WantedPod(obj), profile), (seed, change)
+            assert not places(state, CandidatePod(obj), profile), (seed, change)
             looked_at += 1
     assert looked_at > 25
 
@@ -99,6 +99,6 @@ def test_a_limit_is_the_most_that_still_fits(profile: str) -> None:
                 obj = {**wanted.obj, "spec": {**wanted.obj["spec"], kind: containers}}
                 if fits and profile == "kube32":
                     continue  # the scheduler may prefer another board then, which refuses the pod
-                assert places(state, WantedPod(obj), profile) == fits, (seed, limit)
+                assert places(state, CandidatePod(obj), profile) == fits, (seed, limit)
                 looked_at += 1
     assert looked_at > 25

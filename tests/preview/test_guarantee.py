@@ -14,17 +14,17 @@ from kube32_sim.cli.commands.verify import differences
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.placements import Placement
-from kube32_sim.features.preview.placer import make_placer
+from kube32_sim.features.preview.placer import create_placer
 from kube32_sim.features.preview.state import read_cluster
-from kube32_sim.features.preview.workloads import wanted_pods
+from kube32_sim.features.preview.workloads import expand_manifests
 from tests.support.seeds import seeds
 
 JsonObject = dict[str, Any]
 
 
 async def previewed(cluster: Cluster, manifests: list[Manifest]) -> tuple[list[Placement], Any]:
-    wanted, state = wanted_pods(manifests, await read_cluster(cluster.access))
-    placer = make_placer("kube32", state)
+    wanted, state = expand_manifests(manifests, await read_cluster(cluster.access))
+    placer = create_placer("kube32", state)
     return [placer.place(pod, details=False) for pod in wanted], state
 
 

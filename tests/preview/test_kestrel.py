@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from kube32_sim.features.preview.placements import ClusterState, NodeResult, PreviewError, Victim, WantedPod
-from kube32_sim.features.preview.placer import make_placer
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState, NodeResult, PreviewError, Victim
+from kube32_sim.features.preview.placer import create_placer
 from kube32_sim.kestrel import run
 from kube32_sim.kestrel.cluster import Cluster
 from kube32_sim.kestrel.specs import InvalidSpecError, parse_node, parse_pod
@@ -226,7 +226,7 @@ def test_a_preview_may_start_anywhere(flavour):
             if (there := cluster.pods.get(name)) is not None and there.node is not None
         ]
         wanted = wanted_of(pods[half:])
-        placer = make_placer("kestrel", state_of(nodes, *bound[::-1]), wanted)
+        placer = create_placer("kestrel", state_of(nodes, *bound[::-1]), wanted)
         for (_, name, spec), pod_wanted in zip(pods[half:], wanted, strict=True):
             before = len(cluster.log)
             bound = cluster.submit(name, parse_pod(spec))
@@ -320,8 +320,8 @@ def test_a_node_may_have_more_than_fits():
 
 
 def placer_of(state, *pods):
-    wanted = [WantedPod(one) for one in pods]
-    placer = make_placer("kestrel", state, wanted)
+    wanted = [CandidatePod(one) for one in pods]
+    placer = create_placer("kestrel", state, wanted)
     return placer, [placer.place(one, details=False) for one in wanted]
 
 
@@ -393,7 +393,7 @@ def test_terms_of_pods_that_stay_and_are_about_none_of_the_wanted():
     state.nodes[1]["spec"]["unschedulable"] = False
     about = pod_object("p", {**TINY, "labels": {"app": "db"}})
     with pytest.raises(PreviewError, match=r"^pod default/loner on node n2: spec\.affinity\.podAntiAffinity"):
-        make_placer("kestrel", state, [WantedPod(about)])
+        create_placer("kestrel", state, [CandidatePod(about)])
 
 
 def test_pods_of_one_name_count_each():
@@ -407,7 +407,7 @@ def test_pods_of_one_name_count_each():
 
 
 def test_placers_agree_with_the_protocol():
-    placer = make_placer("kestrel", ClusterState([], []), [])
+    placer = create_placer("kestrel", ClusterState([], []), [])
     assert (placer.profile, list(placer.warnings)) == ("kestrel", [])
 
 
@@ -421,11 +421,11 @@ def test_a_pod_that_a_later_one_evicts_is_shown_where_it_is_in_the_end():
     low, high = bound_less("low", "3"), bound_less("high", "3")
     high["spec"]["priority"] = 10
     nodes = [paper_node("n1", 4000)]
-    wanted = [WantedPod(low), WantedPod(high)]
-    placer = make_placer("kestrel", ClusterState(nodes, []), wanted)
+    wanted = [CandidatePod(low), CandidatePod(high)]
+    placer = create_placer("kestrel", ClusterState(nodes, []), wanted)
     placed = [placer.place(one, details=False) for one in wanted]
     assert [placement.node for placement in placed] == ["n1", "n1"]
-    first, second = placer.in_the_end(placed)
+    first, second = placer.finalize(placed)
     assert (first.node, first.score, first.note) == ("", None, "evicted from n1 for default/high, and pending")
     assert first.message == "Preempted by default/high on node n1"
     assert second == placed[1]
@@ -435,9 +435,9 @@ def test_an_evicted_pod_that_finds_a_place_is_shown_there():
     low, high = bound_less("low", "3"), bound_less("high", "4")
     high["spec"] |= {"priority": 10, "nodeSelector": {"kubernetes.io/hostname": "n1"}}
     nodes = [paper_node("n1", 4000), paper_node("n2", 3000)]
-    wanted = [WantedPod(low), WantedPod(high)]
-    placer = make_placer("kestrel", ClusterState(nodes, []), wanted)
-    first, _ = placer.in_the_end([placer.place(one, details=False) for one in wanted])
+    wanted = [CandidatePod(low), CandidatePod(high)]
+    placer = create_placer("kestrel", ClusterState(nodes, []), wanted)
+    first, _ = placer.finalize([placer.place(one, details=False) for one in wanted])
     assert (first.node, first.note) == ("n2", "evicted from n1 for default/high")
     assert first.message == "Successfully assigned default/low to n2"
 
@@ -449,19 +449,19 @@ def test_the_class_gives_the_priority_of_a_pod_in_a_file():
     wanted["spec"]["priority"] = 5
     state = ClusterState([paper_node("n1", 4000)], [resident])
     with pytest.raises(PreviewError, match="what priority is 'low'"):
-        make_placer("kestrel", state, [WantedPod(wanted)])
-    placer = make_placer("kestrel", replace(state, priority_classes=[{"metadata": {"name": "low"}, "value": 4}]), [])
-    assert placer.place(WantedPod(wanted), details=False).victims == (Victim("default/old", 4),)
+        create_placer("kestrel", state, [CandidatePod(wanted)])
+    placer = create_placer("kestrel", replace(state, priority_classes=[{"metadata": {"name": "low"}, "value": 4}]), [])
+    assert placer.place(CandidatePod(wanted), details=False).victims == (Victim("default/old", 4),)
 
 
 def test_nodes_that_are_not_ready_and_pods_that_wait_are_told_of():
     gone = paper_node("n1", 4000)
     gone["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
-    warnings = make_placer("kestrel", ClusterState([gone], [bound_less("w", "1")]), []).warnings
+    warnings = create_placer("kestrel", ClusterState([gone], [bound_less("w", "1")]), []).warnings
     assert "node n1 is not Ready: Kestrel looks at taints only, and places pods there all the same" in warnings
     assert "default/w: without a node, and left out, but may take a place first" in warnings
     gone["spec"] = {"taints": [{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]}
-    assert make_placer("kestrel", ClusterState([gone], []), []).warnings == ()
+    assert create_placer("kestrel", ClusterState([gone], []), []).warnings == ()
 
 
 def bound_less(name, cpu):

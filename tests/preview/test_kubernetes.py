@@ -2,10 +2,10 @@
 
 import pytest
 
-from kube32_sim.features.preview.placements import ClusterState, PreviewError, WantedPod
-from kube32_sim.features.preview.placer import make_placer
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
+from kube32_sim.features.preview.placer import create_placer
 from kube32_sim.kestrel.models import NODE, ZONE, Taint, Term, Toleration
-from kube32_sim.scheduler.kestrel import kestrel_node, translation
+from kube32_sim.scheduler.kestrel import translate_node, translate_pod
 from kube32_sim.scheduler.translation.affinity import NAMESPACE
 from tests.preview.translated import (
     REQUIRED,
@@ -36,7 +36,7 @@ def node(allocatable=None, capacity=None, labels=None, **spec):
 
 
 def record(obj):
-    found, problems = kestrel_node(obj)
+    found, problems = translate_node(obj)
     assert problems == []
     return found
 
@@ -93,7 +93,7 @@ def test_nodes_without_a_zone_share_none():
 def test_what_is_wrong_with_a_node_is_said_with_its_name_and_field():
     bad = node({"cpu": "four", "memory": "1Gi"}, taints=[{"key": "k", "effect": "Never"}])
     with pytest.raises(PreviewError) as refused:
-        make_placer("kestrel", ClusterState([bad], []), [])
+        create_placer("kestrel", ClusterState([bad], []), [])
     first, second = str(refused.value).splitlines()
     assert first.startswith("node n: status.allocatable[cpu]: quantities must match")
     assert second == "node n: spec.taints[0].effect: 'Never' is no effect"
@@ -103,7 +103,7 @@ def test_what_is_wrong_with_a_node_is_said_with_its_name_and_field():
 
 
 def taken(*containers, **spec):
-    return translation(pod(*containers, **spec)).spec.request.amounts
+    return translate_pod(pod(*containers, **spec)).spec.request.amounts
 
 
 def test_requests_add_up():
@@ -159,14 +159,14 @@ def test_a_resize_counts_with_the_most(resources, allocated, condition, expected
         status["allocatedResources"] = allocated
     conditions = [{"type": "PodResizePending", "reason": condition}] if condition else []
     resized["status"] = {"containerStatuses": [status], "conditions": conditions}
-    assert translation(resized).spec.request.amounts == (expected, 0)
+    assert translate_pod(resized).spec.request.amounts == (expected, 0)
 
 
 # what else pods ask for
 
 
 def test_a_pod():
-    found = translation(
+    found = translate_pod(
         pod(
             nodeSelector={"b": "2", "a": "1"},
             tolerations=[
@@ -188,11 +188,16 @@ def test_a_pod():
     )
     assert (found.spec.priority, found.spec.preempts) == (7, False)
     assert ("app", "web") in found.spec.labels
-    assert (found.lasting, found.placing, found.repelling, found.notes) == ((), (), (), ())
+    assert (found.accounting_problems, found.placement_problems, found.unsupported_terms, found.notes) == (
+        (),
+        (),
+        (),
+        (),
+    )
 
 
 def test_defaults():
-    found = translation({"metadata": {"name": "p", "namespace": "ns"}, "spec": {"containers": [{}]}}).spec
+    found = translate_pod({"metadata": {"name": "p", "namespace": "ns"}, "spec": {"containers": [{}]}}).spec
     assert (found.priority, found.preempts, found.request.node_name) == (0, True, "")
 
 
@@ -200,7 +205,7 @@ def test_a_pod_for_one_node():
     """As a DaemonSet's are."""
     only = [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n2"]}]}]
     bound_to = pod(affinity={"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": only}}})
-    assert translation(bound_to).placing == ()
+    assert translate_pod(bound_to).placement_problems == ()
     state = ClusterState([node_object(name, ROOM) for name in ("n1", "n2")], [])
     assert [found.node for found in placements(state, bound_to, bound_to)] == ["n2", "n2"]
 
@@ -209,7 +214,7 @@ def test_a_pod_for_one_node():
 
 
 def test_terms():
-    spec = translation(
+    spec = translate_pod(
         pod(
             affinity={
                 **affinity(term({"b": "2", "a": "1"}, "zone"), kind="podAffinity"),
@@ -264,13 +269,13 @@ def test_a_term_without_a_selector_is_about_no_pod():
 def test_terms_that_kube_scheduler_reads_together_are_told():
     both = affinity(term({"a": "1"}), term({"b": "2"}), kind="podAffinity")
     state = ClusterState([node_object("n", ROOM)], [])
-    placer = make_placer("kestrel", state, [WantedPod(pod(affinity=both), source="app.yaml")])
+    placer = create_placer("kestrel", state, [CandidatePod(pod(affinity=both), source="app.yaml")])
     assert list(placer.warnings) == [
         "app.yaml: spec.affinity.podAffinity: Kestrel lets each term be met by other pods, "
         "where kube-scheduler counts only pods that all of them match"
     ]
     alike = affinity(term({"a": "1"}), term({"a": "1"}, "zone"), kind="podAffinity")
-    assert make_placer("kestrel", state, [WantedPod(pod(affinity=alike))]).warnings == ()
+    assert create_placer("kestrel", state, [CandidatePod(pod(affinity=alike))]).warnings == ()
 
 
 # domains
@@ -290,21 +295,21 @@ LONELY = pod(labels={"app": "x"}, affinity=affinity(term({"app": "x"})))
 
 def test_terms_about_zones_want_every_node_in_one():
     state = ClusterState([bare("n1", hostname="n1", zone="a"), bare("n2", hostname="n2")], [])
-    assert refusal(state, WantedPod(ZONAL, source="app.yaml")) == [
+    assert refusal(state, CandidatePod(ZONAL, source="app.yaml")) == [
         "no label topology.kubernetes.io/zone on node n2: app.yaml has affinity terms about zones"
     ]
-    placer = make_placer("kestrel", state, [WantedPod(LONELY)])
+    placer = create_placer("kestrel", state, [CandidatePod(LONELY)])
     assert placer.warnings == ()
 
 
 def test_terms_about_nodes_want_names_that_tell_them_apart():
     twins = ClusterState([bare("n1", hostname="x"), bare("n2", hostname="x"), bare("n3", hostname="y")], [])
-    assert refusal(twins, WantedPod(LONELY)) == [
+    assert refusal(twins, CandidatePod(LONELY)) == [
         "one kubernetes.io/hostname=x on nodes n1, n2: pod default/p has affinity terms about nodes"
     ]
-    assert make_placer("kestrel", twins, [WantedPod(pod())]).warnings == ()
+    assert create_placer("kestrel", twins, [CandidatePod(pod())]).warnings == ()
     unnamed = ClusterState([bare("n1"), bare("n2", hostname="other"), bare("n3")], [])
-    assert list(make_placer("kestrel", unnamed, [WantedPod(LONELY)]).warnings) == [
+    assert list(create_placer("kestrel", unnamed, [CandidatePod(LONELY)]).warnings) == [
         "no label kubernetes.io/hostname on node n1, n3: its name stands for it in affinity terms"
     ]
 
@@ -319,11 +324,11 @@ def test_a_pod_in_no_zone_keeps_nobody_out_of_it():
 
 
 def test_a_pod_in_no_zone_that_is_evicted_has_terms_that_did_not_count():
-    everything = WantedPod(pod(container({"cpu": "4"}), priority=1))
+    everything = CandidatePod(pod(container({"cpu": "4"}), priority=1))
     evicted = on_node(pod(container({"cpu": "1"}), affinity=ZONAL["spec"]["affinity"]), "n")
     text = "pod default/p is evicted, and its new place is found without spec.affinity: has terms about zones"
     for zone, told in (({}, True), ({"zone": "a"}, False)):
-        placer = make_placer("kestrel", ClusterState([bare("n", hostname="n", **zone)], [evicted]), [everything])
+        placer = create_placer("kestrel", ClusterState([bare("n", hostname="n", **zone)], [evicted]), [everything])
         assert len(placer.place(everything, details=False).victims) == 1
         assert any(warning.startswith(text) for warning in placer.warnings) == told
 
@@ -337,7 +342,7 @@ def test_soft_taints_are_told_with_their_nodes():
         for number in range(7)
     ]
     nodes[0]["spec"]["taints"] = [{"key": "k", "value": "v", "effect": "PreferNoSchedule"}]
-    assert list(make_placer("kestrel", ClusterState(nodes, []), []).warnings) == [
+    assert list(create_placer("kestrel", ClusterState(nodes, []), []).warnings) == [
         "taint k=v:PreferNoSchedule of node n0 does not count: Kestrel has no preferences",
         "taint k:PreferNoSchedule of node n1, n2, n3, n4, n5 and 1 more does not count: Kestrel has no preferences",
     ]
@@ -351,13 +356,13 @@ def test_a_node_with_nothing_takes_only_pods_that_ask_for_nothing():
     assert (found.node, found.score, found.verdicts[0].percentages) == ("n", 37, (("cpu", 0), ("memory", 75)))
     [refused] = placements(state, pod(container({"cpu": "1m"})))
     assert refused.message == "0/1 nodes are available: 1 Insufficient cpu."
-    assert list(make_placer("kestrel", state, []).warnings) == [
+    assert list(create_placer("kestrel", state, []).warnings) == [
         "no allocatable cpu on node n: only pods that ask for none can be placed there"
     ]
 
 
 def test_pods_on_nodes_that_are_not_there_are_told():
     state = ClusterState([node_object("n", ROOM)], [on_node(pod_object("lost", SMALL), "gone")])
-    assert list(make_placer("kestrel", state, []).warnings) == [
+    assert list(create_placer("kestrel", state, []).warnings) == [
         "pod default/lost on node gone: there is no such node, and the pod does not count"
     ]

@@ -11,8 +11,8 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.cli.commands.verify import differences
 from kube32_sim.client import NODES, PODS, Resource
-from kube32_sim.features.preview.placements import ClusterState, Placement, WantedPod
-from kube32_sim.features.preview.placer import make_placer, place_all
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState, Placement
+from kube32_sim.features.preview.placer import create_placer, place_all
 from tests.kestrel.sequences import FLAVOURS, Writer
 from tests.preview.translated import node_object, pod_object
 from tests.support.seeds import seeds
@@ -63,8 +63,8 @@ async def test_pods_fare_as_previewed(flavour: str) -> None:
     for seed in range(6):
         nodes, pods = world(flavour, seed)
         state = ClusterState(nodes, (), classes(pods))
-        wanted = [WantedPod(pod) for pod in pods]
-        placements = place_all(make_placer("kestrel", state, wanted), wanted, details=False)
+        wanted = [CandidatePod(pod) for pod in pods]
+        placements = place_all(create_placer("kestrel", state, wanted), wanted, details=False)
         assert await differences(placements, state, "kestrel") == [], (flavour, seed)
         evicting += any(placement.victims for placement in placements)
     assert evicting or flavour in ("static", "lonely")
@@ -74,8 +74,8 @@ async def step(cluster: Cluster, pod: JsonObject) -> Placement:
     """What a preview says of the pod as things are."""
     nodes = (await cluster.client.list(NODES)).items
     pods = (await cluster.client.list(PODS)).items
-    wanted = [WantedPod(pod)]
-    return make_placer("kestrel", ClusterState(nodes, pods), wanted).place(wanted[0], details=False)
+    wanted = [CandidatePod(pod)]
+    return create_placer("kestrel", ClusterState(nodes, pods), wanted).place(wanted[0], details=False)
 
 
 async def finish(cluster: Cluster, names: set[str]) -> None:

@@ -7,15 +7,15 @@ from dataclasses import replace
 import pytest
 import yaml
 
-from kube32_sim.features.preview.placements import NodeResult, Placement, Victim, WantedPod
+from kube32_sim.features.preview.placements import CandidatePod, NodeResult, Placement, Victim
 from kube32_sim.features.preview.printer import OUTPUTS, render
 
 SCORED = ("memory", "esp32.io/gpio")
 TAINT = NodeResult("s3", "node(s) had untolerated taint(s)", detail="board=s3:NoSchedule")
 
 
-def wanted(name: str, namespace: str = "default", owner: str = "") -> WantedPod:
-    return WantedPod({"metadata": {"name": name, "namespace": namespace}}, owner)
+def wanted(name: str, namespace: str = "default", owner: str = "") -> CandidatePod:
+    return CandidatePod({"metadata": {"name": name, "namespace": namespace}}, owner)
 
 
 def placed(
@@ -162,7 +162,7 @@ ESCAPED = r"a\nb\r\t\x00\x1b[2J\x9b31m\x7f\u202e\u2028\ud800"
 def hostile() -> Placement:
     verdicts = (NodeResult(HOSTILE, HOSTILE, detail=HOSTILE), NodeResult("n", score=1, percentages=((HOSTILE, 1),)))
     victims = (Victim(HOSTILE, 0, HOSTILE),)
-    pod = WantedPod({"metadata": {"name": HOSTILE, "namespace": HOSTILE}}, HOSTILE)
+    pod = CandidatePod({"metadata": {"name": HOSTILE, "namespace": HOSTILE}}, HOSTILE)
     return Placement(pod, HOSTILE, 1, HOSTILE, (HOSTILE, "n"), victims, verdicts)
 
 

@@ -23,7 +23,7 @@ from preview_objects import (
 
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS, Resource
 from kube32_sim.client.manifests import Manifest
-from kube32_sim.features.preview.workloads import wanted_pods
+from kube32_sim.features.preview.workloads import expand_manifests
 
 LIMIT_RANGES = Resource("", "v1", "limitranges")
 PRIORITY_CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
@@ -75,22 +75,22 @@ def test_a_daemon_set_of_kubernetes_is_tied_to_nodes_by_name_and_heeds_taints():
     cordoned["spec"] = {"unschedulable": True}
     sick = {**node("sick"), "spec": {"taints": [{"key": "node.kubernetes.io/memory-pressure", "effect": "NoSchedule"}]}}
     nodes = [node("plain"), tainted, cordoned, sick]
-    found = wanted_pods([workload("DaemonSet")], state(nodes=nodes), of_kubernetes=True)[0]
+    found = expand_manifests([workload("DaemonSet")], state(nodes=nodes), upstream=True)[0]
     terms = [
         each.obj["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"] for each in found
     ]
     fields = [term["nodeSelectorTerms"][0]["matchFields"] for term in terms]
     assert [field[0]["values"] for field in fields] == [["cordoned"], ["plain"], ["sick"]]
     everywhere = workload("DaemonSet", pod={"tolerations": [{"operator": "Exists"}]})
-    assert len(wanted_pods([everywhere], state(nodes=nodes), of_kubernetes=True)[0]) == 4
-    assert len(wanted_pods([everywhere], state(nodes=nodes))[0]) == 4
+    assert len(expand_manifests([everywhere], state(nodes=nodes), upstream=True)[0]) == 4
+    assert len(expand_manifests([everywhere], state(nodes=nodes))[0]) == 4
 
 
 def test_a_job_of_kubernetes_without_completions_is_a_work_queue():
     queue = workload("Job", parallelism=3)
-    assert len(wanted_pods([queue], state(), of_kubernetes=True)[0]) == 3
-    assert len(wanted_pods([workload("Job", parallelism=3, completions=2)], state(), of_kubernetes=True)[0]) == 2
-    assert len(wanted_pods([queue], state())[0]) == 1
+    assert len(expand_manifests([queue], state(), upstream=True)[0]) == 3
+    assert len(expand_manifests([workload("Job", parallelism=3, completions=2)], state(), upstream=True)[0]) == 2
+    assert len(expand_manifests([queue], state())[0]) == 1
 
 
 def test_indexed_jobs_number_their_pods():
@@ -281,7 +281,7 @@ def test_pods_that_have_ended_are_not_worth_a_word():
 
 def test_the_state_given_stays_as_it_is():
     given = state(pods=[there("a")])
-    wanted_pods([pod("a"), manifest("scheduling.k8s.io/v1", "PriorityClass", value=1)], given)
+    expand_manifests([pod("a"), manifest("scheduling.k8s.io/v1", "PriorityClass", value=1)], given)
     assert given == state(pods=[there("a")])
 
 

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.features.preview.placements import ClusterState, Placement, PreviewError, WantedPod
-from kube32_sim.features.preview.placer import make_placer
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState, Placement, PreviewError
+from kube32_sim.features.preview.placer import create_placer
 
 JsonObject = dict[str, Any]
 
@@ -68,14 +68,14 @@ def state_of(operations: list[Any], *pods: JsonObject) -> ClusterState:
     return ClusterState(nodes, pods)
 
 
-def wanted_of(operations: list[Any]) -> list[WantedPod]:
+def wanted_of(operations: list[Any]) -> list[CandidatePod]:
     """The pods that operations submit."""
-    return [WantedPod(pod_object(*arguments)) for name, *arguments in operations if name == "submit"]
+    return [CandidatePod(pod_object(*arguments)) for name, *arguments in operations if name == "submit"]
 
 
 def placements(state: ClusterState, *pods: JsonObject, details: bool = False) -> list[Placement]:
-    wanted = [WantedPod(pod) for pod in pods]
-    placer = make_placer("kestrel", state, wanted)
+    wanted = [CandidatePod(pod) for pod in pods]
+    placer = create_placer("kestrel", state, wanted)
     return [placer.place(pod, details=details) for pod in wanted]
 
 
@@ -105,8 +105,8 @@ def term(match: Any = None, topology: str = "node", **more: Any) -> JsonObject:
     return {"labelSelector": {"matchLabels": match or {}}, "topologyKey": TOPOLOGY_KEYS[topology], **more}
 
 
-def refusal(state: ClusterState, *pods: WantedPod) -> list[str]:
+def refusal(state: ClusterState, *pods: CandidatePod) -> list[str]:
     """Lines of the error."""
     with pytest.raises(PreviewError) as refused:
-        make_placer("kestrel", state, pods)
+        create_placer("kestrel", state, pods)
     return str(refused.value).splitlines()

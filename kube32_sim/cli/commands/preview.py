@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import tell
-from kube32_sim.features.preview.placements import ClusterState, Placement, PreviewError, WantedPod
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState, Placement, PreviewError
 from kube32_sim.options import OptionError
 
 if TYPE_CHECKING:
@@ -132,24 +132,29 @@ def _uses_upstream_controllers(profile: str) -> bool:
 
 def place(parsed: argparse.Namespace) -> int:
     from kube32_sim.client.manifests import read_manifests
-    from kube32_sim.features.preview.placer import MOST_VERDICTS, made_by_nobody, make_placer, place_all
+    from kube32_sim.features.preview.placer import (
+        MAX_NODE_RESULTS,
+        create_placer,
+        missing_controller_warnings,
+        place_all,
+    )
     from kube32_sim.features.preview.printer import render
-    from kube32_sim.features.preview.workloads import wanted_pods
+    from kube32_sim.features.preview.workloads import expand_manifests
 
     state, namespace = read_state(parsed)
     manifests = read_manifests(parsed.filename, parsed.namespace or namespace)
     profile = parsed.profile or "kube32"
-    wanted, state = wanted_pods(manifests, state, of_kubernetes=_uses_upstream_controllers(profile))
-    placer = make_placer(profile, state, wanted)
+    wanted, state = expand_manifests(manifests, state, upstream=_uses_upstream_controllers(profile))
+    placer = create_placer(profile, state, wanted)
     output = parsed.output or "table"
     told = min(len(state.nodes), parsed.limit or len(state.nodes))
-    if output != "table" and len(wanted) * told > MOST_VERDICTS:
+    if output != "table" and len(wanted) * told > MAX_NODE_RESULTS:
         size = f"{len(wanted)} pods on {told} nodes"
         cure = "use -o table, or --limit"
         raise PreviewError(f"-o {output} tells what each node says of each pod, too much for {size}: {cure}")
     with _progress(len(wanted), "pods") as progress:
         placements = place_all(placer, wanted, details=output != "table", limit=parsed.limit, progress=progress)
-    for warning in dict.fromkeys((*state.warnings, *made_by_nobody(wanted, profile), *placer.warnings)):
+    for warning in dict.fromkeys((*state.warnings, *missing_controller_warnings(wanted, profile), *placer.warnings)):
         tell(f"Warning: {warning}")
     answer(render(placements, placer.profile, output))
     return verify(placements, state, profile) if parsed.verify else 0
@@ -282,22 +287,22 @@ def _name(text: str, namespace: str) -> tuple[str, str]:
 
 def _pod_of_manifests(
     parsed: argparse.Namespace, state: ClusterState, namespace: str
-) -> tuple[ClusterState, WantedPod]:
+) -> tuple[ClusterState, CandidatePod]:
     """(the state with the pods that are placed before, the pod)."""
     from kube32_sim.client.manifests import read_manifests
-    from kube32_sim.features.preview.explain import beside
-    from kube32_sim.features.preview.workloads import wanted_pods
+    from kube32_sim.features.preview.explain import state_after_placing
+    from kube32_sim.features.preview.workloads import expand_manifests
 
     profile = _profile(parsed)
-    wanted, state = wanted_pods(
-        read_manifests(parsed.filename, namespace), state, of_kubernetes=_uses_upstream_controllers(profile)
+    wanted, state = expand_manifests(
+        read_manifests(parsed.filename, namespace), state, upstream=_uses_upstream_controllers(profile)
     )
     place = _place_of(parsed.explain, wanted, namespace)
-    return beside(state, wanted[:place], wanted[place], profile), wanted[place]
+    return state_after_placing(state, wanted[:place], wanted[place], profile), wanted[place]
 
 
-def _place_of(text: str, wanted: Sequence[WantedPod], namespace: str) -> int:
-    from kube32_sim.features.preview.placements import some
+def _place_of(text: str, wanted: Sequence[CandidatePod], namespace: str) -> int:
+    from kube32_sim.features.preview.placements import format_names
 
     where, name = _name(text, namespace)
     named = "/" in text.removeprefix("pod/").removeprefix("pods/").removeprefix("po/")
@@ -308,22 +313,22 @@ def _place_of(text: str, wanted: Sequence[WantedPod], namespace: str) -> int:
         several = [f"{wanted[place].namespace}/{name}" for place in found]
         raise PreviewError(f"--explain: there are several pods {name}: {', '.join(several)}")
     names = [f"{pod.namespace}/{pod.name}" for pod in wanted]
-    raise PreviewError(f"--explain: no pod {text} among those of the manifests: {some(names)}")
+    raise PreviewError(f"--explain: no pod {text} among those of the manifests: {format_names(names)}")
 
 
-def _pending_pod(text: str, state: ClusterState, namespace: str) -> tuple[ClusterState, WantedPod]:
+def _pending_pod(text: str, state: ClusterState, namespace: str) -> tuple[ClusterState, CandidatePod]:
     """(the state without the pod, the pod as it was created)."""
     from dataclasses import replace
 
     from kube32_sim.apis.core.pod.state import finished
-    from kube32_sim.features.preview.placements import some
+    from kube32_sim.features.preview.placements import format_names
 
     where, name = _name(text, namespace)
     pods = {(pod["metadata"].get("namespace", "default"), pod["metadata"]["name"]): pod for pod in state.pods}
     pod = pods.get((where, name))
     if pod is None:
         waiting = [f"{of}/{called}" for (of, called), one in pods.items() if _waits(one)]
-        there = f"Pending are {some(waiting)}" if waiting else "no pod is Pending"
+        there = f"Pending are {format_names(waiting)}" if waiting else "no pod is Pending"
         raise PreviewError(f"--explain: no pod {where}/{name} in the cluster; {there}; -f explains one of manifests")
     if finished(pod):
         raise PreviewError(f"--explain: pod {where}/{name} has finished")
@@ -332,7 +337,7 @@ def _pending_pod(text: str, state: ClusterState, namespace: str) -> tuple[Cluste
     alone = {key: value for key, value in pod.items() if key != "status"}
     alone["metadata"] = {"namespace": where, **pod["metadata"]}
     left = replace(state, pods=[one for one in state.pods if one is not pod])
-    return left, WantedPod(alone, source=f"pod {where}/{name}")
+    return left, CandidatePod(alone, source=f"pod {where}/{name}")
 
 
 def _waits(pod: JsonObject) -> bool:
@@ -349,25 +354,25 @@ def _how_many(parsed: argparse.Namespace) -> int:
 
     from kube32_sim.cli.progress import progress_bar
     from kube32_sim.client.manifests import read_manifests
-    from kube32_sim.features.preview.capacity import MOST, Filling, templates_of
+    from kube32_sim.features.preview.capacity import MAX_PODS, CapacityPlanner, group_templates
     from kube32_sim.features.preview.capacity_printer import render
-    from kube32_sim.features.preview.node_failure import survive_more
-    from kube32_sim.features.preview.workloads import wanted_pods
+    from kube32_sim.features.preview.node_failure import estimate_resilient_capacity
+    from kube32_sim.features.preview.workloads import expand_manifests
 
     state, namespace = read_state(parsed)
     profile = _profile(parsed)
     manifests = read_manifests(parsed.filename, parsed.namespace or namespace)
     # without the pods that are there none is taken for replaced: all of them stay
-    wanted, made = wanted_pods(manifests, replace(state, pods=()), of_kubernetes=_uses_upstream_controllers(profile))
+    wanted, made = expand_manifests(manifests, replace(state, pods=()), upstream=_uses_upstream_controllers(profile))
     state = replace(made, pods=state.pods)
-    templates = templates_of(wanted, dict(parsed.count))
-    with progress_bar(MOST, "pods") as progress:
-        filling = Filling(state, templates, profile, progress)
+    templates = group_templates(wanted, dict(parsed.count))
+    with progress_bar(MAX_PODS, "pods") as progress:
+        filling = CapacityPlanner(state, templates, profile, progress)
         found = filling.answer(mix=len(templates) > 1 or bool(parsed.count))
     survival = None
     if parsed.survive:
         with progress_bar(len(filling.rounds) + 1, "numbers") as progress:
-            survival = survive_more(filling, parsed.survive, progress)
+            survival = estimate_resilient_capacity(filling, parsed.survive, progress)
     warnings = (*state.warnings, *found.warnings, *(survival.warnings if survival is not None else ()))
     return _answer(render(profile, found, survival, parsed.output or "table"), warnings)
 
@@ -375,12 +380,12 @@ def _how_many(parsed: argparse.Namespace) -> int:
 def _survive(parsed: argparse.Namespace) -> int:
     from kube32_sim.client.manifests import read_manifests
     from kube32_sim.features.preview.capacity_printer import render
-    from kube32_sim.features.preview.node_failure import survive
-    from kube32_sim.features.preview.workloads import wanted_pods
+    from kube32_sim.features.preview.node_failure import analyze_failures
+    from kube32_sim.features.preview.workloads import expand_manifests
 
     state, namespace = read_state(parsed)
     profile = _profile(parsed)
     manifests = read_manifests(parsed.filename, parsed.namespace or namespace)
-    wanted, state = wanted_pods(manifests, state, of_kubernetes=_uses_upstream_controllers(profile))
-    found = survive(state, wanted, profile, parsed.survive)
+    wanted, state = expand_manifests(manifests, state, upstream=_uses_upstream_controllers(profile))
+    found = analyze_failures(state, wanted, profile, parsed.survive)
     return _answer(render(profile, None, found, parsed.output or "table"), (*state.warnings, *found.warnings))

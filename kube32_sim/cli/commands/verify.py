@@ -18,10 +18,10 @@ from kube32_sim.apis.core.pod.prepare import unmerge_label_keys
 from kube32_sim.apis.core.pod.state import finished, terminating
 from kube32_sim.client import NAMESPACES, PODS
 from kube32_sim.features.preview.boards import release_pods, revision_of
-from kube32_sim.features.preview.placements import ClusterState, Placement, WantedPod
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState, Placement
 from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, PROFILES
-from kube32_sim.scheduler.kestrel import age
-from kube32_sim.scheduler.translation.affinity import name_of
+from kube32_sim.scheduler.kestrel import binding_order
+from kube32_sim.scheduler.translation.affinity import namespaced_name
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.cluster import Cluster
@@ -79,10 +79,10 @@ def _by_age(state: ClusterState) -> list[Stored]:
 
     To Kestrel a pod that is being deleted counts as any other, until it has gone.
     """
-    from kube32_sim.scheduler.cache import waits_for_node
-    from kube32_sim.scheduler.kestrel import age
+    from kube32_sim.scheduler.cache import needs_scheduling
+    from kube32_sim.scheduler.kestrel import binding_order
 
-    pods = sorted((_staying(pod) for pod in state.pods if not waits_for_node(pod)), key=age)
+    pods = sorted((_staying(pod) for pod in state.pods if not needs_scheduling(pod)), key=binding_order)
     others = [
         (STORAGES[name], obj) for name in ("priority_classes", "limit_ranges", "nodes") for obj in getattr(state, name)
     ]
@@ -121,7 +121,7 @@ async def _difference(cluster: Cluster, placement: Placement) -> str:
     return elsewhere(placement, went) or ("" if went else otherwise(placement, created))
 
 
-async def create(cluster: Cluster, pod: WantedPod) -> JsonObject:
+async def create(cluster: Cluster, pod: CandidatePod) -> JsonObject:
     """As a client would send it; under a name that is surely free."""
     metadata = {key: value for key, value in pod.obj["metadata"].items() if key != "name"}
     obj = {"metadata": {**metadata, "generateName": "preview-"}, "spec": deepcopy(pod.obj["spec"])}
@@ -153,7 +153,7 @@ class Trial:
     def __init__(self, cluster: Cluster, state: ClusterState) -> None:
         self._cluster = cluster
         bound = (pod for pod in state.pods if pod["spec"].get("nodeName") and not finished(pod))
-        self._came = {name_of(pod): number for number, pod in enumerate(sorted(bound, key=age))}
+        self._came = {namespaced_name(pod): number for number, pod in enumerate(sorted(bound, key=binding_order))}
         self._previewed = {name: name for name in self._came}
         """By the name in the cluster the name in the preview."""
 
@@ -178,7 +178,7 @@ class Trial:
             created = await create(self._cluster, wanted)
         except ApiError as error:
             return "", f"{wanted.namespace}/{wanted.name}: refused: {error.message}"
-        name = name_of(created)
+        name = namespaced_name(created)
         if not created["spec"].get("nodeName") and not created["status"].get("nominatedNodeName"):
             line = otherwise(placement, created) if not placement.node and not placement.note else ""
             await self._cluster.client.delete(PODS, wanted.namespace, created["metadata"]["name"])
@@ -196,7 +196,7 @@ class Trial:
         """Have the victims go, the pod come, and the victims look for a place; answers where each is now."""
         await self._cluster.advance(PASS)
         victims = [stored.object() for stored in self._cluster.store.list(STORAGE) if terminating(stored.object())]
-        order = sorted(victims, key=lambda pod: (-(pod["spec"].get("priority") or 0), self._came[name_of(pod)]))
+        order = sorted(victims, key=lambda pod: (-(pod["spec"].get("priority") or 0), self._came[namespaced_name(pod)]))
         for victim in order:
             await self._change(victim, _evicted)
         await self._cluster.advance(PASS)
@@ -204,14 +204,14 @@ class Trial:
         for victim in order:
             await self._change(victim, _let_go)
             await self._cluster.advance(PASS)
-            now = self._pod(name_of(victim))
-            places[self._previewed[name_of(victim)]] = node = now["spec"].get("nodeName", "") if now else ""
+            now = self._pod(namespaced_name(victim))
+            places[self._previewed[namespaced_name(victim)]] = node = now["spec"].get("nodeName", "") if now else ""
             if not node:
                 await self._change(victim, _evicted)
         return places
 
     async def _change(self, pod: JsonObject, change: Any) -> None:
-        await self._cluster.store.update(STORAGE, name_of(pod), lambda stored: change(stored.copy()))
+        await self._cluster.store.update(STORAGE, namespaced_name(pod), lambda stored: change(stored.copy()))
 
     def _pod(self, name: str) -> JsonObject | None:
         stored = self._cluster.store.get(STORAGE, name)

@@ -14,8 +14,8 @@ from kube32_sim.apis.core.pod.state import finished
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client import WatchEvent
 from kube32_sim.scheduler import kube32
-from kube32_sim.scheduler.cache import SchedulerCache, key_of
-from kube32_sim.scheduler.kube32 import named
+from kube32_sim.scheduler.cache import SchedulerCache, pod_key
+from kube32_sim.scheduler.kube32 import amounts_by_name
 
 MEMORY, PSRAM, PINS = "memory", "esp32.io/psram", "esp32.io/gpio"
 SHOWN = (MEMORY, PSRAM, PINS)
@@ -88,7 +88,7 @@ class ClusterCache:
         self.changes += 1
 
     def list_pods(self, items: Iterable[JsonObject]) -> None:
-        found = {key_of(item): item for item in items}
+        found = {pod_key(item): item for item in items}
         for key in self._pods.keys() - found.keys():
             self._drop_pod(key)
         for item in found.values():
@@ -106,7 +106,7 @@ class ClusterCache:
 
     def hear_pod(self, event: WatchEvent) -> None:
         if event.type == "DELETED":
-            self._drop_pod(key_of(event.object))
+            self._drop_pod(pod_key(event.object))
         else:
             self._put_pod(event.object)
         self.changes += 1
@@ -127,7 +127,7 @@ class ClusterCache:
         self._cache.drop_node(name)
 
     def _put_pod(self, pod: JsonObject) -> None:
-        self._pods[key_of(pod)] = _pod(pod)
+        self._pods[pod_key(pod)] = _pod(pod)
         self._cache.put_pod(pod, int(pod["metadata"].get("resourceVersion") or 0))
 
     def _drop_pod(self, key: str) -> None:
@@ -147,7 +147,7 @@ class ClusterCache:
         found = []
         for name in sorted(self._nodes, key=_by_number):
             node, figures = self._nodes[name], self._cache.table.nodes[name]
-            capacity, free = named(figures.capacity), named(figures.free)
+            capacity, free = amounts_by_name(figures.capacity), amounts_by_name(figures.free)
             has = [resource for resource in SHOWN if capacity[resource]]
             found.append(
                 Board(
@@ -196,7 +196,7 @@ def _pod(pod: JsonObject) -> _Pod:
     message = conditions.get("PodScheduled", {}).get("message") or status.get("message") or ""
     waits = not node and not done
     return _Pod(
-        node, ready and status.get("phase") == "Running", Pending(key_of(pod), message) if waits else None, done
+        node, ready and status.get("phase") == "Running", Pending(pod_key(pod), message) if waits else None, done
     )
 
 

@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.strategy import Storage
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig, limit_ranger, priority, tolerations
-from kube32_sim.features.preview.objects import POD, PRIORITY_CLASS, checked, context_of
+from kube32_sim.features.preview.objects import POD, PRIORITY_CLASS, context_of, prepare_and_validate
 from kube32_sim.features.preview.placements import ClusterState, PreviewError
 
 _CONFIG = AdmissionConfig()
@@ -90,7 +90,7 @@ def admit(pod: JsonObject, cluster: StateLookup, title: str) -> None:
     try:
         for mutate in (limit_ranger.mutate, priority.mutate, tolerations.mutate):
             mutate("create", pod, None, context, _CONFIG)
-        checked(pod, POD, cluster, f"{title}: pod {context.name}")
+        prepare_and_validate(pod, POD, cluster, f"{title}: pod {context.name}")
         limit_ranger.validate("create", pod, context)
     except ApiError as error:
         raise PreviewError(f"{title}: {error}") from None

@@ -30,7 +30,7 @@ def revision_of(obj: JsonObject) -> int:
     return int(version) if version.isascii() and version.isdigit() else 0
 
 
-def profile_of(node: JsonObject) -> str:
+def node_type_name(node: JsonObject) -> str:
     """The name of a board's profile, or of that of an ordinary node that is simulated; "" of any other."""
     return str((node["metadata"].get("labels") or {}).get(BOARD_LABEL, "")) or simulated(node)
 
@@ -41,14 +41,14 @@ def release_pods(state: ClusterState, pods: Iterable[JsonObject]) -> ClusterStat
     A pod that does not run yet takes nothing from a report.
     """
     latest = max(map(revision_of, (*state.nodes, *state.pods)), default=0)
-    return replace(state, nodes=relieved_nodes(state.nodes, pods, latest))
+    return replace(state, nodes=nodes_without_pods(state.nodes, pods, latest))
 
 
-def relieved_nodes(nodes: Iterable[JsonObject], pods: Iterable[JsonObject], revision: int = 0) -> list[JsonObject]:
+def nodes_without_pods(nodes: Iterable[JsonObject], pods: Iterable[JsonObject], revision: int = 0) -> list[JsonObject]:
     """revision: of the reports that say so."""
     freed = reported_by_node(pods)
     return [
-        reporting_anew(node, freed[name], revision)
+        report_without_pods(node, freed[name], revision)
         if (name := node["metadata"]["name"]) in freed and reports_free(node)
         else node
         for node in nodes
@@ -65,7 +65,7 @@ def reported_by_node(pods: Iterable[JsonObject]) -> dict[str, list[JsonObject]]:
     return found
 
 
-def reporting_anew(node: JsonObject, gone: Iterable[JsonObject], revision: int) -> JsonObject:
+def report_without_pods(node: JsonObject, gone: Iterable[JsonObject], revision: int) -> JsonObject:
     """A node as its board will report it when these pods have gone, in a write of that revision."""
     from kube32_sim.kubelet.admission import pod_requests, usage
 
@@ -78,7 +78,7 @@ def reporting_anew(node: JsonObject, gone: Iterable[JsonObject], revision: int) 
     return {**node, "metadata": metadata, "status": {**status, "allocatable": allocatable}}
 
 
-class Firewalls:
+class KubeletAdmission:
     """The capability firewalls of the boards: what they would not run though the scheduler binds it to them.
 
     node_of: the Node object of a name, if any.  pods_on: the pods of a node that are there already.
@@ -94,7 +94,7 @@ class Firewalls:
         self._naming: dict[str, list[Amounts]] = {}
 
     @classmethod
-    def of_state(cls, state: ClusterState) -> Firewalls:
+    def of_state(cls, state: ClusterState) -> KubeletAdmission:
         nodes = {node["metadata"]["name"]: node for node in state.nodes}
         pods: dict[str, list[JsonObject]] = {}
         for pod in state.pods:
@@ -105,8 +105,8 @@ class Firewalls:
         """What a node's board is like; None of a node that is no board that is known."""
         if name not in self._boards:
             node = self._node_of(name)
-            profile = profile_of(node) if node is not None else ""
-            board = self._boards[name] = _profiles().get(profile) if profile else None
+            profile = node_type_name(node) if node is not None else ""
+            board = self._boards[name] = _node_types().get(profile) if profile else None
             for pod in self._pods_on(name) if board is not None else ():
                 if not finished(pod):
                     self.add(pod, name)
@@ -145,19 +145,19 @@ class Firewalls:
             return ""
         from kube32_sim.kubelet.admission import admit
 
-        refused = admit(pod, profile, (self._counted.get(node, {}), *self._naming.get(node, ())))
-        return "" if refused is None else f"{node} refuses it: {refused.reason}"
+        rejected = admit(pod, profile, (self._counted.get(node, {}), *self._naming.get(node, ())))
+        return "" if rejected is None else f"{node} refuses it: {rejected.reason}"
 
     def admit(self, pod: JsonObject, node: str) -> str:
         """The same; a pod that runs takes its share from now on."""
-        refused = self.refusal(pod, node)
-        if not refused:
+        rejected = self.refusal(pod, node)
+        if not rejected:
             self.add(pod, node)
-        return refused
+        return rejected
 
 
 @cache
-def _profiles() -> dict[str, NodeType]:
+def _node_types() -> dict[str, NodeType]:
     from kube32_sim.kubelet.node_types import profiles
 
     return profiles()

@@ -13,19 +13,19 @@ from math import gcd
 
 from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.placements import ClusterState, PreviewError, WantedPod
-from kube32_sim.features.preview.profiles import trial_of
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
+from kube32_sim.features.preview.profiles import create_simulation
 from kube32_sim.features.preview.simulation import (
     BoundPod,
     SchedulingSimulation,
-    lacking,
-    totals,
+    count_shortages,
+    resource_totals,
 )
-from kube32_sim.scheduler.translation.resources import most_pods
+from kube32_sim.scheduler.translation.resources import pod_limit
 
-MOST = 50_000
+MAX_PODS = 50_000
 """Pods that are tried at most; more is told as no bound that was found."""
-_ROUNDS_OF_NOTHING = 2
+_MAX_EMPTY_ROUNDS = 2
 """After so many rounds in which nothing is taken the next one cannot differ: where the first pod went they all go."""
 
 
@@ -34,12 +34,12 @@ class Template:
     """What pods are made from.  name: `Deployment/web`, or `pod/web`.  count: how many are wanted."""
 
     name: str
-    pod: WantedPod
+    pod: CandidatePod
     count: int = 1
 
 
 @dataclass(frozen=True, slots=True)
-class Stop:
+class StopReason:
     """Why no more fit.  template: the first one of which a pod found no place.  refusal: of the board that the
     scheduler would give it to, or "".
 
@@ -88,7 +88,7 @@ class Capacity:
     fits: tuple[int, ...]
     share: tuple[int, ...]
     rounds: int | None
-    stop: Stop | None
+    stop: StopReason | None
     nodes: Mapping[str, tuple[int, ...]]
     usage: tuple[Usage, ...]
     by_node: Mapping[str, tuple[Usage, ...]]
@@ -101,12 +101,12 @@ class Capacity:
         return None if self.rounds is None else tuple(each * self.rounds for each in self.share)
 
 
-def templates_of(wanted: Sequence[WantedPod], counts: Mapping[str, int]) -> list[Template]:
+def group_templates(wanted: Sequence[CandidatePod], counts: Mapping[str, int]) -> list[Template]:
     """One for each owner and each pod of its own, in order of their pods; counts: by name or KIND/NAME.
 
     PreviewError for a count of what is not there, and for DaemonSets, of which every node has its own pod.
     """
-    found: dict[str, list[WantedPod]] = {}
+    found: dict[str, list[CandidatePod]] = {}
     for pod in wanted:
         found.setdefault(pod.owner or f"pod/{pod.name}", []).append(pod)
     for name in found:
@@ -117,20 +117,20 @@ def templates_of(wanted: Sequence[WantedPod], counts: Mapping[str, int]) -> list
     for name, pods in found.items():
         keys = [key for key in given if key.lower() in (name.lower(), name.partition("/")[2])]
         count = given.pop(keys[0]) if keys else len(pods)
-        templates.append(Template(name, _never_evicting(pods[0]), count))
+        templates.append(Template(name, _without_preemption(pods[0]), count))
     total = sum(template.count for template in templates)
-    if not 0 < total <= MOST:
-        raise PreviewError(f"--count: {total} pods are wanted, and from 1 to {MOST} can be tried")
+    if not 0 < total <= MAX_PODS:
+        raise PreviewError(f"--count: {total} pods are wanted, and from 1 to {MAX_PODS} can be tried")
     if given:
         raise PreviewError(f"--count: {', '.join(given)}: not among the manifests, which have {', '.join(found)}")
     return templates
 
 
-def _never_evicting(pod: WantedPod) -> WantedPod:
+def _without_preemption(pod: CandidatePod) -> CandidatePod:
     return replace(pod, obj={**pod.obj, "spec": {**pod.obj["spec"], "preemptionPolicy": "Never"}})
 
 
-def how_many(
+def estimate_capacity(
     state: ClusterState,
     templates: Sequence[Template],
     profile: str,
@@ -144,10 +144,10 @@ def how_many(
     which it is told how many fit; where several templates are given they are.  progress: called with 1 for each pod.
     Raises PreviewError where the profile cannot say what there is, or is wanted.
     """
-    return Filling(state, templates, profile, progress).answer(mix=mix or len(templates) > 1)
+    return CapacityPlanner(state, templates, profile, progress).answer(mix=mix or len(templates) > 1)
 
 
-class Filling:
+class CapacityPlanner:
     """A trial on which rounds of templates are placed.  rounds: the pods of each that is complete, after `fill`."""
 
     def __init__(
@@ -158,29 +158,31 @@ class Filling:
         progress: Callable[[int], object] = int,
     ) -> None:
         self.state, self.templates = state, tuple(templates)
-        self.trial: SchedulingSimulation = trial_of(state, profile, [template.pod for template in templates])
+        self.simulation: SchedulingSimulation = create_simulation(
+            state, profile, [template.pod for template in templates]
+        )
         self._progress = progress
-        self.before = _frees(self.trial)
+        self.before = _free_by_node(self.simulation)
         common = gcd(*(template.count for template in templates)) or 1
         self.share = tuple(template.count // common for template in templates)
         self.rounds: list[list[BoundPod]] = []
-        self.stop: Stop | None = None
+        self.stop: StopReason | None = None
         self.bounded = True
 
     def answer(self, *, mix: bool) -> Capacity:
         """The trial is left with all rounds placed."""
         fits: tuple[int, ...] = ()
-        stays: list[BoundPod] = []
+        bound_pods: list[BoundPod] = []
         if mix:
-            with self.trial.cache.transaction():
-                stays, fits = self._place_wanted()
-                shown = self._shown(stays)
+            with self.simulation.cache.transaction():
+                bound_pods, fits = self._place_candidates()
+                shown = self._summarize(bound_pods)
         self.fill()
         if not mix:
-            shown = self._shown([stay for stays in self.rounds for stay in stays])
+            shown = self._summarize([bound_pod for bound_pods in self.rounds for bound_pod in bound_pods])
         nodes, usage, by_node = shown
         return Capacity(
-            self.trial.policy.name,
+            self.simulation.policy.name,
             self.templates,
             tuple(template.count for template in self.templates) if mix else None,
             fits,
@@ -191,85 +193,87 @@ class Filling:
             usage,
             by_node,
             sum(map(len, self.rounds)),
-            (*self.trial.warnings, *self._uncounted(nodes)),
+            (*self.simulation.warnings, *self._pod_limit_warnings(nodes)),
         )
 
-    def _place_wanted(self) -> tuple[list[BoundPod], tuple[int, ...]]:
+    def _place_candidates(self) -> tuple[list[BoundPod], tuple[int, ...]]:
         """All wanted pods in their order; after the first of a template that has no place no other of it has."""
-        stays, fits = list[BoundPod](), []
+        bound_pods, fits = list[BoundPod](), []
         for template in self.templates:
             number = 0
-            while number < min(template.count, MOST):
-                stay = self.trial.schedule(template.pod.obj)
-                if isinstance(stay, str):
+            while number < min(template.count, MAX_PODS):
+                bound_pod = self.simulation.schedule(template.pod.obj)
+                if isinstance(bound_pod, str):
                     break
-                stays.append(stay)
+                bound_pods.append(bound_pod)
                 number += 1
                 self._progress(1)
             fits.append(number)
-        return stays, tuple(fits)
+        return bound_pods, tuple(fits)
 
     def fill(self) -> None:
         """Place complete rounds until a pod finds no place; what an incomplete one has placed is taken away."""
         size = sum(self.share)
         if not size:
             return
-        while (len(self.rounds) + 1) * size <= MOST:
-            stays = self._round()
-            if stays is None:
+        while (len(self.rounds) + 1) * size <= MAX_PODS:
+            bound_pods = self._round()
+            if bound_pods is None:
                 return
-            self.rounds.append(stays)
-            if len(self.rounds) == _ROUNDS_OF_NOTHING and not any(map(self._takes_something, self.templates)):
+            self.rounds.append(bound_pods)
+            if len(self.rounds) == _MAX_EMPTY_ROUNDS and not any(map(self._consumes_capacity, self.templates)):
                 break
         self.bounded = False
 
     def _round(self) -> list[BoundPod] | None:
-        stays: list[BoundPod] = []
+        bound_pods: list[BoundPod] = []
         for template, number in zip(self.templates, self.share, strict=True):
             for _ in range(number):
-                stay = self.trial.schedule(template.pod.obj)
-                if isinstance(stay, str):
-                    self.stop = self._why(template, stay)
-                    for one in reversed(stays):
-                        self.trial.remove(one)
+                bound_pod = self.simulation.schedule(template.pod.obj)
+                if isinstance(bound_pod, str):
+                    self.stop = self._stop_reason(template, bound_pod)
+                    for one in reversed(bound_pods):
+                        self.simulation.remove(one)
                     return None
-                stays.append(stay)
+                bound_pods.append(bound_pod)
                 self._progress(1)
-        return stays
+        return bound_pods
 
-    def _takes_something(self, template: Template) -> bool:
-        spec = self.trial.spec(template.pod.obj)
+    def _consumes_capacity(self, template: Template) -> bool:
+        spec = self.simulation.spec(template.pod.obj)
         return any(spec.request.amounts) or bool(spec.anti_terms)
 
-    def _why(self, template: Template, refusal: str) -> Stop:
+    def _stop_reason(self, template: Template, refusal: str) -> StopReason:
         obj = template.pod.obj
-        reasons = {} if refusal else dict(self.trial.framework.count_rejections(self.trial.spec(obj)).most_common())
-        return Stop(template.name, refusal, reasons, {} if refusal else lacking(self.trial, obj))
+        reasons = (
+            {} if refusal else dict(self.simulation.framework.count_rejections(self.simulation.spec(obj)).most_common())
+        )
+        return StopReason(template.name, refusal, reasons, {} if refusal else count_shortages(self.simulation, obj))
 
     # how full it is
 
-    def _shown(
-        self, stays: Sequence[BoundPod]
+    def _summarize(
+        self, bound_pods: Sequence[BoundPod]
     ) -> tuple[dict[str, tuple[int, ...]], tuple[Usage, ...], dict[str, tuple[Usage, ...]]]:
         """(pods by node and template, the usage of all nodes, that of each node)."""
         places = {id(template.pod.obj): place for place, template in enumerate(self.templates)}
-        counted = Counter((stay.node, places[id(stay.obj)]) for stay in stays)
-        names = sorted({stay.node for stay in stays})
+        counted = Counter((bound_pod.node, places[id(bound_pod.obj)]) for bound_pod in bound_pods)
+        names = sorted({bound_pod.node for bound_pod in bound_pods})
         nodes = {name: tuple(counted[name, place] for place in range(len(self.templates))) for name in names}
-        by_node = {name: self._usage([name]) for name in sorted(self.trial.table.nodes)}
+        by_node = {name: self._usage([name]) for name in sorted(self.simulation.table.nodes)}
         return nodes, self._usage(None), by_node
 
     def _usage(self, names: Sequence[str] | None) -> tuple[Usage, ...]:
-        capacity, after = totals(self.trial, names)
+        capacity, after = resource_totals(self.simulation, names)
         chosen = self.before if names is None else {name: self.before[name] for name in names}
         before = [sum(column) for column in zip(*chosen.values(), strict=True)] or [0] * len(capacity)
-        rows = zip(self.trial.resources, capacity, before, after, strict=True)
+        rows = zip(self.simulation.resources, capacity, before, after, strict=True)
         return tuple(Usage(*row) for row in rows)
 
-    def _uncounted(self, nodes: Mapping[str, tuple[int, ...]]) -> list[str]:
+    def _pod_limit_warnings(self, nodes: Mapping[str, tuple[int, ...]]) -> list[str]:
         """The profiles do not count pods; a kubelet does."""
-        room = {_name(node): _allowed(node) for node in self.state.nodes}
-        there = {name: len(stays) for name, stays in self.trial.residents.items()}
+        room = {_name(node): _pod_limit(node) for node in self.state.nodes}
+        there = {name: len(bound_pods) for name, bound_pods in self.simulation.existing_pods.items()}
         over = [
             name
             for name, counts in nodes.items()
@@ -278,21 +282,21 @@ class Filling:
         if not over:
             return []
         which = over[0] if len(over) == 1 else f"{over[0]} and {len(over) - 1} more"
-        profile = self.trial.policy.name
+        profile = self.simulation.policy.name
         return [f"node {which} gets more pods than its `pods` allows, which the profile {profile} does not count"]
 
 
-def _frees(trial: SchedulingSimulation) -> dict[str, tuple[int, ...]]:
-    zeros = (0,) * len(trial.resources)
+def _free_by_node(simulation: SchedulingSimulation) -> dict[str, tuple[int, ...]]:
+    zeros = (0,) * len(simulation.resources)
     return {
         name: zeros if node.barred else tuple(max(0, amount) for amount in node.free)
-        for name, node in trial.table.nodes.items()
+        for name, node in simulation.table.nodes.items()
     }
 
 
-def _allowed(node: JsonObject) -> int | None:
+def _pod_limit(node: JsonObject) -> int | None:
     try:
-        return most_pods(node)
+        return pod_limit(node)
     except QuantityError:
         return None
 

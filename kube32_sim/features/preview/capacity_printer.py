@@ -7,14 +7,14 @@ from collections.abc import Iterator
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_table, printable
-from kube32_sim.features.preview.capacity import MOST, Capacity, Usage
-from kube32_sim.features.preview.node_failure import Loss, Survival
-from kube32_sim.features.preview.placements import some
+from kube32_sim.features.preview.capacity import MAX_PODS, Capacity, Usage
+from kube32_sim.features.preview.node_failure import DomainFailure, FailureAnalysis
+from kube32_sim.features.preview.placements import format_names
 from kube32_sim.features.preview.pod_changes import format_quantity
 from kube32_sim.features.preview.printer import NONE, Row, yaml_text
 
 
-def render(profile: str, capacity: Capacity | None, survival: Survival | None, output: str) -> str:
+def render(profile: str, capacity: Capacity | None, survival: FailureAnalysis | None, output: str) -> str:
     """What the command prints, ending with one newline.  output: table, wide, json or yaml.  One of both is there."""
     if output == "json":
         return json.dumps(document(profile, capacity, survival), indent=4) + "\n"
@@ -30,8 +30,8 @@ def render(profile: str, capacity: Capacity | None, survival: Survival | None, o
 # capacity
 
 
-def _capacity(found: Capacity, survival: Survival | None, *, wide: bool) -> Iterator[list[str]]:
-    yield [*format_table([*_templates(found, survival)]), *map(printable, _bound(found))]
+def _capacity(found: Capacity, survival: FailureAnalysis | None, *, wide: bool) -> Iterator[list[str]]:
+    yield [*format_table([*_templates(found, survival)]), *map(printable, _limiting_factor(found))]
     yield format_table([*_usage(found)])
     if wide:
         if found.stop is not None and found.stop.reasons:
@@ -40,7 +40,7 @@ def _capacity(found: Capacity, survival: Survival | None, *, wide: bool) -> Iter
         yield format_table([*_by_node(found)])
 
 
-def _templates(found: Capacity, survival: Survival | None) -> Iterator[Row]:
+def _templates(found: Capacity, survival: FailureAnalysis | None) -> Iterator[Row]:
     mix = found.wanted is not None
     head = ["TEMPLATE", *(["WANTED", "FIT", "ROUND", "IN ROUNDS"] if mix else ["MORE"])]
     if survival is not None:
@@ -57,11 +57,11 @@ def _templates(found: Capacity, survival: Survival | None) -> Iterator[Row]:
         yield row
 
 
-def _bound(found: Capacity) -> Iterator[str]:
+def _limiting_factor(found: Capacity) -> Iterator[str]:
     if found.stop is None:
         nothing = all(usage.before == usage.after for usage in found.usage)
         why = f"these pods use up nothing that the profile {found.profile} counts" if nothing else "all of these fit"
-        yield f"No bound was found: {why} ({found.tried} tried, {MOST} at most)."
+        yield f"No bound was found: {why} ({found.tried} tried, {MAX_PODS} at most)."
         return
     what, nodes = found.stop.first
     mix = len(found.templates) > 1
@@ -82,7 +82,7 @@ def _nodes(count: int) -> str:
 def _usage(found: Capacity) -> Iterator[Row]:
     yield "RESOURCE", "CAPACITY", "FREE NOW", "FREE THEN", "USED"
     for usage in found.usage:
-        if usage.resource in _told(found):
+        if usage.resource in _relevant_usage(found):
             amounts = (usage.capacity, usage.before, usage.after)
             yield (
                 usage.resource,
@@ -91,7 +91,7 @@ def _usage(found: Capacity) -> Iterator[Row]:
             )
 
 
-def _told(found: Capacity) -> list[str]:
+def _relevant_usage(found: Capacity) -> list[str]:
     """The resources of which there will be less, or else all that there are; objects tell of all."""
     there = [usage for usage in found.usage if usage.capacity]
     return [usage.resource for usage in there if usage.before != usage.after] or [usage.resource for usage in there]
@@ -102,7 +102,7 @@ def _percent(usage: Usage) -> int:
 
 
 def _by_node(found: Capacity) -> Iterator[Row]:
-    resources = _told(found)
+    resources = _relevant_usage(found)
     yield "NODE", *(template.name.upper() for template in found.templates), *(f"{one.upper()}%" for one in resources)
     none = (0,) * len(found.templates)
     for name, usages in found.by_node.items():
@@ -113,19 +113,19 @@ def _by_node(found: Capacity) -> Iterator[Row]:
 # survival
 
 
-def _survival(found: Survival, capacity: Capacity | None, *, wide: bool) -> Iterator[list[str]]:
-    yield list(map(printable, _verdict(found, capacity)))
+def _survival(found: FailureAnalysis, capacity: Capacity | None, *, wide: bool) -> Iterator[list[str]]:
+    yield list(map(printable, _summary(found, capacity)))
     if wide:
         rows: list[Row] = [(found.of.upper(), "MOVED", "STRANDED", "PODS WITHOUT A NODE")]
         for loss in found.losses:
-            stranded = some(loss.stranded) or NONE
+            stranded = format_names(loss.stranded) or NONE
             rows.append((loss.domain, str(loss.moved), str(len(loss.stranded)), stranded))
         yield format_table(rows)
 
 
-def _verdict(found: Survival, capacity: Capacity | None) -> Iterator[str]:
+def _summary(found: FailureAnalysis, capacity: Capacity | None) -> Iterator[str]:
     if found.unplaced:
-        yield f"Not all pods fit as it is: {some(found.unplaced)}."
+        yield f"Not all pods fit as it is: {format_names(found.unplaced)}."
     more = ""
     if found.unbounded:
         more = " with any number more"
@@ -141,11 +141,11 @@ def _verdict(found: Survival, capacity: Capacity | None) -> Iterator[str]:
         yield _worst(found.worst, found)
 
 
-def _worst(loss: Loss, found: Survival) -> str:
+def _worst(loss: DomainFailure, found: FailureAnalysis) -> str:
     if not loss.stranded:
         return f"The worst is {found.of} {loss.domain}: {_pods(loss.moved)} would move."
     when = "With more, the worst is" if found.survives else "The worst is"
-    stranded = f"{len(loss.stranded)} of its {_pods(loss.moved)} would have no node: {some(loss.stranded)}"
+    stranded = f"{len(loss.stranded)} of its {_pods(loss.moved)} would have no node: {format_names(loss.stranded)}"
     return f"{when} {found.of} {loss.domain}: {stranded}."
 
 
@@ -156,7 +156,7 @@ def _pods(count: int) -> str:
 # objects
 
 
-def document(profile: str, capacity: Capacity | None, survival: Survival | None) -> JsonObject:
+def document(profile: str, capacity: Capacity | None, survival: FailureAnalysis | None) -> JsonObject:
     """An object of kind CapacityPreview; amounts are quantities."""
     status: JsonObject = {}
     if capacity is not None:
@@ -202,7 +202,7 @@ def _usage_object(usage: Usage) -> JsonObject:
     return {"resource": usage.resource, **texts, "usedPercent": _percent(usage)}
 
 
-def _survival_object(found: Survival, capacity: Capacity | None) -> JsonObject:
+def _survival_object(found: FailureAnalysis, capacity: Capacity | None) -> JsonObject:
     told: JsonObject = {"of": found.of, "survives": found.survives}
     if capacity is not None:
         rounds = None if found.unbounded else found.rounds
@@ -218,5 +218,5 @@ def _survival_object(found: Survival, capacity: Capacity | None) -> JsonObject:
     return told
 
 
-def _loss_object(loss: Loss) -> JsonObject:
+def _loss_object(loss: DomainFailure) -> JsonObject:
     return {"name": loss.domain, "nodes": list(loss.nodes), "moved": loss.moved, "stranded": list(loss.stranded)}

@@ -11,10 +11,10 @@ from kube32_sim.apimachinery.util.terminal import format_table, printable
 from kube32_sim.features.preview.explain import Explanation
 from kube32_sim.features.preview.pod_changes import Change
 from kube32_sim.features.preview.printer import NONE, Row, yaml_text
-from kube32_sim.scheduler.translation.affinity import name_of
+from kube32_sim.scheduler.translation.affinity import namespaced_name
 
-NAMED = 3
-_LONGEST = 40
+MAX_NAMES = 3
+_MAX_WIDTH = 40
 """Of a value in a table; JSON has it whole."""
 
 
@@ -28,9 +28,9 @@ def render(found: Explanation, output: str) -> str:
 
 
 def _lines(found: Explanation, *, wide: bool) -> list[str]:
-    name = printable(name_of(found.placement.pod.obj))
+    name = printable(namespaced_name(found.placement.pod.obj))
     if found.fits:
-        evicts = f", evicting {_some([victim.pod for victim in found.placement.victims])}" * bool(
+        evicts = f", evicting {_format_names([victim.pod for victim in found.placement.victims])}" * bool(
             found.placement.victims
         )
         return [f"{name} fits on {found.placement.node}{evicts}.", *_limits(found)]
@@ -54,11 +54,11 @@ def _limits(found: Explanation) -> list[str]:
 def _table(changes: Sequence[Change], *, wide: bool) -> list[str]:
     rows: list[Row] = [("CHANGE", "FROM", "TO", "FITS ON", *(["OBJECT", "FIELD"] if wide else []))]
     for change in changes:
-        where = ", ".join(change.nodes) if wide else _some(change.nodes)
+        where = ", ".join(change.nodes) if wide else _format_names(change.nodes)
         if len(change.nodes) > 1 and not wide:
             where = f"{len(change.nodes)} nodes: {where}"
         if change.victims:
-            where += f", evicting {_some(change.victims)}"
+            where += f", evicting {_format_names(change.victims)}"
         more = [change.of, change.field or NONE] if wide else []
         rows.append((change.text, _value(change.before), _value(change.after), where, *more))
     return format_table(rows)
@@ -68,13 +68,13 @@ def _value(value: Any) -> str:
     if value is None:
         return NONE
     text = value if isinstance(value, str) else json.dumps(value)
-    return text if len(text) <= _LONGEST else f"{text[: _LONGEST - 1]}…"
+    return text if len(text) <= _MAX_WIDTH else f"{text[: _MAX_WIDTH - 1]}…"
 
 
-def _some(names: Sequence[str]) -> str:
-    if len(names) <= NAMED + 1:
+def _format_names(names: Sequence[str]) -> str:
+    if len(names) <= MAX_NAMES + 1:
         return ", ".join(names)
-    return f"{', '.join(names[:NAMED])} and {len(names) - NAMED} more"
+    return f"{', '.join(names[:MAX_NAMES])} and {len(names) - MAX_NAMES} more"
 
 
 def document(found: Explanation) -> JsonObject:

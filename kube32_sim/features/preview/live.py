@@ -11,15 +11,20 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free
 from kube32_sim.apis.core.pod.state import finished
 from kube32_sim.client.manifests import Manifest
-from kube32_sim.features.preview.boards import Firewalls, relieved_nodes, reported_by_node, reporting_anew
-from kube32_sim.features.preview.objects import POD, WORKLOADS, row_of
+from kube32_sim.features.preview.boards import (
+    KubeletAdmission,
+    nodes_without_pods,
+    report_without_pods,
+    reported_by_node,
+)
+from kube32_sim.features.preview.objects import POD, WORKLOADS, resource_type_for
 from kube32_sim.features.preview.placements import ClusterState, PreviewError
-from kube32_sim.features.preview.profiles import warnings_about
+from kube32_sim.features.preview.profiles import kube32_warnings
 from kube32_sim.features.preview.simulation import SchedulingSimulation
 from kube32_sim.kestrel.models import Node
-from kube32_sim.scheduler.cache import key_of
+from kube32_sim.scheduler.cache import pod_key
 from kube32_sim.scheduler.framework import Framework
-from kube32_sim.scheduler.kestrel import Reading, Translation, kestrel_node, translation
+from kube32_sim.scheduler.kestrel import Translation, Translator, translate_node, translate_pod
 from kube32_sim.scheduler.translation.unsupported import Problem
 from kube32_sim.storage.interface import Storage, Store
 from kube32_sim.storage.objects import StoredObject
@@ -50,17 +55,17 @@ class StoredObjects(Sequence[JsonObject]):
         return (stored.object() for stored in self._store.list(self._storage))
 
 
-def whole_state(store: Store) -> ClusterState:
-    return state_of(store, StoredObjects(store, NODES), list(StoredObjects(store, PODS)))
+def read_full_state(store: Store) -> ClusterState:
+    return build_state(store, StoredObjects(store, NODES), list(StoredObjects(store, PODS)))
 
 
-def state_about(store: Store, manifests: Iterable[Manifest]) -> ClusterState:
+def read_related_state(store: Store, manifests: Iterable[Manifest]) -> ClusterState:
     """With those pods only that manifests may replace, or that have names which pods of theirs would get."""
     pods = [stored.object() for stored in _related(store, manifests).values()]
-    return state_of(store, StoredObjects(store, NODES), pods)
+    return build_state(store, StoredObjects(store, NODES), pods)
 
 
-def state_of(store: Store, nodes: Sequence[JsonObject], pods: Sequence[JsonObject]) -> ClusterState:
+def build_state(store: Store, nodes: Sequence[JsonObject], pods: Sequence[JsonObject]) -> ClusterState:
     return ClusterState(
         nodes,
         pods,
@@ -74,19 +79,19 @@ def _related(store: Store, manifests: Iterable[Manifest]) -> dict[str, StoredObj
     found: dict[str, StoredObject] = {}
     prefixes: dict[str, list[str]] = {}
     for manifest in manifests:
-        row = None
+        resource_type = None
         with suppress(PreviewError):  # told when its pods are made
-            row = row_of(manifest)
-        if row not in WORKLOADS:
+            resource_type = resource_type_for(manifest)
+        if resource_type not in WORKLOADS:
             continue
         key = f"{manifest.namespace}/{manifest.name}"
-        if row is POD and manifest.obj["metadata"].get("name"):
+        if resource_type is POD and manifest.obj["metadata"].get("name"):
             pod = store.get(PODS, key)
             if pod is not None:
                 found[key] = pod
             continue
         prefixes.setdefault(manifest.namespace, []).append(key)
-        owner = store.get((row.group, row.plural), key)
+        owner = store.get((resource_type.group, resource_type.plural), key)
         if owner is not None:
             found |= {pod.key: pod for pod in _owned(store, owner.uid)}
     for namespace, keys in prefixes.items():
@@ -107,7 +112,7 @@ def _owned(store: Store, uid: str) -> Iterator[StoredObject]:
 def simulate_live(framework: Framework, store: Store, state: ClusterState) -> Iterator[SchedulingSimulation]:
     """Apply a state's added nodes and replaced pods to the live cache, in a transaction that is rolled back."""
     added = {} if isinstance(state.nodes, StoredObjects) else _added(state.nodes, store)
-    gone = {key_of(pod) for pod in state.replaced}
+    gone = {pod_key(pod) for pod in state.replaced}
 
     def node_of(name: str) -> JsonObject | None:
         stored = store.get(NODES, name)
@@ -126,9 +131,9 @@ def simulate_live(framework: Framework, store: Store, state: ClusterState) -> It
         for name, pods in reported_by_node(state.replaced).items():
             if (node := node_of(name)) is not None and reports_free(node):
                 # The board's next report is newer than all of its pods.
-                cache.put_node(reporting_anew(node, pods, 0), sys.maxsize)
-        warnings = warnings_about(state.nodes, sorted(cache.waiting))
-        yield SchedulingSimulation(framework, Firewalls(node_of, pods_on), warnings)
+                cache.put_node(report_without_pods(node, pods, 0), sys.maxsize)
+        warnings = kube32_warnings(state.nodes, sorted(cache.waiting))
+        yield SchedulingSimulation(framework, KubeletAdmission(node_of, pods_on), warnings)
 
 
 def _added(nodes: Iterable[JsonObject], store: Store) -> dict[str, JsonObject]:
@@ -136,10 +141,10 @@ def _added(nodes: Iterable[JsonObject], store: Store) -> dict[str, JsonObject]:
     return {name: node for name, node in named.items() if store.get(NODES, name) is None}
 
 
-class TranslationCache(Reading):
+class TranslationCache(Translator):
     """pods, nodes: as they are stored now; of boards what they report is put as if no pod ran on them."""
 
-    at_rest = True
+    releases_pods = True
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -151,12 +156,12 @@ class TranslationCache(Reading):
         self.pods: list[JsonObject] = []
         self.nodes: list[JsonObject] = []
 
-    def look(self) -> None:
+    def refresh(self) -> None:
         """Bring everything up to date."""
         self._pods = _objects(self._store.list(PODS), self._pods)
         self._nodes = _objects(self._store.list(NODES), self._nodes)
         self.pods = [obj for _, obj in self._pods.values()]
-        self.nodes = self._at_rest([obj for _, obj in self._nodes.values()])
+        self.nodes = self._release_pods([obj for _, obj in self._nodes.values()])
         alive = {id(obj) for obj in (*self.pods, *self.nodes)}
         self._read_pods = {key: read for key, read in self._read_pods.items() if key in alive}
         self._read_nodes = {key: read for key, read in self._read_nodes.items() if key in alive}
@@ -166,7 +171,7 @@ class TranslationCache(Reading):
         """How many objects are kept."""
         return len(self._pods) + len(self._nodes)
 
-    def _at_rest(self, nodes: list[JsonObject]) -> list[JsonObject]:
+    def _release_pods(self, nodes: list[JsonObject]) -> list[JsonObject]:
         there: dict[str, list[JsonObject]] = {}
         for pod in self.pods:
             if not finished(pod):
@@ -178,7 +183,7 @@ class TranslationCache(Reading):
             made_of = (id(node), *map(id, pods))
             before = self._relieved.get(name)
             if before is None or before[0] != made_of:
-                before = made_of, relieved_nodes([node], pods)[0]
+                before = made_of, nodes_without_pods([node], pods)[0]
             relieved[name] = before
         self._relieved = relieved
         return [node for _, node in relieved.values()]
@@ -186,7 +191,7 @@ class TranslationCache(Reading):
     def node(self, obj: JsonObject) -> tuple[Node, list[Problem]]:
         found = self._read_nodes.get(id(obj))
         if found is None:
-            found = kestrel_node(obj)
+            found = translate_node(obj)
             if obj is self._relieved.get(obj["metadata"]["name"], ((), None))[1]:
                 self._read_nodes[id(obj)] = found
         return found
@@ -194,7 +199,7 @@ class TranslationCache(Reading):
     def pod(self, obj: JsonObject) -> Translation:
         found = self._read_pods.get(id(obj))
         if found is None:
-            found = translation(obj)
+            found = translate_pod(obj)
             metadata = obj["metadata"]
             if obj is self._pods.get(f"{metadata['namespace']}/{metadata['name']}", (0, None))[1]:
                 self._read_pods[id(obj)] = found

@@ -9,7 +9,7 @@ from itertools import islice
 from kube32_controllers.util.pod_control import controlling
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.boards import Firewalls
+from kube32_sim.features.preview.boards import KubeletAdmission
 from kube32_sim.features.preview.placements import ClusterState
 from kube32_sim.features.preview.pod_changes import Change, Edit, pod_changes
 from kube32_sim.features.preview.profiles import PROFILES
@@ -18,48 +18,48 @@ from kube32_sim.kestrel.filters import evaluate, static_reason
 from kube32_sim.kestrel.models import Node
 from kube32_sim.scheduler.cache import ZONE_LABEL
 from kube32_sim.scheduler.kestrel import UNSCHEDULABLE
-from kube32_sim.scheduler.translation.affinity import name_of
+from kube32_sim.scheduler.translation.affinity import namespaced_name
 
-MOST_TRIED = 500
+MAX_REMOVALS = 500
 """Pods that are taken away on paper to see whether another fits then."""
 _NOT_READY = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
 _ZONES = 5
-_CURED = 20
+_MAX_NODE_FIXES = 20
 """So many nodes are cured on paper in search of a second change."""
 
 
 # nodes that take nothing
 
 
-def cures(state: ClusterState, trial: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
+def node_fixes(state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
     """Nodes on which the pod would fit if they took pods, those first that would be chosen."""
     found = []
     for obj in state.nodes:
         name = obj["metadata"]["name"]
-        for change, cured in _cures_of(obj):
-            scores, _ = trial.framework.evaluate(trial.spec(pod), [_as_free(trial, cured)])
+        for change, fixed in _fixes_for_node(obj):
+            scores, _ = simulation.framework.evaluate(simulation.spec(pod), [_with_current_usage(simulation, fixed)])
             if scores:
                 found.append((-scores[name], name, change))
     yield from (change for _, _, change in sorted(found, key=lambda item: item[:2]))
 
 
-def _as_free(trial: SchedulingSimulation, obj: JsonObject) -> Node:
+def _with_current_usage(simulation: SchedulingSimulation, obj: JsonObject) -> Node:
     """A node as it would be, with what is free on it now."""
-    record = trial.cache.model.read_node(obj)
-    return replace(record, free=trial.table.nodes[record.name].free)
+    record = simulation.cache.model.read_node(obj)
+    return replace(record, free=simulation.table.nodes[record.name].free)
 
 
-def _cures_of(obj: JsonObject) -> Iterator[tuple[Change, JsonObject]]:
+def _fixes_for_node(obj: JsonObject) -> Iterator[tuple[Change, JsonObject]]:
     """(change, the node with it)."""
     name, spec = obj["metadata"]["name"], obj.get("spec") or {}
     taints = spec.get("taints") or []
     if spec.get("unschedulable") or any(taint.get("key") == UNSCHEDULABLE.key for taint in taints):
         kept = [taint for taint in taints if taint.get("key") != UNSCHEDULABLE.key]
-        cured = {**obj, "spec": {**spec, "unschedulable": False, "taints": kept}}
-        edit = _of_node(name, cured)
+        fixed = {**obj, "spec": {**spec, "unschedulable": False, "taints": kept}}
+        edit = _replace_node(name, fixed)
         yield (
             Change("uncordon", f"node/{name}", "spec.unschedulable", True, False, f"uncordon node {name}", edit),
-            cured,
+            fixed,
         )
     status = obj.get("status") or {}
     conditions = status.get("conditions") or []
@@ -68,66 +68,72 @@ def _cures_of(obj: JsonObject) -> Iterator[tuple[Change, JsonObject]]:
     if ready != ["True"] or len(kept) < len(taints):
         others = [one for one in conditions if one.get("type") != "Ready"]
         conditions = [*others, {"type": "Ready", "status": "True"}]
-        cured = {**obj, "spec": {**spec, "taints": kept}, "status": {**status, "conditions": conditions}}
+        fixed = {**obj, "spec": {**spec, "taints": kept}, "status": {**status, "conditions": conditions}}
         before = ready[0] if ready else None
-        field, edit = "status.conditions[Ready]", _of_node(name, cured)
-        yield Change("ready", f"node/{name}", field, before, "True", f"node {name} ready again", edit), cured
+        field, edit = "status.conditions[Ready]", _replace_node(name, fixed)
+        yield Change("ready", f"node/{name}", field, before, "True", f"node {name} ready again", edit), fixed
 
 
-def _of_node(name: str, cured: JsonObject) -> Edit:
+def _replace_node(name: str, fixed: JsonObject) -> Edit:
     def edit(state: ClusterState, pod: JsonObject) -> tuple[ClusterState, JsonObject]:
-        nodes = [cured if node["metadata"]["name"] == name else node for node in state.nodes]
+        nodes = [fixed if node["metadata"]["name"] == name else node for node in state.nodes]
         return replace(state, nodes=nodes), pod
 
     return edit
 
 
-def with_cures(state: ClusterState, trial: SchedulingSimulation, pod: JsonObject) -> Iterator[tuple[Change, Change]]:
+def paired_node_fixes(
+    state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject
+) -> Iterator[tuple[Change, Change]]:
     """Two changes, in the order in which they are made: of a pod and of a node that takes none, or two of the node."""
-    cured = ((obj, change, after) for obj in state.nodes for change, after in _cures_of(obj))
-    for obj, change, after in islice(cured, _CURED):
-        record = trial.cache.model.read_node(after)
-        for second, last in _cures_of(after):
-            if not isinstance(evaluate(trial.policy, trial.request(pod), _as_free(trial, last)), str):
+    fixed = ((obj, change, after) for obj in state.nodes for change, after in _fixes_for_node(obj))
+    for obj, change, after in islice(fixed, _MAX_NODE_FIXES):
+        record = simulation.cache.model.read_node(after)
+        for second, last in _fixes_for_node(after):
+            if not isinstance(
+                evaluate(simulation.policy, simulation.request(pod), _with_current_usage(simulation, last)), str
+            ):
                 yield change, second
-        with trial.cache.transaction():
-            trial.cache.restrict_node(obj["metadata"]["name"], record.barred, record.taints)
-            for first in pod_changes(trial, pod):
+        with simulation.cache.transaction():
+            simulation.cache.restrict_node(obj["metadata"]["name"], record.barred, record.taints)
+            for first in pod_changes(simulation, pod):
                 yield first, change
 
 
 # pods in the way
 
 
-def removals(trial: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
+def removals(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
     """Pods without which the pod fits: those of the lowest priority first, of these the smallest."""
-    candidates = sorted(_in_the_way(trial, pod), key=lambda item: item[0])
-    for _, stay in candidates[:MOST_TRIED]:
-        with trial.cache.transaction():
-            trial.remove(stay)
-            reachable = trial.can_run(pod)
+    candidates = sorted(_blocking_pods(simulation, pod), key=lambda item: item[0])
+    for _, bound_pod in candidates[:MAX_REMOVALS]:
+        with simulation.cache.transaction():
+            simulation.remove(bound_pod)
+            reachable = simulation.can_run(pod)
         if reachable:
-            yield _removal(stay.obj)
+            yield _removal(bound_pod.obj)
 
 
-def _in_the_way(trial: SchedulingSimulation, pod: JsonObject) -> Iterator[tuple[tuple[int, float, str], BoundPod]]:
+def _blocking_pods(
+    simulation: SchedulingSimulation, pod: JsonObject
+) -> Iterator[tuple[tuple[int, float, str], BoundPod]]:
     """Pods on nodes that would do but for what is on them; who holds too little of what is lacking is left out."""
-    request = trial.request(pod)
-    for name, stays in trial.residents.items():
-        node = trial.table.nodes[name]
-        if static_reason(trial.policy, request, node):
+    request = simulation.request(pod)
+    for name, bound_pods in simulation.existing_pods.items():
+        node = simulation.table.nodes[name]
+        if static_reason(simulation.policy, request, node):
             continue
         lacks = [(check.place, check.least - node.free[check.place]) for check in request.checks]
-        for stay in stays:
-            amounts = stay.entry.spec.request.amounts
+        for bound_pod in bound_pods:
+            amounts = bound_pod.entry.spec.request.amounts
             if all(amounts[place] >= lack for place, lack in lacks if lack > 0):
                 taken = zip(amounts, node.capacity, strict=True)
                 size = sum(amount / capacity for amount, capacity in taken if capacity > 0)
-                yield (stay.obj["spec"].get("priority") or 0, size, name_of(stay.obj)), stay
+                yield (bound_pod.obj["spec"].get("priority") or 0, size, namespaced_name(bound_pod.obj)), bound_pod
 
 
 def _removal(victim: JsonObject) -> Change:
-    name, owner = name_of(victim), controlling(victim)
+    name, owner = namespaced_name(victim), controlling(victim)
     node = victim["spec"]["nodeName"]
     whose = f" ({owner.get('kind')} {owner.get('name')} one smaller)" if owner is not None else ""
 
@@ -142,21 +148,23 @@ def _removal(victim: JsonObject) -> Change:
 # one more board
 
 
-def more_boards(state: ClusterState, trial: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
+def node_additions(state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
     """The kinds of board on which the pod would fit alone, smallest first; by Kestrel's rules ordinary nodes too."""
     from kube32_sim.kubelet.node_object import node_object
     from kube32_sim.kubelet.node_types import boards, machines
 
-    models_boards = PROFILES[trial.framework.plugins.name].models_boards
+    models_boards = PROFILES[simulation.framework.plugins.name].models_boards
     kinds = {**boards(), **({} if models_boards else machines())}
     for profile in sorted(kinds.values(), key=lambda one: _size(one.allocatable())):
-        name = _unused(f"{profile.name}-new", trial.table.nodes)
+        name = _unused(f"{profile.name}-new", simulation.table.nodes)
         node = node_object(name, profile, profile.allocatable(), 0.0)
         for zone in _zones(state):
             added = _in_zone(node, zone)
-            fits = not isinstance(evaluate(trial.policy, trial.request(pod), trial.cache.model.read_node(added)), str)
-            if fits and not (models_boards and Firewalls.of_state(ClusterState([added], ())).refusal(pod, name)):
-                yield _one_more(added, profile.name, zone)
+            fits = not isinstance(
+                evaluate(simulation.policy, simulation.request(pod), simulation.cache.model.read_node(added)), str
+            )
+            if fits and not (models_boards and KubeletAdmission.of_state(ClusterState([added], ())).refusal(pod, name)):
+                yield _node_addition(added, profile.name, zone)
 
 
 def _size(amounts: dict[str, int]) -> tuple[int, ...]:
@@ -181,7 +189,7 @@ def _in_zone(node: JsonObject, zone: str) -> JsonObject:
     return {**node, "metadata": {**node["metadata"], "labels": labels}}
 
 
-def _one_more(node: JsonObject, kind: str, zone: str) -> Change:
+def _node_addition(node: JsonObject, kind: str, zone: str) -> Change:
     def edit(state: ClusterState, pod: JsonObject) -> tuple[ClusterState, JsonObject]:
         return replace(state, nodes=[*state.nodes, node]), pod
 

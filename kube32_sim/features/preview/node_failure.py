@@ -16,21 +16,21 @@ from dataclasses import dataclass
 
 from kube32_controllers.util.pod_control import controlling
 
-from kube32_sim.features.preview.capacity import Filling
-from kube32_sim.features.preview.placements import ClusterState, PreviewError, WantedPod, some
-from kube32_sim.features.preview.profiles import trial_of
+from kube32_sim.features.preview.capacity import CapacityPlanner
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError, format_names
+from kube32_sim.features.preview.profiles import create_simulation
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
 from kube32_sim.kestrel.filters import static_ok
 from kube32_sim.scheduler.cache import ZONE_LABEL
-from kube32_sim.scheduler.translation.affinity import name_of
-from kube32_sim.scheduler.translation.unsupported import only_node
+from kube32_sim.scheduler.translation.affinity import namespaced_name
+from kube32_sim.scheduler.translation.unsupported import pinned_node
 
 NODE, ZONE = "node", "zone"
 _MIRROR = "kubernetes.io/config.mirror"
 
 
 @dataclass(frozen=True, slots=True)
-class Loss:
+class DomainFailure:
     """domain: a node's name, or a zone's.  moved: how many pods need another place.  stranded: those without one."""
 
     domain: str
@@ -40,7 +40,7 @@ class Loss:
 
 
 @dataclass(frozen=True, slots=True)
-class Survival:
+class FailureAnalysis:
     """of: node or zone.  rounds: the largest number of complete rounds with which every loss is survived; None: not
     even without new pods, or that nothing was scaled.  unbounded: that no number was found that is not survived.
 
@@ -50,8 +50,8 @@ class Survival:
     """
 
     of: str
-    losses: tuple[Loss, ...]
-    worst: Loss | None
+    losses: tuple[DomainFailure, ...]
+    worst: DomainFailure | None
     rounds: int | None = None
     unbounded: bool = False
     unplaced: tuple[str, ...] = ()
@@ -62,7 +62,7 @@ class Survival:
         return not self.unplaced and not any(loss.stranded for loss in self.losses)
 
 
-def domains_of(state: ClusterState, of: str) -> tuple[dict[str, tuple[str, ...]], list[str]]:
+def failure_domains(state: ClusterState, of: str) -> tuple[dict[str, tuple[str, ...]], list[str]]:
     """(nodes by domain, what to know).  Nodes without a zone are in none and cannot be lost with one.
 
     Raises PreviewError where no node is in a zone.
@@ -77,152 +77,156 @@ def domains_of(state: ClusterState, of: str) -> tuple[dict[str, tuple[str, ...]]
     if not found:
         raise PreviewError(f"--survive zone: no node has the label {ZONE_LABEL}")
     outside = [name for name, zone in names.items() if not zone]
-    told = [f"no label {ZONE_LABEL} on node {some(outside)}: it is lost with no zone"] if outside else []
+    told = [f"no label {ZONE_LABEL} on node {format_names(outside)}: it is lost with no zone"] if outside else []
     return {zone: tuple(nodes) for zone, nodes in sorted(found.items())}, told
 
 
-def survive_more(filling: Filling, of: str, progress: Callable[[int], object] = int) -> Survival:
-    """How many of the rounds that fit also survive every loss; filling: after its answer."""
-    domains, told = domains_of(filling.state, of)
-    losing = NodeFailureAnalyzer(filling.trial, domains, [stay for stays in filling.rounds for stay in stays])
-    top, last = len(filling.rounds), None
-    while losing.fails():
+def estimate_resilient_capacity(
+    planner: CapacityPlanner, of: str, progress: Callable[[int], object] = int
+) -> FailureAnalysis:
+    """How many of the rounds that fit also survive every loss; planner: after its answer."""
+    domains, told = failure_domains(planner.state, of)
+    analyzer = NodeFailureAnalyzer(
+        planner.simulation, domains, [bound_pod for bound_pods in planner.rounds for bound_pod in bound_pods]
+    )
+    top, last = len(planner.rounds), None
+    while analyzer.fails():
         progress(1)
-        if not filling.rounds:
-            losses = losing.losses()
-            return Survival(of, losses, _worst(losses), warnings=(*told, *losing.doubts()))
-        last = filling.rounds.pop()
-        losing.take_away(last)
-    rounds, losses = len(filling.rounds), losing.losses()
+        if not planner.rounds:
+            losses = analyzer.losses()
+            return FailureAnalysis(of, losses, _worst(losses), warnings=(*told, *analyzer.ignored_constraints()))
+        last = planner.rounds.pop()
+        analyzer.remove_pods(last)
+    rounds, losses = len(planner.rounds), analyzer.losses()
     worst = _worst(losses)
     if last is not None:
-        losing.bring_back(last)
-        worst = _worst(losing.losses())
-        losing.take_away(last)
-    unbounded = not filling.bounded and rounds == top
-    return Survival(of, losses, worst, rounds, unbounded, warnings=(*told, *losing.doubts()))
+        analyzer.restore_pods(last)
+        worst = _worst(analyzer.losses())
+        analyzer.remove_pods(last)
+    unbounded = not planner.bounded and rounds == top
+    return FailureAnalysis(of, losses, worst, rounds, unbounded, warnings=(*told, *analyzer.ignored_constraints()))
 
 
-def survive(state: ClusterState, wanted: Sequence[WantedPod], profile: str, of: str) -> Survival:
+def analyze_failures(state: ClusterState, wanted: Sequence[CandidatePod], profile: str, of: str) -> FailureAnalysis:
     """Whether what is there and what is wanted survives every loss of one node or zone."""
-    domains, told = domains_of(state, of)
-    trial = trial_of(state, profile, wanted)
-    stays, unplaced = list[BoundPod](), []
+    domains, told = failure_domains(state, of)
+    simulation = create_simulation(state, profile, wanted)
+    bound_pods, unplaced = list[BoundPod](), []
     for pod in wanted:
-        stay = trial.schedule(pod.obj)
-        if isinstance(stay, str):
-            unplaced.append(name_of(pod.obj))
+        bound_pod = simulation.schedule(pod.obj)
+        if isinstance(bound_pod, str):
+            unplaced.append(namespaced_name(pod.obj))
         else:
-            stays.append(stay)
-    losing = NodeFailureAnalyzer(trial, domains, stays)
-    losses = losing.losses()
-    warnings = (*trial.warnings, *told, *losing.doubts())
-    return Survival(of, losses, _worst(losses), unplaced=tuple(unplaced), warnings=warnings)
+            bound_pods.append(bound_pod)
+    analyzer = NodeFailureAnalyzer(simulation, domains, bound_pods)
+    losses = analyzer.losses()
+    warnings = (*simulation.warnings, *told, *analyzer.ignored_constraints())
+    return FailureAnalysis(of, losses, _worst(losses), unplaced=tuple(unplaced), warnings=warnings)
 
 
-def _worst(losses: Sequence[Loss]) -> Loss | None:
+def _worst(losses: Sequence[DomainFailure]) -> DomainFailure | None:
     return min(losses, key=lambda loss: (-len(loss.stranded), -loss.moved, loss.domain), default=None)
 
 
 class NodeFailureAnalyzer:
-    """The pods of a trial, and the nodes that can be lost together.  stays: new pods, in the order they were placed."""
+    """Simulates the failure of each domain. `bound_pods` are the new pods, in placement order."""
 
     def __init__(
-        self, trial: SchedulingSimulation, domains: Mapping[str, tuple[str, ...]], stays: Sequence[BoundPod]
+        self, simulation: SchedulingSimulation, domains: Mapping[str, tuple[str, ...]], bound_pods: Sequence[BoundPod]
     ) -> None:
-        self._trial, self._domains = trial, domains
+        self._simulation, self._domains = simulation, domains
         self._likely_first = list(domains)
         self._new: dict[str, list[BoundPod]] = {}
-        for stay in stays:
-            self._new.setdefault(stay.node, []).append(stay)
-        self._room = Room(trial, stays)
+        for bound_pod in bound_pods:
+            self._new.setdefault(bound_pod.node, []).append(bound_pod)
+        self._bound = CapacityBound(simulation, bound_pods)
 
-    def take_away(self, stays: Sequence[BoundPod]) -> None:
+    def remove_pods(self, bound_pods: Sequence[BoundPod]) -> None:
         """The pods that were placed last."""
-        for stay in reversed(stays):
-            self._trial.remove(stay)
-            self._new[stay.node].pop()
-            self._room.count(stay, -1)
+        for bound_pod in reversed(bound_pods):
+            self._simulation.remove(bound_pod)
+            self._new[bound_pod.node].pop()
+            self._bound.count(bound_pod, -1)
 
-    def bring_back(self, stays: Sequence[BoundPod]) -> None:
-        for stay in stays:
-            self._trial.add(stay)
-            self._new.setdefault(stay.node, []).append(stay)
-            self._room.count(stay, 1)
+    def restore_pods(self, bound_pods: Sequence[BoundPod]) -> None:
+        for bound_pod in bound_pods:
+            self._simulation.add(bound_pod)
+            self._new.setdefault(bound_pod.node, []).append(bound_pod)
+            self._bound.count(bound_pod, 1)
 
     def fails(self) -> bool:
         """Whether some loss strands a pod; the one that did last is asked first, as it mostly does again."""
-        if any(self._room.is_short(nodes) for nodes in self._domains.values()):
+        if any(self._bound.is_short(nodes) for nodes in self._domains.values()):
             return True
         for place, domain in enumerate(self._likely_first):
-            if self._lose(domain, enough=1).stranded:
+            if self._simulate_failure(domain, enough=1).stranded:
                 self._likely_first.insert(0, self._likely_first.pop(place))
                 return True
         return False
 
-    def losses(self) -> tuple[Loss, ...]:
-        return tuple(self._lose(domain) for domain in self._domains)
+    def losses(self) -> tuple[DomainFailure, ...]:
+        return tuple(self._simulate_failure(domain) for domain in self._domains)
 
-    def _lose(self, domain: str, enough: int = 0) -> Loss:
+    def _simulate_failure(self, domain: str, enough: int = 0) -> DomainFailure:
         """All is as it was afterwards.  enough: so many stranded pods are all that is asked for; 0: all of them."""
-        trial, nodes = self._trial, self._domains[domain]
-        gone = sorted(self._movable(nodes), key=lambda stay: -(stay.obj["spec"].get("priority") or 0))
+        simulation, nodes = self._simulation, self._domains[domain]
+        gone = sorted(self._movable(nodes), key=lambda bound_pod: -(bound_pod.obj["spec"].get("priority") or 0))
         stranded = []
-        with trial.cache.transaction():
-            for stay in gone:
-                trial.remove(stay)
+        with simulation.cache.transaction():
+            for bound_pod in gone:
+                simulation.remove(bound_pod)
             for node in nodes:
-                trial.cache.restrict_node(node, "node(s) were lost", trial.table.nodes[node].taints)
-            for stay in gone:
-                if isinstance(trial.schedule(stay.obj), str):
-                    stranded.append(name_of(stay.obj))
+                simulation.cache.restrict_node(node, "node(s) were lost", simulation.table.nodes[node].taints)
+            for bound_pod in gone:
+                if isinstance(simulation.schedule(bound_pod.obj), str):
+                    stranded.append(namespaced_name(bound_pod.obj))
                     if len(stranded) == enough:
                         break
-        return Loss(domain, nodes, len(gone), tuple(stranded))
+        return DomainFailure(domain, nodes, len(gone), tuple(stranded))
 
     def _movable(self, nodes: Sequence[str]) -> Iterator[BoundPod]:
         """Those that are there, oldest first, then the new ones."""
         for node in nodes:
-            yield from filter(_is_movable, self._trial.residents.get(node, ()))
+            yield from filter(_is_movable, self._simulation.existing_pods.get(node, ()))
         for node in nodes:
             yield from filter(_is_movable, self._new.get(node, ()))
 
-    def doubts(self) -> Iterator[str]:
+    def ignored_constraints(self) -> Iterator[str]:
         """What Kestrel does not look at when it finds new places for pods that are there."""
         found: dict[str, list[str]] = {}
-        for stay in self._movable([node for nodes in self._domains.values() for node in nodes]):
-            for problem in map(str, stay.ignored):
-                found.setdefault(problem, []).append(name_of(stay.obj))
+        for bound_pod in self._movable([node for nodes in self._domains.values() for node in nodes]):
+            for problem in map(str, bound_pod.ignored):
+                found.setdefault(problem, []).append(namespaced_name(bound_pod.obj))
         for problem, names in found.items():
-            yield f"new places of pod {some(names)} are found without {problem}"
+            yield f"new places of pod {format_names(names)} are found without {problem}"
 
 
-class Room:
+class CapacityBound:
     """Tells cheaply of losses that cannot be survived: the new pods of a template ask for more than is free, in all, on
     the nodes that its selector and tolerations leave.  Says nothing where there is enough: it may lie in pieces.
     """
 
-    def __init__(self, trial: SchedulingSimulation, stays: Sequence[BoundPod]) -> None:
-        self._trial = trial
+    def __init__(self, simulation: SchedulingSimulation, bound_pods: Sequence[BoundPod]) -> None:
+        self._simulation = simulation
         self._counts: dict[int, Counter[str]] = {}
         self._eligible: dict[int, frozenset[str]] = {}
         self._amounts: dict[int, tuple[int, ...]] = {}
-        for stay in filter(_is_movable, stays):
-            key = id(stay.obj)
+        for bound_pod in filter(_is_movable, bound_pods):
+            key = id(bound_pod.obj)
             if key not in self._counts:
-                request = trial.request(stay.obj)
-                nodes = trial.table.nodes.values()
-                fit = frozenset(node.name for node in nodes if static_ok(trial.policy, request, node))
+                request = simulation.request(bound_pod.obj)
+                nodes = simulation.table.nodes.values()
+                fit = frozenset(node.name for node in nodes if static_ok(simulation.policy, request, node))
                 self._counts[key], self._eligible[key] = Counter(), fit
                 self._amounts[key] = request.amounts
-            self.count(stay, 1)
+            self.count(bound_pod, 1)
 
-    def count(self, stay: BoundPod, by: int) -> None:
-        if id(stay.obj) in self._counts:
-            self._counts[id(stay.obj)][stay.node] += by
+    def count(self, bound_pod: BoundPod, by: int) -> None:
+        if id(bound_pod.obj) in self._counts:
+            self._counts[id(bound_pod.obj)][bound_pod.node] += by
 
     def is_short(self, lost: Sequence[str]) -> bool:
-        nodes = self._trial.table.nodes
+        nodes = self._simulation.table.nodes
         for key, counts in self._counts.items():
             number = sum(counts[name] for name in lost)
             if not number:
@@ -234,9 +238,11 @@ class Room:
         return False
 
 
-def _is_movable(stay: BoundPod) -> bool:
-    metadata = stay.obj["metadata"]
-    owner = controlling(stay.obj)
+def _is_movable(bound_pod: BoundPod) -> bool:
+    metadata = bound_pod.obj["metadata"]
+    owner = controlling(bound_pod.obj)
     of_the_node = owner is not None and owner.get("kind") == "DaemonSet"
     going = "deletionTimestamp" in metadata
-    return not (of_the_node or going or _MIRROR in (metadata.get("annotations") or {}) or only_node(stay.obj["spec"]))
+    return not (
+        of_the_node or going or _MIRROR in (metadata.get("annotations") or {}) or pinned_node(bound_pod.obj["spec"])
+    )

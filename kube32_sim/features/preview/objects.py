@@ -41,84 +41,89 @@ _STRATEGIES: Mapping[tuple[str, str], Strategy] = {
     **core.STRATEGIES,
     **scheduling.STRATEGIES,
 }
-_GIVEN_BY_SERVER = ("resourceVersion", "uid", "creationTimestamp", "generation", "managedFields", "selfLink")
-_GIVEN_WHEN_DELETED = ("deletionTimestamp", "deletionGracePeriodSeconds")
-_ABOUT_QUANTITIES = (quantity.FORMAT_WRONG, quantity.SUFFIX_WRONG, quantity.NUMERIC_WRONG)
+_SERVER_FIELDS = ("resourceVersion", "uid", "creationTimestamp", "generation", "managedFields", "selfLink")
+_DELETION_FIELDS = ("deletionTimestamp", "deletionGracePeriodSeconds")
+_QUANTITY_ERRORS = (quantity.FORMAT_WRONG, quantity.SUFFIX_WRONG, quantity.NUMERIC_WRONG)
 _SCHEDULING = "scheduling.k8s.io"
 
 
-def _row(group: str, kind: str, plural: str, *, namespaced: bool = True) -> ResourceType:
+def _resource_type(group: str, kind: str, plural: str, *, namespaced: bool = True) -> ResourceType:
     key = f"io.k8s.api.{group.partition('.')[0] or 'core'}.v1.{kind}"
     strategy = _STRATEGIES[group, kind]
     storage = (group, plural)
     return ResourceType(group, "v1", kind, plural, kind.lower(), namespaced, key, storage=storage, strategy=strategy)
 
 
-POD = _row("", "Pod", "pods")
+POD = _resource_type("", "Pod", "pods")
 WORKLOADS = (
     POD,
-    _row("apps", "Deployment", "deployments"),
-    _row("apps", "ReplicaSet", "replicasets"),
-    _row("apps", "StatefulSet", "statefulsets"),
-    _row("apps", "DaemonSet", "daemonsets"),
-    _row("batch", "Job", "jobs"),
-    _row("", "ReplicationController", "replicationcontrollers"),
+    _resource_type("apps", "Deployment", "deployments"),
+    _resource_type("apps", "ReplicaSet", "replicasets"),
+    _resource_type("apps", "StatefulSet", "statefulsets"),
+    _resource_type("apps", "DaemonSet", "daemonsets"),
+    _resource_type("batch", "Job", "jobs"),
+    _resource_type("", "ReplicationController", "replicationcontrollers"),
 )
-LIMIT_RANGE = _row("", "LimitRange", "limitranges")
-PRIORITY_CLASS = _row(_SCHEDULING, "PriorityClass", "priorityclasses", namespaced=False)
-NODE = _row("", "Node", "nodes", namespaced=False)
-CRON_JOB = _row("batch", "CronJob", "cronjobs")
+LIMIT_RANGE = _resource_type("", "LimitRange", "limitranges")
+PRIORITY_CLASS = _resource_type(_SCHEDULING, "PriorityClass", "priorityclasses", namespaced=False)
+NODE = _resource_type("", "Node", "nodes", namespaced=False)
+CRON_JOB = _resource_type("batch", "CronJob", "cronjobs")
 ROWS: Mapping[tuple[str, str, str], ResourceType] = MappingProxyType(
-    {(row.group, row.version, row.kind): row for row in (*WORKLOADS, NODE, LIMIT_RANGE, PRIORITY_CLASS, CRON_JOB)}
+    {
+        (resource_type.group, resource_type.version, resource_type.kind): resource_type
+        for resource_type in (*WORKLOADS, NODE, LIMIT_RANGE, PRIORITY_CLASS, CRON_JOB)
+    }
 )
 
 
-def row_of(manifest: Manifest) -> ResourceType | None:
+def resource_type_for(manifest: Manifest) -> ResourceType | None:
     """The type of an object that matters to a preview; None for other kinds, built in or custom.
 
     Raises PreviewError for a kind that is not there though it looks as if it were meant to make pods.
     """
     kind = (manifest.group, manifest.version, manifest.kind)
-    row = ROWS.get(kind)
-    if row is None and not schema.is_registered(*kind) and _looks_built_in(manifest):
+    resource_type = ROWS.get(kind)
+    if resource_type is None and not schema.is_registered(*kind) and _looks_built_in(manifest):
         what = f'no matches for kind "{manifest.kind}" in version "{manifest.api_version}"'
-        raise PreviewError(f"{manifest.title}: {what}{_meant(manifest)}")
-    return row
+        raise PreviewError(f"{manifest.title}: {what}{_suggest_kind(manifest)}")
+    return resource_type
 
 
 def _looks_built_in(manifest: Manifest) -> bool:
     """Custom resources have a dot in their group; of the other groups these matter, or else the kind does."""
     if manifest.group in ("", "apps", "batch", _SCHEDULING):
         return True
-    return "." not in manifest.group and manifest.kind.lower() in (row.singular for row in ROWS.values())
+    return "." not in manifest.group and manifest.kind.lower() in (
+        resource_type.singular for resource_type in ROWS.values()
+    )
 
 
-def _meant(manifest: Manifest) -> str:
+def _suggest_kind(manifest: Manifest) -> str:
     from difflib import get_close_matches
 
-    rows = {row.singular: row for row in ROWS.values()}
+    rows = {resource_type.singular: resource_type for resource_type in ROWS.values()}
     close = get_close_matches(manifest.kind.lower(), rows, n=1, cutoff=0.8)
     if not close:
         return ""
-    row = rows[close[0]]
-    return f"; there is {row.kind} in {row.api_version}"
+    resource_type = rows[close[0]]
+    return f"; there is {resource_type.kind} in {resource_type.api_version}"
 
 
-def accepted(manifest: Manifest, row: ResourceType, cluster: Lookup) -> JsonObject:
+def accept_manifest(manifest: Manifest, resource_type: ResourceType, cluster: Lookup) -> JsonObject:
     """The object as it would be stored, with a name, apiVersion and kind; shares nothing that may change.
 
     A Pod is validated but returned unprepared, because `admission.admit` prepares every pod.
 
     Raises PreviewError with a line for everything that is wrong.
     """
-    obj = _decoded(manifest, row)
+    obj = _decoded(manifest, resource_type)
     metadata = obj.setdefault("metadata", {})
     stored_uid = metadata.get("uid")  # Set if the manifest was exported from a cluster.
-    for name in (*_GIVEN_BY_SERVER, *_GIVEN_WHEN_DELETED):
+    for name in (*_SERVER_FIELDS, *_DELETION_FIELDS):
         metadata.pop(name, None)
-    if row is not NODE:  # which is registered with what it has
+    if resource_type is not NODE:  # which is registered with what it has
         obj.pop("status", None)
-    if row.namespaced:
+    if resource_type.namespaced:
         metadata["namespace"] = manifest.namespace
     else:
         metadata.pop("namespace", None)
@@ -126,79 +131,81 @@ def accepted(manifest: Manifest, row: ResourceType, cluster: Lookup) -> JsonObje
         metadata.pop("generateName", None)
     else:
         metadata["name"] = f"{metadata['generateName']}0"
-    if row is not POD:  # nobody refers to a pod
+    if resource_type is not POD:  # nobody refers to a pod
         metadata["uid"] = stored_uid or UID  # A stored Job's generated selector contains its UID.
     elif spec := obj.get("spec"):  # they were added to a running one
         spec.pop("ephemeralContainers", None)
         if stored_uid:
             unmerge_label_keys(obj)
-    row.strategy.default(obj)
-    checked(deepcopy(obj) if row is POD else obj, row, cluster, manifest.title)
+    resource_type.strategy.default(obj)
+    prepare_and_validate(deepcopy(obj) if resource_type is POD else obj, resource_type, cluster, manifest.title)
     return obj
 
 
-def as_stored(manifest: Manifest, row: ResourceType) -> tuple[JsonObject, list[str]]:
+def as_stored(manifest: Manifest, resource_type: ResourceType) -> tuple[JsonObject, list[str]]:
     """(the object as a server that has it would answer with, what it says that its kind has not).
 
     Raises PreviewError where it cannot be of its kind, or has a name that none can have.
     """
-    obj, unknown = _typed(manifest, row)
+    obj, unknown = _typed(manifest, resource_type)
     metadata = obj["metadata"]
-    if row.namespaced:
+    if resource_type.namespaced:
         metadata["namespace"] = manifest.namespace
     named = {key: metadata[key] for key in ("name", "namespace") if key in metadata}
-    failures = failures_of(lambda: validate_metadata(named, row))
+    failures = failures_of(lambda: validate_metadata(named, resource_type))
     if failures:
-        raise _wrong(manifest.title, map(str, failures))
-    row.strategy.default(obj)
+        raise _preview_error(manifest.title, map(str, failures))
+    resource_type.strategy.default(obj)
     return obj, [f"{manifest.title}: {field_validation.unknown_field(field)}" for field in unknown]
 
 
-def checked(obj: JsonObject, row: ResourceType, cluster: Lookup, title: str) -> JsonObject:
+def prepare_and_validate(obj: JsonObject, resource_type: ResourceType, cluster: Lookup, title: str) -> JsonObject:
     """The object, prepared as a new one.  Raises PreviewError with the failures of its validation."""
-    context = context_of(obj, row, cluster)
-    row.strategy.prepare_create(obj, context)
-    failures = failures_of(lambda: validate_metadata(obj["metadata"], row) + row.strategy.validate(obj, context))
+    context = context_of(obj, resource_type, cluster)
+    resource_type.strategy.prepare_create(obj, context)
+    failures = failures_of(
+        lambda: validate_metadata(obj["metadata"], resource_type) + resource_type.strategy.validate(obj, context)
+    )
     if failures:
-        raise _wrong(title, dict.fromkeys(map(str, failures)))
+        raise _preview_error(title, dict.fromkeys(map(str, failures)))
     return obj
 
 
-def context_of(obj: JsonObject, row: ResourceType, cluster: Lookup) -> Context:
+def context_of(obj: JsonObject, resource_type: ResourceType, cluster: Lookup) -> Context:
     metadata = obj["metadata"]
-    return Context(row, metadata.get("namespace", ""), metadata["name"], now="", cluster=cluster)
+    return Context(resource_type, metadata.get("namespace", ""), metadata["name"], now="", cluster=cluster)
 
 
-def _wrong(title: str, texts: Iterable[str]) -> PreviewError:
+def _preview_error(title: str, texts: Iterable[str]) -> PreviewError:
     return PreviewError("\n".join(f"{title}: {text}" for text in texts))
 
 
 # decoding
 
 
-def _decoded(manifest: Manifest, row: ResourceType) -> JsonObject:
+def _decoded(manifest: Manifest, resource_type: ResourceType) -> JsonObject:
     """The object with the fields that its kind has, typed; an unknown one is refused, as kubectl has it by default."""
-    obj, unknown = _typed(manifest, row)
+    obj, unknown = _typed(manifest, resource_type)
     if unknown:
-        raise _wrong(manifest.title, dict.fromkeys(map(field_validation.unknown_field, unknown)))
+        raise _preview_error(manifest.title, dict.fromkeys(map(field_validation.unknown_field, unknown)))
     return obj
 
 
-def _typed(manifest: Manifest, row: ResourceType) -> tuple[JsonObject, Sequence[str]]:
+def _typed(manifest: Manifest, resource_type: ResourceType) -> tuple[JsonObject, Sequence[str]]:
     """(the object, paths of the fields that its kind has not)."""
     try:
-        return decode_value(manifest.obj, row.schema)
+        return decode_value(manifest.obj, resource_type.schema)
     except DecodeError as error:
-        raise _wrong(manifest.title, _explained(str(error), manifest.obj)) from None
+        raise _preview_error(manifest.title, _explained(str(error), manifest.obj)) from None
 
 
 def _explained(error: str, obj: JsonObject) -> dict[str, None]:
     """Go's error, or in its place where the quantities are that it does not tell the place of."""
-    found = dict.fromkeys(_wrong_quantities(obj))
-    return found if found and error in _ABOUT_QUANTITIES else {error: None}
+    found = dict.fromkeys(_invalid_quantities(obj))
+    return found if found and error in _QUANTITY_ERRORS else {error: None}
 
 
-def _wrong_quantities(obj: JsonObject) -> Iterator[str]:
+def _invalid_quantities(obj: JsonObject) -> Iterator[str]:
     """Quantities of a pod's resources that are none, with their paths."""
     path: tuple[str, ...] = ("spec",) if obj["kind"] == "Pod" else ("spec", "template", "spec")
     spec: Any = obj
@@ -208,12 +215,12 @@ def _wrong_quantities(obj: JsonObject) -> Iterator[str]:
         containers = _get(spec, kind)
         for index, container in enumerate(containers if isinstance(containers, list) else ()):
             where = f"{'.'.join(path)}.{kind}[{index}].resources"
-            yield from _wrong_amounts(_get(container, "resources"), where)
-    yield from _wrong_amounts({"overhead": _get(spec, "overhead")}, ".".join(path))
-    yield from _wrong_amounts(_get(spec, "resources"), f"{'.'.join(path)}.resources")
+            yield from _invalid_amounts(_get(container, "resources"), where)
+    yield from _invalid_amounts({"overhead": _get(spec, "overhead")}, ".".join(path))
+    yield from _invalid_amounts(_get(spec, "resources"), f"{'.'.join(path)}.resources")
 
 
-def _wrong_amounts(resources: Any, path: str) -> Iterator[str]:
+def _invalid_amounts(resources: Any, path: str) -> Iterator[str]:
     for kind in ("requests", "limits", "overhead"):
         amounts = _get(resources, kind)
         for name, amount in amounts.items() if isinstance(amounts, dict) else ():

@@ -9,7 +9,7 @@ from heapq import nsmallest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.options import CommandError
 
-NAMED = 5
+MAX_NAMES = 5
 """How many objects a message names before it counts the others."""
 
 
@@ -18,7 +18,7 @@ class PreviewError(CommandError):
 
 
 @dataclass(frozen=True, slots=True)
-class WantedPod:
+class CandidatePod:
     """A pod to be placed.
 
     obj: a Pod object with namespace and name.  owner: what it comes from, `Deployment/web`; "" for a pod of its own.
@@ -97,7 +97,7 @@ class Placement:
     only.  note: what is to be known beside the message, or "".
     """
 
-    pod: WantedPod
+    pod: CandidatePod
     node: str
     score: int | None
     message: str
@@ -108,18 +108,18 @@ class Placement:
     omitted: int = 0
 
 
-def best(placement: Placement, limit: int) -> Placement:
+def limit_results(placement: Placement, limit: int) -> Placement:
     """The same with so many verdicts at most, the best first: the chosen node, then by score and name; 0: with all."""
     if not 0 < limit < len(placement.verdicts):
         return placement
 
-    def rank(verdict: NodeResult) -> tuple[bool, bool, int, str]:
-        return verdict.node != placement.node, not verdict.feasible, -(verdict.score or 0), verdict.node
+    def rank(result: NodeResult) -> tuple[bool, bool, int, str]:
+        return result.node != placement.node, not result.feasible, -(result.score or 0), result.node
 
     kept = nsmallest(limit, placement.verdicts, key=rank)
     return replace(placement, verdicts=tuple(kept), omitted=len(placement.verdicts) - limit)
 
 
-def some(names: Collection[str]) -> str:
-    shown = ", ".join(list(names)[:NAMED])
-    return f"{shown} and {len(names) - NAMED} more" if len(names) > NAMED else shown
+def format_names(names: Collection[str]) -> str:
+    shown = ", ".join(list(names)[:MAX_NAMES])
+    return f"{shown} and {len(names) - MAX_NAMES} more" if len(names) > MAX_NAMES else shown

@@ -8,20 +8,27 @@ from functools import lru_cache
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.placements import ClusterState, NodeResult, Placement, Victim, WantedPod, best
-from kube32_sim.features.preview.profiles import PROFILES, trial_of
+from kube32_sim.features.preview.placements import (
+    CandidatePod,
+    ClusterState,
+    NodeResult,
+    Placement,
+    Victim,
+    limit_results,
+)
+from kube32_sim.features.preview.profiles import PROFILES, create_simulation
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
 from kube32_sim.kestrel.bindings import Pod, dearest_first
 from kube32_sim.kestrel.filters import MISMATCH, UNTOLERATED, percentages, untolerated
 from kube32_sim.kestrel.models import Node, PodSpec, Request
-from kube32_sim.scheduler.cache import waits_for_node
+from kube32_sim.scheduler.cache import needs_scheduling
 from kube32_sim.scheduler.framework import Framework
-from kube32_sim.scheduler.kestrel import Reading
+from kube32_sim.scheduler.kestrel import Translator
 from kube32_sim.scheduler.kube32 import PSRAM
-from kube32_sim.scheduler.translation.affinity import name_of
+from kube32_sim.scheduler.translation.affinity import namespaced_name
 from kube32_sim.scheduler.translation.resources import STEPS
 
-MOST_VERDICTS = 250_000
+MAX_NODE_RESULTS = 250_000
 """Of nodes about pods, in one answer: each takes some hundred bytes of it, and ten times as much memory."""
 NO_CONTROLLER = frozenset(("StatefulSet", "ReplicaSet", "ReplicationController"))
 
@@ -43,13 +50,13 @@ class Placer:
         for entry, pod in self._existing.items():
             self._used_names.add(self._register(entry, pod.obj))
 
-    def place(self, pod: WantedPod, *, details: bool) -> Placement:
+    def place(self, pod: CandidatePod, *, details: bool) -> Placement:
         """Place one pod. With `details`, include every node's result from before the placement."""
         spec = self._simulation.spec(pod.obj)
         entry = self._cache.new_pod(spec)
         self._placed.append(entry)
         name = self._register(entry, pod.obj)
-        if skipped := why_left_alone(pod.obj):
+        if skipped := skip_reason(pod.obj):
             node = pod.obj["spec"].get("nodeName", "")
             if node and node not in self._cache.table.nodes:
                 return Placement(pod, "", None, f"spec.nodeName is set, and there is no node {node}")
@@ -75,7 +82,7 @@ class Placer:
         score = decision.score if decision.node else None
         return Placement(pod, node, score, message, tuple(tied) if len(tied) > 1 else (), victims, results, note)
 
-    def in_the_end(self, placements: Sequence[Placement]) -> Sequence[Placement]:
+    def finalize(self, placements: Sequence[Placement]) -> Sequence[Placement]:
         """Update the placements of pods that a later pod preempted."""
         return [self._finalize(placement, pod) for placement, pod in zip(placements, self._placed, strict=True)]
 
@@ -87,20 +94,20 @@ class Placer:
         note = f"evicted from {placement.node} for {preemptor}" + ("" if now else ", and pending")
         message = f"Preempted by {preemptor} on node {placement.node}"
         if now:
-            message = f"Successfully assigned {name_of(placement.pod.obj)} to {now}"
+            message = f"Successfully assigned {namespaced_name(placement.pod.obj)} to {now}"
         return replace(placement, node=now, score=None, message=message, tied=(), note=note)
 
     def _register(self, entry: Pod, obj: JsonObject) -> str:
-        name = self._names[entry] = name_of(obj)
+        name = self._names[entry] = namespaced_name(obj)
         if name in self._used_names and self._simulation.policy.preemption:  # Victims are reported by name.
             self._warn(f"there are several pods {name}: each counts")
         return name
 
-    def _bind(self, pod: WantedPod, entry: Pod, node: str) -> str:
+    def _bind(self, pod: CandidatePod, entry: Pod, node: str) -> str:
         """Assume the pod on the node, and return the kubelet's rejection or ""."""
         self._used_names.add(self._names[entry])
         self._cache.assume(entry, node)
-        return self._simulation.firewalls.admit(pod.obj, node)
+        return self._simulation.admission.admit(pod.obj, node)
 
     def _warn(self, text: str) -> None:
         if text not in self.warnings:
@@ -119,7 +126,7 @@ class Placer:
         for other in self._existing.values() if victim.entry.node is not None else ():
             for term in other.unsupported_terms:
                 if other is not victim and other.entry.node is not None and term.may_select(victim.obj):
-                    yield f"{term.problems[0].field} of pod {name_of(other.obj)}"
+                    yield f"{term.problems[0].field} of pod {namespaced_name(other.obj)}"
 
     def _check_pod_limits(self, nodes: Iterable[str]) -> None:
         for name in sorted(nodes):
@@ -189,9 +196,9 @@ def _format_amount(resource: str, amount: int) -> str:
     return quantity.from_nanos(amount * STEPS.get(resource, quantity.NANO), suffixes).text
 
 
-def why_left_alone(pod: JsonObject) -> str:
-    """Why the scheduler does not look for a node for a new pod, or "" (`waits_for_node`)."""
-    if waits_for_node(pod):
+def skip_reason(pod: JsonObject) -> str:
+    """Why the scheduler does not look for a node for a new pod, or "" (`needs_scheduling`)."""
+    if needs_scheduling(pod):
         return ""
     spec = pod["spec"]
     if spec.get("nodeName"):
@@ -201,16 +208,16 @@ def why_left_alone(pod: JsonObject) -> str:
     return f"left to the scheduler {spec.get('schedulerName', '')!r} (spec.schedulerName)"
 
 
-def make_placer(
-    profile: str, state: ClusterState, wanted: Sequence[WantedPod] = (), reading: Reading | None = None
+def create_placer(
+    profile: str, state: ClusterState, wanted: Sequence[CandidatePod] = (), translator: Translator | None = None
 ) -> Placer:
-    """Create a placer on a new simulation. See `trial_of` for the arguments and errors."""
-    return Placer(trial_of(state, profile, wanted, reading))
+    """Create a placer on a new simulation. See `create_simulation` for the arguments and errors."""
+    return Placer(create_simulation(state, profile, wanted, translator))
 
 
 def place_all(
     placer: Placer,
-    wanted: Sequence[WantedPod],
+    wanted: Sequence[CandidatePod],
     *,
     details: bool,
     limit: int = 0,
@@ -222,12 +229,12 @@ def place_all(
     """
     placements = []
     for pod in wanted:
-        placements.append(best(placer.place(pod, details=details), limit))
+        placements.append(limit_results(placer.place(pod, details=details), limit))
         progress(1)
-    return list(placer.in_the_end(placements))
+    return list(placer.finalize(placements))
 
 
-def made_by_nobody(wanted: Sequence[WantedPod], profile: str) -> Iterator[str]:
+def missing_controller_warnings(wanted: Sequence[CandidatePod], profile: str) -> Iterator[str]:
     """kube32 has no controllers for some kinds, whose pods a preview shows all the same."""
     if not PROFILES[profile].models_boards:
         return

@@ -18,9 +18,9 @@ from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES
 from kube32_sim.features.preview.placements import ClusterState
 from kube32_sim.features.preview.simulation import SchedulingSimulation
 from kube32_sim.kestrel.filters import untolerated
-from kube32_sim.scheduler.translation.affinity import name_of
+from kube32_sim.scheduler.translation.affinity import namespaced_name
 from kube32_sim.scheduler.translation.resources import STEPS
-from kube32_sim.scheduler.translation.unsupported import REQUIRED, only_node
+from kube32_sim.scheduler.translation.unsupported import REQUIRED, pinned_node
 
 Edit = Callable[[ClusterState, JsonObject], tuple[ClusterState, JsonObject]]
 BYTES = frozenset(("memory", "ephemeral-storage", "esp32.io/psram", "esp.io/psram"))
@@ -38,7 +38,7 @@ KINDS = (
     "board",
 )
 """What can be changed, from what touches least to what costs most."""
-_NOWHERE_NEAR = 2**50
+_SEARCH_LIMIT = 2**50
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,18 +70,18 @@ class Change:
         return KINDS.index(self.kind), self.share, -len(self.nodes), self.text
 
 
-def of_pod(edit: Callable[[JsonObject], JsonObject]) -> Edit:
+def pod_edit(edit: Callable[[JsonObject], JsonObject]) -> Edit:
     return lambda state, pod: (state, edit(pod))
 
 
-def pod_changes(trial: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
+def pod_changes(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
     """Each by itself makes the pod reach a node of the trial."""
-    yield from reductions(trial, pod)
-    for change in relaxations(trial, pod):
-        if trial.can_run(change.edit(_NO_STATE, pod)[1]):
+    yield from reductions(simulation, pod)
+    for change in relaxations(simulation, pod):
+        if simulation.can_run(change.edit(_NO_STATE, pod)[1]):
             yield change
-    if trial.policy.preemption:
-        yield from _priority(trial, pod)
+    if simulation.policy.preemption:
+        yield from _priority(simulation, pod)
 
 
 _NO_STATE = ClusterState((), ())
@@ -92,7 +92,7 @@ _NO_STATE = ClusterState((), ())
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
+class ContainerRequest:
     """What one container asks of a resource.  amount: in units, which are thousandths of cpu and ones of all else.
 
     text: as it stands there, None where it is a default.
@@ -139,9 +139,9 @@ def _unit(resource: str) -> int:
     return STEPS["cpu"] if resource == "cpu" else quantity.NANO
 
 
-def asked(pod: JsonObject, *, defaults: bool) -> list[Asked]:
+def container_requests(pod: JsonObject, *, defaults: bool) -> list[ContainerRequest]:
     """All that is asked for and more than nothing; defaults: also the memory of a pod that does not say."""
-    found, says = list[Asked](), False
+    found, says = list[ContainerRequest](), False
     for kind in ("containers", "initContainers"):
         for index, container in enumerate(pod["spec"].get(kind) or ()):
             for resource, text in declared(container).items():
@@ -152,23 +152,25 @@ def asked(pod: JsonObject, *, defaults: bool) -> list[Asked]:
                     continue
                 amount = -(-nanos // _unit(resource))
                 if amount > 0:
-                    found.append(Asked(kind, index, str(container.get("name", "")), resource, amount, str(text)))
+                    found.append(
+                        ContainerRequest(kind, index, str(container.get("name", "")), resource, amount, str(text))
+                    )
     if defaults and not says and pod["spec"].get("containers"):
         first = pod["spec"]["containers"][0]
-        found.append(Asked("containers", 0, str(first.get("name", "")), "memory", DEFAULT_MEMORY, None))
+        found.append(ContainerRequest("containers", 0, str(first.get("name", "")), "memory", DEFAULT_MEMORY, None))
     return found
 
 
-def reductions(trial: SchedulingSimulation, pod: JsonObject, only: str = "") -> Iterator[Change]:
+def reductions(simulation: SchedulingSimulation, pod: JsonObject, only: str = "") -> Iterator[Change]:
     """For each resource the smallest amount less, in one container, with which the pod reaches a node.
 
     only: of this resource.  That less never closes a node makes halving exact.
     """
     best: dict[str, Change] = {}
-    for one in asked(pod, defaults=bool(trial.policy.defaults)):
+    for one in container_requests(pod, defaults=bool(simulation.policy.defaults)):
         if only and one.resource != only:
             continue
-        most = _most(trial, one, pod)
+        most = _largest_fitting(simulation, one, pod)
         if most is None or (not most and "/" not in one.resource):  # nothing runs without memory, or cpu
             continue
         change = _reduction(pod, one, most)
@@ -177,18 +179,18 @@ def reductions(trial: SchedulingSimulation, pod: JsonObject, only: str = "") -> 
     yield from best.values()
 
 
-def _most(trial: SchedulingSimulation, one: Asked, pod: JsonObject) -> int | None:
+def _largest_fitting(simulation: SchedulingSimulation, one: ContainerRequest, pod: JsonObject) -> int | None:
     """The largest amount below what is asked that reaches a node."""
-    if not trial.can_run(one.set(pod, 0)):
+    if not simulation.can_run(one.set(pod, 0)):
         return None
     low, high = 0, one.amount
     while high - low > 1:
         middle = (low + high) // 2
-        low, high = (middle, high) if trial.can_run(one.set(pod, middle)) else (low, middle)
+        low, high = (middle, high) if simulation.can_run(one.set(pod, middle)) else (low, middle)
     return low
 
 
-def _reduction(pod: JsonObject, one: Asked, amount: int) -> Change:
+def _reduction(pod: JsonObject, one: ContainerRequest, amount: int) -> Change:
     less = one.shown(one.amount - amount)
     gone = not amount and "/" in one.resource
     several = len(pod["spec"].get("containers") or ()) + len(pod["spec"].get("initContainers") or ()) > 1
@@ -196,31 +198,31 @@ def _reduction(pod: JsonObject, one: Asked, amount: int) -> Change:
     text = f"without {one.resource}{where}" if gone else f"{less} less {one.resource}{where}"
     return Change(
         "request",
-        f"pod/{name_of(pod)}",
+        f"pod/{namespaced_name(pod)}",
         one.field,
         one.text,
         None if gone else one.shown(amount),
         text,
-        of_pod(partial(one.set, amount=amount)),
+        pod_edit(partial(one.set, amount=amount)),
         (one.amount - amount) / one.amount,
     )
 
 
-def growth(trial: SchedulingSimulation, pod: JsonObject) -> list[tuple[Asked, int]]:
+def request_headroom(simulation: SchedulingSimulation, pod: JsonObject) -> list[tuple[ContainerRequest, int]]:
     """Of a pod that reaches a node: up to which amount of each resource it still does, the tightest first.
 
     What nothing bounds is left out.
     """
     found = []
-    for one in asked(pod, defaults=bool(trial.policy.defaults)):
+    for one in container_requests(pod, defaults=bool(simulation.policy.defaults)):
         low, high = one.amount, 2 * one.amount
-        while high < _NOWHERE_NEAR and trial.can_run(one.set(pod, high)):
+        while high < _SEARCH_LIMIT and simulation.can_run(one.set(pod, high)):
             low, high = high, 2 * high
-        if high >= _NOWHERE_NEAR:
+        if high >= _SEARCH_LIMIT:
             continue
         while high - low > 1:
             middle = (low + high) // 2
-            low, high = (middle, high) if trial.can_run(one.set(pod, middle)) else (low, middle)
+            low, high = (middle, high) if simulation.can_run(one.set(pod, middle)) else (low, middle)
         found.append((one, low))
     return sorted(found, key=lambda item: (item[1] - item[0].amount) / item[0].amount)
 
@@ -228,17 +230,17 @@ def growth(trial: SchedulingSimulation, pod: JsonObject) -> list[tuple[Asked, in
 # conditions
 
 
-def relaxations(trial: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
+def relaxations(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
     """Conditions that can be dropped, and taints that can be tolerated, whether that helps or not."""
-    of, spec = f"pod/{name_of(pod)}", pod["spec"]
+    of, spec = f"pod/{namespaced_name(pod)}", pod["spec"]
     for key, value in sorted((spec.get("nodeSelector") or {}).items()):
-        edit = of_pod(partial(_without_selector, key=key))
+        edit = pod_edit(partial(_without_selector, key=key))
         yield Change("selector", of, f"spec.nodeSelector[{key}]", value, None, f"without selector {key}={value}", edit)
-    if trial.policy.taints or trial.policy.affinity:
+    if simulation.policy.taints or simulation.policy.affinity:
         yield from _terms(of, pod)
-        yield from _tolerations(trial, of, pod)
+        yield from _tolerations(simulation, of, pod)
     else:
-        yield from _left_alone(of, pod)
+        yield from _unblock_scheduling(of, pod)
 
 
 def _with_spec(pod: JsonObject, **fields: Any) -> JsonObject:
@@ -256,12 +258,12 @@ def _terms(of: str, pod: JsonObject) -> Iterator[Change]:
     affinity = pod["spec"].get("affinity") or {}
     for kind, called in (("podAffinity", "affinity"), ("podAntiAffinity", "anti-affinity")):
         for index, term in enumerate((affinity.get(kind) or {}).get(REQUIRED) or ()):
-            edit = of_pod(partial(_without_term, kind=kind, index=index))
+            edit = pod_edit(partial(_without_term, kind=kind, index=index))
             text = f"without the {called} term about {_labels(term)} by {term.get('topologyKey', '')}"
             yield Change("affinity", of, f"spec.affinity.{kind}.{REQUIRED}[{index}]", term, None, text, edit)
-    if node := only_node(pod["spec"]):
+    if node := pinned_node(pod["spec"]):
         rest = {kind: value for kind, value in affinity.items() if kind != "nodeAffinity"}
-        edit = of_pod(partial(_with_spec, affinity=rest or None))
+        edit = pod_edit(partial(_with_spec, affinity=rest or None))
         field = "spec.affinity.nodeAffinity"
         yield Change("affinity", of, field, affinity["nodeAffinity"], None, f"not only on node {node}", edit)
 
@@ -277,53 +279,53 @@ def _without_term(pod: JsonObject, kind: str, index: int) -> JsonObject:
     return _with_spec(pod, affinity={**affinity, kind: {**affinity[kind], REQUIRED: terms}})
 
 
-def _tolerations(trial: SchedulingSimulation, of: str, pod: JsonObject) -> Iterator[Change]:
-    borne = trial.request(pod).tolerations
-    taints = {taint for node in trial.table.nodes.values() for taint in node.taints}
+def _tolerations(simulation: SchedulingSimulation, of: str, pod: JsonObject) -> Iterator[Change]:
+    tolerated = simulation.request(pod).tolerations
+    taints = {taint for node in simulation.table.nodes.values() for taint in node.taints}
     given = pod["spec"].get("tolerations") or []
     for taint in sorted(taints):
-        if untolerated((taint,), borne) is None:
+        if untolerated((taint,), tolerated) is None:
             continue
         toleration = {"key": taint.key, "operator": "Exists", "effect": taint.effect}
         if taint.value:
             toleration |= {"operator": "Equal", "value": taint.value}
         shown = f"{taint.key}={taint.value}" if taint.value else taint.key
-        edit = of_pod(partial(_with_spec, tolerations=[*given, toleration]))
+        edit = pod_edit(partial(_with_spec, tolerations=[*given, toleration]))
         text = f"with a toleration of {shown}:{taint.effect}"
         yield Change("toleration", of, f"spec.tolerations[{len(given)}]", None, toleration, text, edit)
 
 
-def _left_alone(of: str, pod: JsonObject) -> Iterator[Change]:
+def _unblock_scheduling(of: str, pod: JsonObject) -> Iterator[Change]:
     """What keeps the scheduler from looking for a node at all."""
     spec = pod["spec"]
     if spec.get("schedulingGates"):
         gates = spec["schedulingGates"]
-        edit = of_pod(partial(_with_spec, schedulingGates=None))
+        edit = pod_edit(partial(_with_spec, schedulingGates=None))
         yield Change("scheduling", of, "spec.schedulingGates", gates, None, "without its scheduling gates", edit)
     if spec.get("nodeName"):
-        edit = of_pod(partial(_with_spec, nodeName=None))
+        edit = pod_edit(partial(_with_spec, nodeName=None))
         yield Change("scheduling", of, "spec.nodeName", spec["nodeName"], None, "without spec.nodeName", edit)
     name = spec.get("schedulerName", "")
     if name not in SCHEDULER_NAMES:
-        edit = of_pod(partial(_with_spec, schedulerName="default-scheduler"))
+        edit = pod_edit(partial(_with_spec, schedulerName="default-scheduler"))
         text = "with the scheduler default-scheduler"
         yield Change("scheduling", of, "spec.schedulerName", name, "default-scheduler", text, edit)
 
 
-def _priority(trial: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
+def _priority(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
     """The lowest priority with which the pod may evict those in its way."""
-    spec = trial.spec(pod)
+    spec = simulation.spec(pod)
     if not spec.preempts:
         return
-    residents = (stay for stays in trial.residents.values() for stay in stays)
-    above = sorted({stay.entry.spec.priority + 1 for stay in residents} - set(range(spec.priority + 1)))
-    if not above or not trial.can_run(_with_spec(pod, priority=above[-1])):
+    existing_pods = (bound_pod for bound_pods in simulation.existing_pods.values() for bound_pod in bound_pods)
+    above = sorted({bound_pod.entry.spec.priority + 1 for bound_pod in existing_pods} - set(range(spec.priority + 1)))
+    if not above or not simulation.can_run(_with_spec(pod, priority=above[-1])):
         return
     low, high = -1, len(above) - 1
     while high - low > 1:
         middle = (low + high) // 2
-        low, high = (low, middle) if trial.can_run(_with_spec(pod, priority=above[middle])) else (middle, high)
+        low, high = (low, middle) if simulation.can_run(_with_spec(pod, priority=above[middle])) else (middle, high)
     value = above[high]
-    edit = of_pod(partial(_with_spec, priority=value))
-    of, before = f"pod/{name_of(pod)}", spec.priority
+    edit = pod_edit(partial(_with_spec, priority=value))
+    of, before = f"pod/{namespaced_name(pod)}", spec.priority
     yield Change("priority", of, "spec.priority", before, value, f"with priority {value}", edit)

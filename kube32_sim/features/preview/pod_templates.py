@@ -23,7 +23,7 @@ TEMPLATE_LABEL = HASH_LABEL
 REVISION_LABEL = "controller-revision-hash"
 POD_NAME_LABEL = "statefulset.kubernetes.io/pod-name"
 POD_INDEX_LABEL = "apps.kubernetes.io/pod-index"
-BORNE = tuple(
+DAEMON_TOLERATIONS = tuple(
     {"key": f"node.kubernetes.io/{what}", "operator": "Exists", "effect": effect}
     for what, effect in (
         ("not-ready", "NoExecute"),
@@ -38,8 +38,8 @@ BORNE = tuple(
 
 
 @dataclass(frozen=True, slots=True)
-class Making:
-    """number: of pods.  pod: makes one, 0 the first, without its name.  why_none: what a number of 0 comes from.
+class PodFactory:
+    """number: of pods.  pod: makes one, 0 the first, without its name.  empty_reason: what a number of 0 comes from.
 
     prefix: of names that are generated.  name: the names where they are not.  alike: all pods are the same but for
     their names.  volumes_from: as a `WantedPod`'s.
@@ -47,20 +47,20 @@ class Making:
 
     number: int
     pod: Callable[[int], JsonObject]
-    why_none: str
+    empty_reason: str
     prefix: str = ""
     name: Callable[[int], str] | None = None
     alike: bool = True
     volumes_from: Sequence[str] = ()
 
 
-def making(obj: JsonObject, nodes: Sequence[JsonObject], *, of_kubernetes: bool = False) -> Making:
+def pod_factory(obj: JsonObject, nodes: Sequence[JsonObject], *, upstream: bool = False) -> PodFactory:
     """What an accepted object of a kind in `objects.WORKLOADS` makes on a cluster of these nodes.
 
-    of_kubernetes: where kube-controller-manager does otherwise than kube32 (with DaemonSets), as it does.
+    upstream: where kube-controller-manager does otherwise than kube32 (with DaemonSets), as it does.
     """
     maker = _MAKERS[obj["kind"]]
-    return (_OF_KUBERNETES.get(obj["kind"], maker) if of_kubernetes else maker)(obj, nodes)
+    return (_OF_KUBERNETES.get(obj["kind"], maker) if upstream else maker)(obj, nodes)
 
 
 def _about(obj: JsonObject) -> JsonObject:
@@ -71,30 +71,30 @@ def _prefix(obj: JsonObject) -> str:
     return f"{obj['metadata']['name']}-"
 
 
-def _pod(obj: JsonObject, nodes: Sequence[JsonObject]) -> Making:
+def _pod(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
     prefix, name = obj["metadata"].get("generateName", ""), obj["metadata"]["name"]
-    return Making(1, lambda _: obj, "", prefix, None if prefix else lambda _: name)
+    return PodFactory(1, lambda _: obj, "", prefix, None if prefix else lambda _: name)
 
 
-def _deployment(obj: JsonObject, nodes: Sequence[JsonObject]) -> Making:
+def _deployment(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
     made = _replicated(obj, {TEMPLATE_LABEL: template_hash(obj["spec"]["template"])})
-    return replace(made, number=0, why_none="spec.paused is true") if obj["spec"].get("paused") else made
+    return replace(made, number=0, empty_reason="spec.paused is true") if obj["spec"].get("paused") else made
 
 
-def _replica_set(obj: JsonObject, nodes: Sequence[JsonObject]) -> Making:
+def _replica_set(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
     return _replicated(obj, {})
 
 
-def _replicated(obj: JsonObject, labels: dict[str, str]) -> Making:
+def _replicated(obj: JsonObject, labels: dict[str, str]) -> PodFactory:
     spec, about, prefix = obj["spec"], _about(obj), _prefix(obj)
 
     def pod(index: int) -> JsonObject:
         return pod_from_template(spec["template"], about, prefix, labels)
 
-    return Making(spec["replicas"], pod, "spec.replicas is 0", prefix)
+    return PodFactory(spec["replicas"], pod, "spec.replicas is 0", prefix)
 
 
-def _stateful_set(obj: JsonObject, nodes: Sequence[JsonObject]) -> Making:
+def _stateful_set(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
     spec, about, prefix = obj["spec"], _about(obj), _prefix(obj)
     start = spec.get("ordinals", {}).get("start", 0)
     revision = f"{prefix}{template_hash(spec['template'])}"
@@ -102,7 +102,7 @@ def _stateful_set(obj: JsonObject, nodes: Sequence[JsonObject]) -> Making:
     def pod(index: int) -> JsonObject:
         return _stateful_pod(obj, about, start + index, revision)
 
-    return Making(
+    return PodFactory(
         spec["replicas"],
         pod,
         "spec.replicas is 0",
@@ -140,7 +140,7 @@ def _volumes_from(spec: JsonObject) -> list[str]:
     return own + [f"spec.template.spec.volumes[{index}]" for index in there]
 
 
-def _daemon_set(obj: JsonObject, nodes: Sequence[JsonObject]) -> Making:
+def _daemon_set(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
     about, current = _about(obj), template_hash(obj["spec"]["template"])
     places = [
         NodePods(node["metadata"]["name"], hostname_of(node), None, False, (), ()) for node in wanted_nodes(obj, nodes)
@@ -149,27 +149,27 @@ def _daemon_set(obj: JsonObject, nodes: Sequence[JsonObject]) -> Making:
     def pod(index: int) -> JsonObject:
         return daemon_pod(obj, places[index], current, about)
 
-    return Making(len(places), pod, "the labels of no node match its nodeSelector", _prefix(obj), alike=False)
+    return PodFactory(len(places), pod, "the labels of no node match its nodeSelector", _prefix(obj), alike=False)
 
 
-def _daemon_set_of_kubernetes(obj: JsonObject, nodes: Sequence[JsonObject]) -> Making:
+def _upstream_daemon_set(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
     """A pod is tied to its node by the node's name, tolerates what the node's condition brings, and is not made for a
     node with a taint that it does not tolerate."""
     from kube32_sim.kestrel.filters import untolerated
-    from kube32_sim.scheduler.kestrel import kestrel_node, tolerations
+    from kube32_sim.scheduler.kestrel import tolerations, translate_node
 
     about, current = _about(obj), template_hash(obj["spec"]["template"])
-    borne = [*(obj["spec"]["template"]["spec"].get("tolerations") or ()), *BORNE]
+    tolerated = [*(obj["spec"]["template"]["spec"].get("tolerations") or ()), *DAEMON_TOLERATIONS]
     places = [
         node["metadata"]["name"]
         for node in wanted_nodes(obj, nodes)
-        if untolerated(kestrel_node(node)[0].taints, tuple(tolerations(borne))) is None
+        if untolerated(translate_node(node)[0].taints, tuple(tolerations(tolerated))) is None
     ]
 
     def pod(index: int) -> JsonObject:
         made = pod_from_template(obj["spec"]["template"], about, _prefix(obj), {REVISION_LABEL: current})
         spec = made["spec"]
-        spec["tolerations"] = borne
+        spec["tolerations"] = tolerated
         term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [places[index]]}]}
         node_affinity = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
         given = spec.get("affinity") or {}
@@ -177,37 +177,37 @@ def _daemon_set_of_kubernetes(obj: JsonObject, nodes: Sequence[JsonObject]) -> M
             spec["affinity"] = {**given, "nodeAffinity": node_affinity}
         return made
 
-    return Making(len(places), pod, "no node matches its nodeSelector and taints", _prefix(obj), alike=False)
+    return PodFactory(len(places), pod, "no node matches its nodeSelector and taints", _prefix(obj), alike=False)
 
 
-def _job(obj: JsonObject, nodes: Sequence[JsonObject]) -> Making:
+def _job(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
     return _job_of(obj, completions(obj))
 
 
-def _job_of_kubernetes(obj: JsonObject, nodes: Sequence[JsonObject]) -> Making:
+def _upstream_job(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
     """Without completions it is a work queue."""
     return _job_of(obj, obj["spec"].get("completions", obj["spec"]["parallelism"]))
 
 
-def _job_of(obj: JsonObject, wanted: int) -> Making:
+def _job_of(obj: JsonObject, wanted: int) -> PodFactory:
     spec, about, has_indexes = obj["spec"], _about(obj), indexed(obj)
     annotations = {FAILURES: "0"} if per_index(obj) else {}
     number = min(spec["parallelism"], wanted)
-    why_none = "spec.parallelism or spec.completions is 0"
+    empty_reason = "spec.parallelism or spec.completions is 0"
     if spec.get("suspend"):
-        number, why_none = 0, "spec.suspend is true"
+        number, empty_reason = 0, "spec.suspend is true"
 
     def pod(index: int) -> JsonObject:
         return job_pod(obj, about, index if has_indexes else -1, annotations)
 
-    return Making(number, pod, why_none, _prefix(obj), alike=not has_indexes)
+    return PodFactory(number, pod, empty_reason, _prefix(obj), alike=not has_indexes)
 
 
-_OF_KUBERNETES: Mapping[str, Callable[[JsonObject, Sequence[JsonObject]], Making]] = {
-    "DaemonSet": _daemon_set_of_kubernetes,
-    "Job": _job_of_kubernetes,
+_OF_KUBERNETES: Mapping[str, Callable[[JsonObject, Sequence[JsonObject]], PodFactory]] = {
+    "DaemonSet": _upstream_daemon_set,
+    "Job": _upstream_job,
 }
-_MAKERS: Mapping[str, Callable[[JsonObject, Sequence[JsonObject]], Making]] = {
+_MAKERS: Mapping[str, Callable[[JsonObject, Sequence[JsonObject]], PodFactory]] = {
     "Pod": _pod,
     "Deployment": _deployment,
     "ReplicaSet": _replica_set,

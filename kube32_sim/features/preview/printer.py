@@ -21,7 +21,7 @@ PENDING = "<pending>"
 ASSIGNED = "Successfully assigned "
 """How the message of a placed pod begins where it tells no more than the columns beside it."""
 
-NAMED = 3
+MAX_NAMES = 3
 """How many nodes or pods a message names before it counts the others."""
 
 Row = Sequence[str]
@@ -83,18 +83,18 @@ def _note(placement: Placement) -> str:
     notes = [] if placement.message.startswith(ASSIGNED) else [placement.message]
     if placement.tied:
         others = [name for name in placement.tied if name != placement.node]
-        notes.append(f"tied with {_some(others)}, first by name")
+        notes.append(f"tied with {_format_names(others)}, first by name")
     if placement.victims:
         fates = [f"{victim.pod} ({f'to {victim.node}' if victim.node else 'pending'})" for victim in placement.victims]
-        notes.append(f"evicts {len(fates)}: {_some(fates)}")
+        notes.append(f"evicts {len(fates)}: {_format_names(fates)}")
     return "; ".join(filter(None, [*notes, placement.note]))
 
 
-def _some(names: Sequence[str]) -> str:
+def _format_names(names: Sequence[str]) -> str:
     """All names, or the first few and a count; the last few are named where the count would only stand for one."""
-    if len(names) <= NAMED + 1:
+    if len(names) <= MAX_NAMES + 1:
         return ", ".join(names)
-    return f"{', '.join(names[:NAMED])} and {len(names) - NAMED} more"
+    return f"{', '.join(names[:MAX_NAMES])} and {len(names) - MAX_NAMES} more"
 
 
 def _block(placement: Placement) -> str:
@@ -106,8 +106,8 @@ def _block(placement: Placement) -> str:
     fate = "" if placement.node or not placement.note else f" ({placement.note})"
     lines = [printable(f"{pod.namespace}/{pod.name}{owner}: {placement.node or 'no node'}{fate}")]
     if placement.verdicts:
-        marks = [" ", *("*" if verdict.node == placement.node else " " for verdict in placement.verdicts)]
-        lines += [f"{mark} {line}" for mark, line in zip(marks, format_table(_verdict_rows(placement)), strict=True)]
+        marks = [" ", *("*" if result.node == placement.node else " " for result in placement.verdicts)]
+        lines += [f"{mark} {line}" for mark, line in zip(marks, format_table(_result_rows(placement)), strict=True)]
     if placement.omitted:
         lines.append(f"  and {placement.omitted} more node{'' if placement.omitted == 1 else 's'}")
     if placement.victims:
@@ -117,23 +117,23 @@ def _block(placement: Placement) -> str:
     return "\n".join(lines)
 
 
-def _verdict_rows(placement: Placement) -> list[Row]:
+def _result_rows(placement: Placement) -> list[Row]:
     """Headings and a row a node.  Percentages have a column only where some node has them."""
-    resources = list(dict.fromkeys(name for verdict in placement.verdicts for name, _ in verdict.percentages))
+    resources = list(dict.fromkeys(name for result in placement.verdicts for name, _ in result.percentages))
     rows: list[Row] = [("NODE", "SCORE", *(f"{name.upper()}%" for name in resources), "REASON")]
-    for verdict in placement.verdicts:
-        percentages = dict(verdict.percentages)
-        numbers = [verdict.score, *map(percentages.get, resources)]
+    for result in placement.verdicts:
+        percentages = dict(result.percentages)
+        numbers = [result.score, *map(percentages.get, resources)]
         texts = ["-" if number is None else str(number) for number in numbers]
-        rows.append((verdict.node, *texts, _reason(verdict, placement)))
+        rows.append((result.node, *texts, _reason(result, placement)))
     return rows
 
 
-def _reason(verdict: NodeResult, placement: Placement) -> str:
+def _reason(result: NodeResult, placement: Placement) -> str:
     """The failing filter and its detail, and what else decided: the name among equals, evictions."""
-    reasons = [": ".join(filter(None, (verdict.reason, verdict.detail)))]
-    chosen = verdict.node == placement.node
-    if verdict.node in placement.tied:
+    reasons = [": ".join(filter(None, (result.reason, result.detail)))]
+    chosen = result.node == placement.node
+    if result.node in placement.tied:
         reasons.append(f"first by name of {len(placement.tied)} tied" if chosen else "tied")
     if chosen and placement.note:
         reasons.append(placement.note)
@@ -148,7 +148,7 @@ def _or_none(score: int | None) -> str:
 
 def document(placements: Sequence[Placement], profile: str) -> JsonObject:
     """The SchedulingPreview object; equal parts of it are the same objects: never change it."""
-    objects = _VerdictObjects()
+    objects = _ResultObjectCache()
     return {
         "apiVersion": "sim.kube32.io/v1alpha1",
         "kind": "SchedulingPreview",
@@ -157,17 +157,17 @@ def document(placements: Sequence[Placement], profile: str) -> JsonObject:
     }
 
 
-class _VerdictObjects(dict[int, JsonObject]):
+class _ResultObjectCache(dict[int, JsonObject]):
     """By the verdict's identity: pods that are alike share most of them."""
 
-    def of(self, verdict: NodeResult) -> JsonObject:
-        found = self.get(id(verdict))
+    def of(self, result: NodeResult) -> JsonObject:
+        found = self.get(id(result))
         if found is None:
-            found = self[id(verdict)] = _verdict_object(verdict)
+            found = self[id(result)] = _result_object(result)
         return found
 
 
-def _placement_object(placement: Placement, objects: _VerdictObjects) -> JsonObject:
+def _placement_object(placement: Placement, objects: _ResultObjectCache) -> JsonObject:
     """What is not known or does not apply is left out, but for node and score: they are null."""
     pod = placement.pod
     found: JsonObject = {"pod": pod.name, "namespace": pod.namespace}
@@ -191,26 +191,26 @@ def _placement_object(placement: Placement, objects: _VerdictObjects) -> JsonObj
     return found
 
 
-def _verdict_object(verdict: NodeResult) -> JsonObject:
+def _result_object(result: NodeResult) -> JsonObject:
     found: JsonObject = {
-        "name": verdict.node,
-        "feasible": verdict.feasible,
-        "reason": verdict.reason,
-        "score": verdict.score,
+        "name": result.node,
+        "feasible": result.feasible,
+        "reason": result.reason,
+        "score": result.score,
     }
-    if verdict.feasible:
-        found["percentages"] = dict(verdict.percentages)
-    if verdict.detail:
-        found["detail"] = verdict.detail
+    if result.feasible:
+        found["percentages"] = dict(result.percentages)
+    if result.detail:
+        found["detail"] = result.detail
     return found
 
 
 # Readers of YAML disagree about what is a number or a boolean: these are strings to ours and not to others.
-_DOUBTFUL = re.compile(r"[-+]?[.0-9][-+.:\w]*|[yYnN]")
+_AMBIGUOUS = re.compile(r"[-+]?[.0-9][-+.:\w]*|[yYnN]")
 
 
 def _yaml_string(dumper: Any, text: str) -> Any:
     """A scalar that every reader takes for a string; halves of surrogate pairs, which YAML cannot hold, are spelt."""
     whole = text.encode(errors="backslashreplace").decode()
-    style = "'" if _DOUBTFUL.fullmatch(whole) else None
+    style = "'" if _AMBIGUOUS.fullmatch(whole) else None
     return dumper.represent_scalar("tag:yaml.org,2002:str", whole, style=style)

@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free
 from kube32_sim.apis.core.pod.state import finished
-from kube32_sim.features.preview.boards import Firewalls, release_pods, revision_of
-from kube32_sim.features.preview.placements import ClusterState, PreviewError, WantedPod, some
+from kube32_sim.features.preview.boards import KubeletAdmission, release_pods, revision_of
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError, format_names
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
 from kube32_sim.kestrel.models import NODE, ZONE, Node
 from kube32_sim.scheduler import kestrel, kube32
@@ -20,20 +20,20 @@ from kube32_sim.scheduler.cache import (
     NodeInfo,
     SchedulerCache,
     effective_spec,
-    key_of,
-    waits_for_node,
+    needs_scheduling,
+    pod_key,
 )
 from kube32_sim.scheduler.framework import Framework
-from kube32_sim.scheduler.kestrel import Reading, Translation, age, problems_of_new, soft_taints
-from kube32_sim.scheduler.translation.affinity import name_of
-from kube32_sim.scheduler.translation.resources import RESOURCES, most_pods
+from kube32_sim.scheduler.kestrel import Translation, Translator, binding_order, soft_taints, validate_new_pod
+from kube32_sim.scheduler.translation.affinity import namespaced_name
+from kube32_sim.scheduler.translation.resources import RESOURCES, pod_limit
 from kube32_sim.scheduler.translation.unsupported import Problem
 
 _VOLUME = re.compile(r"spec\.volumes\[(\d+)\]")
 
 
 @dataclass(frozen=True, slots=True)
-class Subject:
+class TranslatedPod:
     """A pod and what Kestrel makes of it.
 
     source: how messages call what it comes from.  template: where in that the pod is described, "" where it is the pod.
@@ -56,22 +56,22 @@ class PreviewProfile:
         models_boards: Follow kube32's controllers, node reports and kubelet admission instead of upstream's behavior.
     """
 
-    load: Callable[[ClusterState, Sequence[WantedPod], Reading], SchedulingSimulation]
+    load: Callable[[ClusterState, Sequence[CandidatePod], Translator], SchedulingSimulation]
     models_boards: bool
 
 
-def trial_of(
-    state: ClusterState, profile: str, wanted: Sequence[WantedPod], reading: Reading | None = None
+def create_simulation(
+    state: ClusterState, profile: str, wanted: Sequence[CandidatePod], translator: Translator | None = None
 ) -> SchedulingSimulation:
-    """Load a state for placing the `wanted` pods. Pass `reading` to reuse translations between similar states.
+    """Load a state for placing the `wanted` pods. Pass `translator` to reuse translations between similar states.
 
     Raises:
         PreviewError: The plugin set does not support a node or pod. The message has one line per problem.
     """
-    return PROFILES[profile].load(state, wanted, reading or Reading())
+    return PROFILES[profile].load(state, wanted, translator or Translator())
 
 
-def _load_kube32(state: ClusterState, wanted: Sequence[WantedPod], reading: Reading) -> SchedulingSimulation:
+def _load_kube32(state: ClusterState, wanted: Sequence[CandidatePod], translator: Translator) -> SchedulingSimulation:
     state, framework = release_pods(state, state.replaced), Framework(kube32.PLUGINS)
     cache = framework.cache
     for node in state.nodes:
@@ -80,41 +80,41 @@ def _load_kube32(state: ClusterState, wanted: Sequence[WantedPod], reading: Read
         cache.put_pod(pod, revision_of(pod))
 
     def list_existing() -> Iterator[BoundPod]:
-        for pod in sorted({key_of(pod): pod for pod in state.pods}.values(), key=age):
-            if entry := cache.assigned_pod(key_of(pod)):
+        for pod in sorted({pod_key(pod): pod for pod in state.pods}.values(), key=binding_order):
+            if entry := cache.assigned_pod(pod_key(pod)):
                 yield BoundPod(pod, pod["spec"]["nodeName"], entry)
 
-    warnings = warnings_about(state.nodes, sorted(cache.waiting))
-    return SchedulingSimulation(framework, Firewalls.of_state(state), warnings, list_existing)
+    warnings = kube32_warnings(state.nodes, sorted(cache.waiting))
+    return SchedulingSimulation(framework, KubeletAdmission.of_state(state), warnings, list_existing)
 
 
-def _load_kestrel(state: ClusterState, wanted: Sequence[WantedPod], reading: Reading) -> SchedulingSimulation:
-    if not reading.at_rest:
+def _load_kestrel(state: ClusterState, wanted: Sequence[CandidatePod], translator: Translator) -> SchedulingSimulation:
+    if not translator.releases_pods:
         state = release_pods(state, [*state.pods, *state.replaced])
-    read = [reading.node(node) for node in state.nodes]
-    new = [_subject(pod, reading) for pod in wanted]
-    there = (_with_priority(pod, state) for pod in sorted(filter(_is_bound, state.pods), key=age))
-    bound = [Subject(_title(pod), pod, reading.pod(pod)) for pod in there]
-    asking = _asking(new, bound)
+    read = [translator.node(node) for node in state.nodes]
+    new = [_translate_candidate(pod, translator) for pod in wanted]
+    there = (_with_priority(pod, state) for pod in sorted(filter(_is_bound, state.pods), key=binding_order))
+    bound = [TranslatedPod(_title(pod), pod, translator.pod(pod)) for pod in there]
+    users = _topology_users(new, bound)
     lines = [f"node {node.name}: {problem}" for node, problems in read for problem in problems]
-    lines += [_line(pod, problem, "; remove it") for pod in new for problem in problems_of_new(pod.obj, pod.read)]
+    lines += [_line(pod, problem, "; remove it") for pod in new for problem in validate_new_pod(pod.obj, pod.read)]
     kinds = {pod.read.spec.labels: pod.obj for pod in new}.values()
-    lines += [_line(pod, problem) for pod in bound for problem in _problems_of_bound(pod, kinds)]
-    lines += _problems_of_domains(state.nodes, asking)
+    lines += [_line(pod, problem) for pod in bound for problem in _validate_bound_pod(pod, kinds)]
+    lines += _validate_topology(state.nodes, users)
     if lines:
         raise PreviewError("\n".join(dict.fromkeys(lines)))
     nodes = {node.name: node for node, _ in read}
     warnings = [
-        *_warnings_about_nodes(state.nodes, nodes.values(), NODE in asking),
+        *_warnings_about_nodes(state.nodes, nodes.values(), NODE in users),
         *_warnings_about_pods(new, bound, nodes),
-        *about_waiting([name_of(pod) for pod in state.pods if waits_for_node(pod)]),
+        *pending_pod_warnings([namespaced_name(pod) for pod in state.pods if needs_scheduling(pod)]),
     ]
     framework = Framework(kestrel.PLUGINS)
     for node in nodes.values():
         framework.cache.set_node(NodeInfo(node))
     existing = list(_assume_existing(framework.cache, bound, state.nodes))
-    limits = {node["metadata"]["name"]: most_pods(node) for node in state.nodes}
-    admit_all = Firewalls.of_state(ClusterState((), ()))
+    limits = {node["metadata"]["name"]: pod_limit(node) for node in state.nodes}
+    admit_all = KubeletAdmission.of_state(ClusterState((), ()))
     return SchedulingSimulation(framework, admit_all, dict.fromkeys(warnings), lambda: existing, limits)
 
 
@@ -125,9 +125,11 @@ PROFILES = {
 DEFAULT_PROFILE = kube32.PLUGINS.name
 
 
-def _subject(pod: WantedPod, reading: Reading) -> Subject:
+def _translate_candidate(pod: CandidatePod, translator: Translator) -> TranslatedPod:
     template = "spec.template" if pod.owner else ""
-    return Subject(pod.source or f"pod {name_of(pod.obj)}", pod.obj, reading.pod(pod.obj), template, pod.volumes_from)
+    return TranslatedPod(
+        pod.source or f"pod {namespaced_name(pod.obj)}", pod.obj, translator.pod(pod.obj), template, pod.volumes_from
+    )
 
 
 def _with_priority(pod: JsonObject, state: ClusterState) -> JsonObject:
@@ -145,15 +147,15 @@ def _is_bound(pod: JsonObject) -> bool:
 
 
 def _title(pod: JsonObject) -> str:
-    return f"pod {name_of(pod)} on node {pod['spec']['nodeName']}"
+    return f"pod {namespaced_name(pod)} on node {pod['spec']['nodeName']}"
 
 
-def _line(pod: Subject, problem: Problem, advice: str = "") -> str:
+def _line(pod: TranslatedPod, problem: Problem, advice: str = "") -> str:
     where = _field(pod, problem.field)
     return f"{pod.source}: {where}: {problem.why}{advice if problem.beyond else ''}"
 
 
-def _field(pod: Subject, field: str) -> str:
+def _field(pod: TranslatedPod, field: str) -> str:
     """The path that a user finds in what the pod comes from."""
     volume = _VOLUME.match(field)
     if volume and int(volume[1]) < len(pod.volumes_from):
@@ -169,36 +171,36 @@ def _without(nodes: Iterable[JsonObject], label: str) -> list[str]:
 # problems
 
 
-def _problems_of_bound(pod: Subject, new: Collection[JsonObject]) -> Iterator[Problem]:
+def _validate_bound_pod(pod: TranslatedPod, new: Collection[JsonObject]) -> Iterator[Problem]:
     """What matters while it stays.  An anti-affinity term that Kestrel cannot say does where it is about a new pod."""
-    yield from pod.read.lasting
-    for term in pod.read.repelling:
+    yield from pod.read.accounting_problems
+    for term in pod.read.unsupported_terms:
         if any(term.may_select(one) for one in new):
             yield from term.problems
 
 
-def _asking(new: Iterable[Subject], bound: Iterable[Subject]) -> dict[str, str]:
+def _topology_users(new: Iterable[TranslatedPod], bound: Iterable[TranslatedPod]) -> dict[str, str]:
     """For each topology some pod that has terms about it which count from the start."""
-    asking: dict[str, str] = {}
+    users: dict[str, str] = {}
     for pod in new:
         for term in pod.read.terms:
-            asking.setdefault(term.topology, pod.source)
+            users.setdefault(term.topology, pod.source)
     for pod in bound:
         if any(term.topology == NODE for term in pod.read.spec.anti_terms):
-            asking.setdefault(NODE, pod.source)
-    return asking
+            users.setdefault(NODE, pod.source)
+    return users
 
 
-def _problems_of_domains(nodes: Sequence[JsonObject], asking: Mapping[str, str]) -> Iterator[str]:
+def _validate_topology(nodes: Sequence[JsonObject], users: Mapping[str, str]) -> Iterator[str]:
     """Kestrel's domains are each node by itself, and zones: every node is in one."""
     outside = _without(nodes, ZONE_LABEL)
-    if ZONE in asking and outside:
-        yield f"no label {ZONE_LABEL} on node {some(outside)}: {asking[ZONE]} has affinity terms about zones"
-    if NODE in asking:
+    if ZONE in users and outside:
+        yield f"no label {ZONE_LABEL} on node {format_names(outside)}: {users[ZONE]} has affinity terms about zones"
+    if NODE in users:
         for label, names in _by_hostname(nodes).items():
             if len(names) > 1:
-                where = f"on nodes {some(names)}"
-                yield f"one {HOSTNAME_LABEL}={label} {where}: {asking[NODE]} has affinity terms about nodes"
+                where = f"on nodes {format_names(names)}"
+                yield f"one {HOSTNAME_LABEL}={label} {where}: {users[NODE]} has affinity terms about nodes"
 
 
 def _by_hostname(nodes: Iterable[JsonObject]) -> dict[str, list[str]]:
@@ -213,50 +215,58 @@ def _by_hostname(nodes: Iterable[JsonObject]) -> dict[str, list[str]]:
 
 
 def _assume_existing(
-    cache: SchedulerCache, bound: Iterable[Subject], objects: Sequence[JsonObject]
+    cache: SchedulerCache, bound: Iterable[TranslatedPod], objects: Sequence[JsonObject]
 ) -> Iterator[BoundPod]:
     outside = dict.fromkeys(_without(objects, ZONE_LABEL))
     for pod in bound:
         node = cache.table.nodes.get(pod.obj["spec"]["nodeName"])
         if node is None:
             continue
-        doubts = [*pod.read.placing, *pod.read.notes]
+        ignored_constraints = [*pod.read.placement_problems, *pod.read.notes]
         if outside and any(term.topology == ZONE for term in pod.read.terms):
-            doubts.append(Problem("spec.affinity", f"has terms about zones, and node {some(outside)} is in none"))
+            ignored_constraints.append(
+                Problem("spec.affinity", f"has terms about zones, and node {format_names(outside)} is in none")
+            )
         entry = cache.new_pod(effective_spec(pod.read.spec, node))
         cache.assume(entry, node.name)
-        yield BoundPod(pod.obj, node.name, entry, tuple(doubts), pod.read.repelling)
+        yield BoundPod(pod.obj, node.name, entry, tuple(ignored_constraints), pod.read.unsupported_terms)
 
 
 # warnings
 
 
-def warnings_about(nodes: Sequence[JsonObject], waiting: Sequence[str]) -> Iterator[str]:
+def kube32_warnings(nodes: Sequence[JsonObject], waiting: Sequence[str]) -> Iterator[str]:
     """waiting: the pods that have no node."""
     if nodes and not any(map(reports_free, nodes)):
         yield "no node is a board: cpu, taints and affinity do not count in this profile; they do in --profile kestrel"
-    yield from about_waiting(waiting)
+    yield from pending_pod_warnings(waiting)
 
 
-def about_waiting(names: Collection[str]) -> Iterator[str]:
+def pending_pod_warnings(names: Collection[str]) -> Iterator[str]:
     """names: of pods of the cluster that have no node."""
     if names:
-        yield f"{some(names)}: without a node, and left out, but may take a place first"
+        yield f"{format_names(names)}: without a node, and left out, but may take a place first"
 
 
 def _warnings_about_nodes(objects: Sequence[JsonObject], nodes: Collection[Node], hostnames: bool) -> Iterator[str]:
     for taint, names in _by_soft_taint(objects).items():
-        yield f"taint {taint} of node {some(names)} does not count: Kestrel has no preferences"
+        yield f"taint {taint} of node {format_names(names)} does not count: Kestrel has no preferences"
     for place, resource in enumerate(RESOURCES):
         empty = [node.name for node in nodes if node.free[place] <= 0]
         if empty:
-            yield f"no allocatable {resource} on node {some(empty)}: only pods that ask for none can be placed there"
+            yield (
+                f"no allocatable {resource} on node {format_names(empty)}: "
+                f"only pods that ask for none can be placed there"
+            )
     absent = [node["metadata"]["name"] for node in objects if not _may_be_ready(node)]
     if absent:
-        yield f"node {some(absent)} is not Ready: Kestrel looks at taints only, and places pods there all the same"
+        yield (
+            f"node {format_names(absent)} is not Ready: "
+            f"Kestrel looks at taints only, and places pods there all the same"
+        )
     unnamed = _without(objects, HOSTNAME_LABEL)
     if hostnames and unnamed:
-        yield f"no label {HOSTNAME_LABEL} on node {some(unnamed)}: its name stands for it in affinity terms"
+        yield f"no label {HOSTNAME_LABEL} on node {format_names(unnamed)}: its name stands for it in affinity terms"
 
 
 def _may_be_ready(node: JsonObject) -> bool:
@@ -276,7 +286,9 @@ def _by_soft_taint(nodes: Iterable[JsonObject]) -> dict[str, list[str]]:
     return found
 
 
-def _warnings_about_pods(new: Iterable[Subject], bound: Iterable[Subject], nodes: Collection[str]) -> Iterator[str]:
+def _warnings_about_pods(
+    new: Iterable[TranslatedPod], bound: Iterable[TranslatedPod], nodes: Collection[str]
+) -> Iterator[str]:
     for pod in new:
         for note in pod.read.notes:
             yield f"{pod.source}: {note}"

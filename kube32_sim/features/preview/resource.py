@@ -23,22 +23,34 @@ from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.virtual_resources import demand_reading
 from kube32_sim.client.manifests import Manifest, ManifestError, manifests_of
-from kube32_sim.features.preview.live import TranslationCache, simulate_live, state_about, state_of, whole_state
-from kube32_sim.features.preview.placements import ClusterState, PreviewError, WantedPod
-from kube32_sim.features.preview.placer import MOST_VERDICTS, Placer, made_by_nobody, make_placer, place_all
+from kube32_sim.features.preview.live import (
+    TranslationCache,
+    build_state,
+    read_full_state,
+    read_related_state,
+    simulate_live,
+)
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
+from kube32_sim.features.preview.placer import (
+    MAX_NODE_RESULTS,
+    Placer,
+    create_placer,
+    missing_controller_warnings,
+    place_all,
+)
 from kube32_sim.features.preview.printer import document
 from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, PROFILES
-from kube32_sim.features.preview.workloads import wanted_pods
+from kube32_sim.features.preview.workloads import expand_manifests
 from kube32_sim.storage.gc_pause import without_collector
 
 KIND = "SchedulingPreview"
-MOST_PODS = 5_000
+MAX_PODS = 5_000
 """Of one request: those of a StatefulSet take half a millisecond each, in which nobody else has a turn."""
-MOST_KEPT = 20_000
+MAX_CACHED_OBJECTS = 20_000
 """Nodes and pods of which it is remembered what Kestrel makes of them, while previews follow each other."""
-PATIENCE = 60.0
+CACHE_TTL = 60.0
 """Seconds, of the time outside, until that is forgotten after the last one."""
-MOST_CAUSES = 50
+MAX_CAUSES = 50
 """Told of one request."""
 
 _PLACE = re.compile(r"(spec\.(?:pods|objects)\[\d+\])((?:, items\[\d+\])*)")
@@ -55,7 +67,7 @@ class _Request:
     manifests: Sequence[Manifest]
 
 
-class Previews:
+class PreviewResource:
     """Answers what is posted.
 
     scheduler: None where it is switched off.  Then, and where it goes by other rules than the preview, the picture is
@@ -65,9 +77,9 @@ class Previews:
     def __init__(self, registry: Registry, scheduler: Scheduler | None) -> None:
         self._registry = registry
         self._scheduler = scheduler
-        self._remembered: TranslationCache | None = None
+        self._translations: TranslationCache | None = None
         self._real = RealClock()
-        self._call_off: Callable[[], object] = lambda: None
+        self._cancel_expiry: Callable[[], object] = lambda: None
 
     def answer(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
         """The object with its status, apiVersion and kind.  Raises ApiError 403 and 422."""
@@ -81,7 +93,7 @@ class Previews:
             with without_collector():
                 status = self._status(request)
         except PreviewError as error:
-            raise errors.invalid(GROUP, KIND, name, list(_causes(error, request))[:MOST_CAUSES]) from None
+            raise errors.invalid(GROUP, KIND, name, list(_causes(error, request))[:MAX_CAUSES]) from None
         named = {key: metadata[key] for key in ("name", "labels", "annotations") if metadata.get(key)}
         found = document((), request.profile)
         return {**found, "metadata": named, "spec": {**spec, "profile": request.profile}, "status": status}
@@ -89,40 +101,40 @@ class Previews:
     def _status(self, request: _Request) -> JsonObject:
         store, scheduler = self._registry.store, self._scheduler
         if not PROFILES[request.profile].models_boards:
-            remembered = self._look()
-            wanted, state = self._wanted(request, state_of(store, remembered.nodes, remembered.pods))
-            return _placed(make_placer(request.profile, state, wanted, remembered), wanted, state, request)
+            translations = self._refresh_translations()
+            wanted, state = self._wanted(request, build_state(store, translations.nodes, translations.pods))
+            return _build_status(create_placer(request.profile, state, wanted, translations), wanted, state, request)
         if scheduler is None or scheduler.framework.plugins.name != request.profile:
-            wanted, state = self._wanted(request, whole_state(store))
-            return _placed(make_placer(request.profile, state, wanted), wanted, state, request)
-        wanted, state = self._wanted(request, state_about(store, request.manifests))
+            wanted, state = self._wanted(request, read_full_state(store))
+            return _build_status(create_placer(request.profile, state, wanted), wanted, state, request)
+        wanted, state = self._wanted(request, read_related_state(store, request.manifests))
         with simulate_live(scheduler.framework, store, state) as simulation:
-            return _placed(Placer(simulation), wanted, state, request)
+            return _build_status(Placer(simulation), wanted, state, request)
 
-    def _wanted(self, request: _Request, state: ClusterState) -> tuple[list[WantedPod], ClusterState]:
-        most = min(MOST_PODS, MOST_VERDICTS // max(1, len(state.nodes)))
-        of_kubernetes = not PROFILES[request.profile].models_boards
-        return wanted_pods(request.manifests, state, of_kubernetes=of_kubernetes, most=most)
+    def _wanted(self, request: _Request, state: ClusterState) -> tuple[list[CandidatePod], ClusterState]:
+        most = min(MAX_PODS, MAX_NODE_RESULTS // max(1, len(state.nodes)))
+        upstream = not PROFILES[request.profile].models_boards
+        return expand_manifests(request.manifests, state, upstream=upstream, most=most)
 
-    def _look(self) -> TranslationCache:
+    def _refresh_translations(self) -> TranslationCache:
         """What there is, in Kestrel's terms; kept for a while, unless it is much."""
-        remembered = self._remembered or TranslationCache(self._registry.store)
-        remembered.look()
+        translations = self._translations or TranslationCache(self._registry.store)
+        translations.refresh()
         self._forget()
-        if remembered.size <= MOST_KEPT:
-            self._remembered = remembered
-            self._call_off = self._real.call_at(self._real.now() + PATIENCE, self._forget)
-        return remembered
+        if translations.size <= MAX_CACHED_OBJECTS:
+            self._translations = translations
+            self._cancel_expiry = self._real.call_at(self._real.now() + CACHE_TTL, self._forget)
+        return translations
 
     def _forget(self) -> None:
-        self._remembered = None
-        self._call_off()
+        self._translations = None
+        self._cancel_expiry()
 
 
-def _placed(placer: Placer, wanted: Sequence[WantedPod], state: ClusterState, request: _Request) -> JsonObject:
+def _build_status(placer: Placer, wanted: Sequence[CandidatePod], state: ClusterState, request: _Request) -> JsonObject:
     placements = place_all(placer, wanted, details=True, limit=request.limit)
     status: JsonObject = document(placements, placer.profile)["status"]
-    warnings = dict.fromkeys((*state.warnings, *made_by_nobody(wanted, placer.profile), *placer.warnings))
+    warnings = dict.fromkeys((*state.warnings, *missing_controller_warnings(wanted, placer.profile), *placer.warnings))
     return {**status, "warnings": list(warnings)} if warnings else status
 
 
@@ -141,19 +153,19 @@ def _read(name: str, spec: JsonObject) -> _Request:
     if not pods and not objects:
         failures.append(errors.required("spec.pods", "pods to place, or manifests in spec.objects"))
     for index, pod in enumerate(pods):
-        failures += _wrong(pod, f"spec.pods[{index}]")
+        failures += _validate_pod(pod, f"spec.pods[{index}]")
     if failures:
-        raise errors.invalid(GROUP, KIND, name, failures[:MOST_CAUSES])
+        raise errors.invalid(GROUP, KIND, name, failures[:MAX_CAUSES])
     values = [({**pod, "apiVersion": "v1", "kind": "Pod"}, f"spec.pods[{index}]") for index, pod in enumerate(pods)]
     values += [(obj, f"spec.objects[{index}]") for index, obj in enumerate(objects)]
     try:
         return _Request(profile, limit, manifests_of(values))
     except ManifestError as error:
         found = list(_causes(error, _Request(profile, limit, ())))
-        raise errors.invalid(GROUP, KIND, name, found[:MOST_CAUSES]) from None
+        raise errors.invalid(GROUP, KIND, name, found[:MAX_CAUSES]) from None
 
 
-def _wrong(pod: JsonObject, field: str) -> Iterator[FieldError]:
+def _validate_pod(pod: JsonObject, field: str) -> Iterator[FieldError]:
     for name, expected in (("apiVersion", "v1"), ("kind", "Pod")):
         if pod.get(name, expected) not in ("", expected):
             yield errors.not_supported(f"{field}.{name}", pod[name], [expected])

@@ -8,12 +8,12 @@ from functools import cached_property
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.boards import Firewalls
+from kube32_sim.features.preview.boards import KubeletAdmission
 from kube32_sim.kestrel.bindings import Pod
 from kube32_sim.kestrel.filters import static_reason
 from kube32_sim.kestrel.models import Amounts, PodSpec, Request
 from kube32_sim.scheduler.framework import Framework
-from kube32_sim.scheduler.translation.affinity import ReadTerm
+from kube32_sim.scheduler.translation.affinity import ParsedTerm
 from kube32_sim.scheduler.translation.unsupported import Problem
 
 
@@ -30,7 +30,7 @@ class BoundPod(NamedTuple):
     node: str
     entry: Pod
     ignored: Sequence[Problem] = ()
-    unsupported_terms: Sequence[ReadTerm] = ()
+    unsupported_terms: Sequence[ParsedTerm] = ()
 
 
 class SchedulingSimulation:
@@ -38,7 +38,7 @@ class SchedulingSimulation:
 
     Args:
         framework: Holds the initial state.
-        firewalls: Predicts kubelet admission.
+        admission: Predicts kubelet admission.
         warnings: Parts of the initial state that the simulation ignores.
         list_existing: Lists the initially bound pods, oldest first. Called on demand.
         pod_limits: Pod counts by node above which a preview warns.
@@ -47,21 +47,21 @@ class SchedulingSimulation:
     def __init__(
         self,
         framework: Framework,
-        firewalls: Firewalls,
+        admission: KubeletAdmission,
         warnings: Iterable[str],
         list_existing: Callable[[], Iterable[BoundPod]] = tuple,
         pod_limits: Mapping[str, int | None] | None = None,
     ) -> None:
         self.framework, self.cache, self.table = framework, framework.cache, framework.cache.table
         self.policy, self.resources = self.cache.model.policy, self.cache.model.resources
-        self.firewalls = firewalls
+        self.admission = admission
         self.warnings = tuple(warnings)
         self.list_existing = list_existing
         self.pod_limits = pod_limits or {}
         self._specs: dict[int, tuple[JsonObject, PodSpec]] = {}
 
     @cached_property
-    def residents(self) -> Mapping[str, Sequence[BoundPod]]:
+    def existing_pods(self) -> Mapping[str, Sequence[BoundPod]]:
         """The initially bound pods by node, oldest first."""
         by_node: dict[str, list[BoundPod]] = {}
         for pod in self.list_existing():
@@ -86,7 +86,7 @@ class SchedulingSimulation:
         best = self.framework.select_node(spec)
         if best is None:
             return ""
-        if rejection := self.firewalls.refusal(obj, best[1].name):
+        if rejection := self.admission.refusal(obj, best[1].name):
             return rejection
         pod = BoundPod(obj, best[1].name, self.cache.new_pod(spec))
         self.add(pod)
@@ -94,18 +94,18 @@ class SchedulingSimulation:
 
     def add(self, pod: BoundPod) -> None:
         self.cache.assume(pod.entry, pod.node)
-        self.firewalls.add(pod.obj, pod.node)
-        self.cache.on_rollback(self.firewalls.remove, pod.obj, pod.node)
+        self.admission.add(pod.obj, pod.node)
+        self.cache.on_rollback(self.admission.remove, pod.obj, pod.node)
 
     def remove(self, pod: BoundPod) -> None:
         self.cache.forget(pod.entry)
-        self.firewalls.remove(pod.obj, pod.node)
-        self.cache.on_rollback(self.firewalls.add, pod.obj, pod.node)
+        self.admission.remove(pod.obj, pod.node)
+        self.cache.on_rollback(self.admission.add, pod.obj, pod.node)
 
     def feasible_nodes(self, obj: JsonObject) -> Iterator[str]:
         """Yield the nodes that pass both the filters and kubelet admission."""
         rejected = self.framework.run_filters(self.spec(obj), self.table.nodes.values())
-        return (name for name in self.table.nodes if name not in rejected and not self.firewalls.refusal(obj, name))
+        return (name for name in self.table.nodes if name not in rejected and not self.admission.refusal(obj, name))
 
     def can_run(self, obj: JsonObject) -> bool:
         """Return whether a pod could run on any node, with preemption if the plugin set has it."""
@@ -113,26 +113,28 @@ class SchedulingSimulation:
         best = self.framework.select_node(spec)
         if best is None:
             return self.framework.run_post_filters(spec) is not None
-        return not self.firewalls.refusal(obj, best[1].name) or any(self.feasible_nodes(obj))
+        return not self.admission.refusal(obj, best[1].name) or any(self.feasible_nodes(obj))
 
 
-def lacking(trial: SchedulingSimulation, obj: JsonObject) -> dict[str, int]:
+def count_shortages(simulation: SchedulingSimulation, obj: JsonObject) -> dict[str, int]:
     """On how many nodes that would do otherwise a pod finds too little, by the resource; a node may lack several."""
-    request, found = trial.request(obj), Counter[str]()
-    for node in trial.table.nodes.values():
-        if not static_reason(trial.policy, request, node):
+    request, found = simulation.request(obj), Counter[str]()
+    for node in simulation.table.nodes.values():
+        if not static_reason(simulation.policy, request, node):
             short = {place for place, least, _ in request.checks if least > node.free[place]}
-            found.update(trial.resources[place] for place in short)
+            found.update(simulation.resources[place] for place in short)
     return dict(found.most_common())
 
 
-def totals(trial: SchedulingSimulation, names: Collection[str] | None = None) -> tuple[Amounts, Amounts]:
+def resource_totals(simulation: SchedulingSimulation, names: Collection[str] | None = None) -> tuple[Amounts, Amounts]:
     """(what nodes have, what is free of it) of each fitted resource; names: of these nodes only.
 
     What a node has is what scores are percentages of.  Nodes that take no pods do not count.
     """
-    nodes = [node for node in trial.table.nodes.values() if not node.barred and (names is None or node.name in names)]
-    places = range(len(trial.resources))
+    nodes = [
+        node for node in simulation.table.nodes.values() if not node.barred and (names is None or node.name in names)
+    ]
+    places = range(len(simulation.resources))
     capacity = tuple(sum(node.capacity[place] for node in nodes) for place in places)
     free = tuple(sum(max(0, node.free[place]) for node in nodes) for place in places)
     return capacity, free

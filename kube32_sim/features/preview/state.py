@@ -91,14 +91,14 @@ class _Objects:
         self._seen: dict[tuple[str, str, str], str] = {}
 
     def add(self, manifest: Manifest) -> None:
-        from kube32_sim.features.preview.objects import as_stored, row_of
+        from kube32_sim.features.preview.objects import as_stored, resource_type_for
 
-        row = row_of(manifest)
-        if row is None or manifest.kind not in self.of:
+        resource_type = resource_type_for(manifest)
+        if resource_type is None or manifest.kind not in self.of:
             raise PreviewError(f"{manifest.title}: --nodes takes objects of the kinds {', '.join(self.of)} only")
-        obj, warnings = as_stored(manifest, row)
+        obj, warnings = as_stored(manifest, resource_type)
         self.warnings += warnings
-        key = (manifest.kind, manifest.namespace if row.namespaced else "", manifest.name)
+        key = (manifest.kind, manifest.namespace if resource_type.namespaced else "", manifest.name)
         if key in self._seen:
             raise PreviewError(f"{manifest.title}: the same object as in {self._seen[key]}")
         self._seen[key] = manifest.source

@@ -37,20 +37,20 @@ from kube32_sim.features.preview.objects import (
     POD,
     PRIORITY_CLASS,
     WORKLOADS,
-    accepted,
-    row_of,
+    accept_manifest,
+    resource_type_for,
 )
-from kube32_sim.features.preview.placements import ClusterState, PreviewError, WantedPod
-from kube32_sim.features.preview.pod_templates import TEMPLATE_LABEL, Making, making
+from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
+from kube32_sim.features.preview.pod_templates import TEMPLATE_LABEL, PodFactory, pod_factory
 
 THERE = "is on a node already, and counts as replaced: it is placed anew"
-MOST_PODS = 50_000
+MAX_PODS = 50_000
 """Of one preview: `replicas: 2000000000` is to be an error and not an endless wait."""
 
 _NO_CRON_JOB = (
     "makes Jobs in its own time, and they make pods, which do not count; preview its spec.jobTemplate as a Job"
 )
-_KINDS = ", ".join(row.kind for row in WORKLOADS)
+_KINDS = ", ".join(resource_type.kind for resource_type in WORKLOADS)
 _Key = tuple[str, str, str, str]
 """Group, kind, namespace and name of an object."""
 
@@ -59,7 +59,7 @@ class _Workload(NamedTuple):
     """An accepted object that makes pods."""
 
     manifest: Manifest
-    row: ResourceType
+    resource_type: ResourceType
     obj: JsonObject
 
     @property
@@ -70,36 +70,40 @@ class _Workload(NamedTuple):
     def key(self) -> _Key | None:
         """None where the name is generated: such an object is a new one every time."""
         metadata = self.obj["metadata"]
-        return None if "generateName" in metadata else (self.row.group, self.row.kind, self.namespace, metadata["name"])
+        return (
+            None
+            if "generateName" in metadata
+            else (self.resource_type.group, self.resource_type.kind, self.namespace, metadata["name"])
+        )
 
     @property
     def owner(self) -> str:
-        return "" if self.row is POD else f"{self.row.kind}/{self.obj['metadata']['name']}"
+        return "" if self.resource_type is POD else f"{self.resource_type.kind}/{self.obj['metadata']['name']}"
 
 
-def wanted_pods(
-    manifests: Sequence[Manifest], state: ClusterState, *, of_kubernetes: bool = False, most: int = MOST_PODS
-) -> tuple[list[WantedPod], ClusterState]:
+def expand_manifests(
+    manifests: Sequence[Manifest], state: ClusterState, *, upstream: bool = False, most: int = MAX_PODS
+) -> tuple[list[CandidatePod], ClusterState]:
     """The pods of Pods, Deployments, ReplicaSets, StatefulSets, DaemonSets, Jobs and ReplicationControllers.
 
     With them the state that they are placed on: it has the manifests' Nodes, PriorityClasses and LimitRanges, which
     count for all pods wherever they stand, lacks the pods that are replaced, and warns of that and more.  Other kinds
     are passed over.  Names that a cluster would generate end in a number.  Pods of an object share what is the same in
-    them: never change it.  of_kubernetes: as Kubernetes' controllers make them, where those are not like kube32's.
+    them: never change it.  upstream: as Kubernetes' controllers make them, where those are not like kube32's.
     most: more pods than that are an error.
 
     Raises PreviewError with a line for everything that is wrong, and where no pods come out.
     """
     state, workloads, passed_over = _accepted(manifests, with_system_classes(state))
     state, replaced = _without_own_pods(state, workloads)
-    makings = [making(workload.obj, state.nodes, of_kubernetes=of_kubernetes) for workload in workloads]
-    _check_number(workloads, makings, most)
+    factories = [pod_factory(workload.obj, state.nodes, upstream=upstream) for workload in workloads]
+    _check_number(workloads, factories, most)
     none = [
-        f"{workload.manifest.title}: makes no pods: {made.why_none}"
-        for workload, made in zip(workloads, makings, strict=True)
+        f"{workload.manifest.title}: makes no pods: {made.empty_reason}"
+        for workload, made in zip(workloads, factories, strict=True)
         if not made.number
     ]
-    pods = _made(workloads, makings, state)
+    pods = _build_pods(workloads, factories, state)
     if not pods:
         why = [*passed_over, *none] or [f"no pods to place: pods are made by {_KINDS}"]
         raise PreviewError("\n".join(why))
@@ -109,7 +113,7 @@ def wanted_pods(
     return pods, replace(state, warnings=[*state.warnings, *read, *passed_over, *replaced, *none, *missing, *order])
 
 
-def _uncertain_order(pods: Iterable[WantedPod]) -> Iterator[str]:
+def _uncertain_order(pods: Iterable[CandidatePod]) -> Iterator[str]:
     """Controllers do not wait for each other."""
     kinds = list(dict.fromkeys(pod.owner.partition("/")[0] for pod in pods if pod.owner))
     if len(kinds) > 1:
@@ -129,7 +133,7 @@ def _missing_namespaces(
 
 
 @dataclass(slots=True)
-class _Accepting:
+class _ManifestCollector:
     """The manifests that have been accepted so far.
 
     state: with their nodes, classes and ranges.  workloads: those that make pods.  seen: where each named one of them
@@ -142,21 +146,21 @@ class _Accepting:
     seen: dict[_Key, str] = field(default_factory=dict)
 
     def take(self, manifest: Manifest, cluster: StateLookup) -> None:
-        row = row_of(manifest)
-        if row is None:
+        resource_type = resource_type_for(manifest)
+        if resource_type is None:
             return
-        if row is CRON_JOB:
+        if resource_type is CRON_JOB:
             self.passed_over.append(f"{manifest.title}: {_NO_CRON_JOB}")
             return
-        obj = accepted(manifest, row, cluster)
-        if row is NODE:
+        obj = accept_manifest(manifest, resource_type, cluster)
+        if resource_type is NODE:
             self.state = with_node(self.state, obj)
-        elif row is PRIORITY_CLASS:
+        elif resource_type is PRIORITY_CLASS:
             self.state = with_priority_class(self.state, obj, manifest.title)
-        elif row is LIMIT_RANGE:
+        elif resource_type is LIMIT_RANGE:
             self.state = with_limit_range(self.state, obj)
         else:
-            self._add(_Workload(manifest, row, obj))
+            self._add(_Workload(manifest, resource_type, obj))
 
     def _add(self, workload: _Workload) -> None:
         key, manifest = workload.key, workload.manifest
@@ -171,7 +175,7 @@ def _accepted(
     manifests: Iterable[Manifest], state: ClusterState
 ) -> tuple[ClusterState, list[_Workload], Sequence[str]]:
     """(the state with what counts from now on, the objects that make pods, what is passed over)."""
-    accepting, problems = _Accepting(state), list[str]()
+    accepting, problems = _ManifestCollector(state), list[str]()
     cluster = StateLookup(state)
     for manifest in manifests:
         try:
@@ -203,7 +207,7 @@ def _without_own_pods(state: ClusterState, workloads: Iterable[_Workload]) -> tu
         if placed:
             pods = "1 pod, which counts" if placed == 1 else f"{placed} pods, which count"
             text = f"is in the cluster already, with {pods} as replaced; all its pods are placed anew"
-            told.append(f"{workload.manifest.title}: {text if workload.row is not POD else THERE}")
+            told.append(f"{workload.manifest.title}: {text if workload.resource_type is not POD else THERE}")
     left = [pod for pod in state.pods if id(pod) not in gone]
     return replace(state, pods=left, replaced=[pod for pod in state.pods if id(pod) in gone]), told
 
@@ -226,15 +230,15 @@ def _keys(pod: JsonObject) -> Iterator[_Key]:
 # making the pods
 
 
-def _check_number(workloads: Sequence[_Workload], makings: Sequence[Making], most: int) -> None:
-    total = sum(made.number for made in makings)
+def _check_number(workloads: Sequence[_Workload], factories: Sequence[PodFactory], most: int) -> None:
+    total = sum(made.number for made in factories)
     if total > most:
-        largest = max(range(len(makings)), key=lambda index: makings[index].number)
-        number, title = makings[largest].number, workloads[largest].manifest.title
+        largest = max(range(len(factories)), key=lambda index: factories[index].number)
+        number, title = factories[largest].number, workloads[largest].manifest.title
         raise PreviewError(f"{title}: makes {number} of {total} pods; a preview places {most} at most")
 
 
-class _Names:
+class _NameAllocator:
     """The names of pods, each given once."""
 
     def __init__(self, pods: Iterable[JsonObject]) -> None:
@@ -252,21 +256,25 @@ class _Names:
         return next(name for name in names if self.take(namespace, name))
 
 
-def _made(workloads: Sequence[_Workload], makings: Sequence[Making], state: ClusterState) -> list[WantedPod]:
+def _build_pods(
+    workloads: Sequence[_Workload], factories: Sequence[PodFactory], state: ClusterState
+) -> list[CandidatePod]:
     """All pods.  Names that are not generated are taken first: the others have a choice."""
-    names, cluster = _Names(state.pods), StateLookup(state)
-    pods, problems = list[WantedPod](), list[str]()
-    for workload, made in zip(workloads, makings, strict=True):
+    names, cluster = _NameAllocator(state.pods), StateLookup(state)
+    pods, problems = list[CandidatePod](), list[str]()
+    for workload, made in zip(workloads, factories, strict=True):
         fixed = [made.name(index) for index in range(made.number)] if made.name is not None else []
         clashes = [name for name in fixed if not names.take(workload.namespace, name)]
         problems += [f'{workload.manifest.title}: pods "{name}" already exists' for name in clashes]
     # Pods by themselves are bound before any controller looks; then each kind's loop makes all of its pods.
-    turns = list(dict.fromkeys([POD, *(workload.row for workload in workloads)]))
-    for workload, made in sorted(zip(workloads, makings, strict=True), key=lambda pair: turns.index(pair[0].row)):
+    turns = list(dict.fromkeys([POD, *(workload.resource_type for workload in workloads)]))
+    for workload, made in sorted(
+        zip(workloads, factories, strict=True), key=lambda pair: turns.index(pair[0].resource_type)
+    ):
         title = workload.manifest.title
         try:
             objects = _pods_of(workload, made, names, cluster)
-            pods += [WantedPod(pod, workload.owner, title, made.volumes_from) for pod in objects]
+            pods += [CandidatePod(pod, workload.owner, title, made.volumes_from) for pod in objects]
         except PreviewError as error:
             problems.append(str(error))
     if problems:
@@ -274,7 +282,9 @@ def _made(workloads: Sequence[_Workload], makings: Sequence[Making], state: Clus
     return pods
 
 
-def _pods_of(workload: _Workload, made: Making, names: _Names, cluster: StateLookup) -> Iterator[JsonObject]:
+def _pods_of(
+    workload: _Workload, made: PodFactory, names: _NameAllocator, cluster: StateLookup
+) -> Iterator[JsonObject]:
     """Pods as they are when the scheduler sees them; where all are alike only the first one is looked at."""
     first: JsonObject | None = None
     for index in range(made.number):

@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.selectors import label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kestrel.models import NODE, ZONE, Labels, Term
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
-from kube32_sim.scheduler.translation.unsupported import PREFERRED, REQUIRED, Problem, beyond
+from kube32_sim.scheduler.translation.unsupported import PREFERRED, REQUIRED, Problem, unsupported_field
 
 TOPOLOGY_KEYS = {HOSTNAME_LABEL: NODE, ZONE_LABEL: ZONE}
 NAMESPACE = ""
@@ -22,7 +22,7 @@ NOBODY: Labels = ((NAMESPACE, ""),)
 """Matches no pod: every namespace has a name."""
 
 
-class ReadTerm(NamedTuple):
+class ParsedTerm(NamedTuple):
     """A required term of a pod.  term: None where there are problems.  obj, namespace: the term and whose it is."""
 
     term: Term | None
@@ -43,16 +43,16 @@ def namespace_of(pod: JsonObject) -> str:
     return pod["metadata"].get("namespace") or "default"
 
 
-def name_of(pod: JsonObject) -> str:
+def namespaced_name(pod: JsonObject) -> str:
     return f"{namespace_of(pod)}/{pod['metadata']['name']}"
 
 
-def labels_of(pod: JsonObject) -> Labels:
+def labels_with_namespace(pod: JsonObject) -> Labels:
     """A pod's labels, its namespace among them."""
     return tuple(sorted({**(pod["metadata"].get("labels") or {}), NAMESPACE: namespace_of(pod)}.items()))
 
 
-def required_terms(pod: JsonObject, kind: str) -> tuple[ReadTerm, ...]:
+def required_terms(pod: JsonObject, kind: str) -> tuple[ParsedTerm, ...]:
     """kind: podAffinity or podAntiAffinity."""
     affinity = ((pod["spec"].get("affinity") or {}).get(kind) or {}).get(REQUIRED) or ()
     namespace = namespace_of(pod)
@@ -63,27 +63,27 @@ def preferred_terms(pod: JsonObject) -> Iterator[Problem]:
     affinity = pod["spec"].get("affinity") or {}
     for kind in ("podAffinity", "podAntiAffinity"):
         if (affinity.get(kind) or {}).get(PREFERRED):
-            yield beyond(f"spec.affinity.{kind}.{PREFERRED}", "has required terms only")
+            yield unsupported_field(f"spec.affinity.{kind}.{PREFERRED}", "has required terms only")
 
 
-def _read(obj: JsonObject, namespace: str, field: str) -> ReadTerm:
+def _read(obj: JsonObject, namespace: str, field: str) -> ParsedTerm:
     problems = tuple(_problems(obj, field))
     term = None if problems else Term(_match(obj, namespace), TOPOLOGY_KEYS[obj["topologyKey"]])
-    return ReadTerm(term, problems, obj, namespace)
+    return ParsedTerm(term, problems, obj, namespace)
 
 
 def _problems(obj: JsonObject, field: str) -> Iterator[Problem]:
     if obj.get("topologyKey") not in TOPOLOGY_KEYS:
-        yield beyond(f"{field}.topologyKey", f"knows no topology but {HOSTNAME_LABEL} and {ZONE_LABEL}")
+        yield unsupported_field(f"{field}.topologyKey", f"knows no topology but {HOSTNAME_LABEL} and {ZONE_LABEL}")
     if (obj.get("labelSelector") or {}).get("matchExpressions"):
-        yield beyond(f"{field}.labelSelector.matchExpressions", "has matchLabels only")
+        yield unsupported_field(f"{field}.labelSelector.matchExpressions", "has matchLabels only")
     for key in ("matchLabelKeys", "mismatchLabelKeys"):
         if obj.get(key):
-            yield beyond(f"{field}.{key}", "has matchLabels only")
+            yield unsupported_field(f"{field}.{key}", "has matchLabels only")
     if obj.get("namespaceSelector"):
-        yield beyond(f"{field}.namespaceSelector", "does not know the labels of namespaces")
+        yield unsupported_field(f"{field}.namespaceSelector", "does not know the labels of namespaces")
     elif obj.get("namespaceSelector") is None and len(set(obj.get("namespaces") or ())) > 1:
-        yield beyond(f"{field}.namespaces", "has terms about one namespace, or about all of them")
+        yield unsupported_field(f"{field}.namespaces", "has terms about one namespace, or about all of them")
 
 
 def _match(obj: JsonObject, namespace: str) -> Labels:

@@ -21,28 +21,28 @@ RESOURCES = ("cpu", "memory")
 STEPS = {"cpu": quantity.NANO // 1000, "memory": quantity.NANO}
 
 
-def room(node: JsonObject) -> tuple[int, ...]:
+def node_allocatable(node: JsonObject) -> tuple[int, ...]:
     """(millicores, bytes) that pods may take: allocatable, or capacity where that is silent, or 0.
 
     Raises QuantityError.
     """
-    given = given_by(node)
+    given = node_quantities(node)
     return _rounded({name: _nanos(given[name]) for name in RESOURCES if name in given})
 
 
-def most_pods(node: JsonObject) -> int | None:
+def pod_limit(node: JsonObject) -> int | None:
     """How many pods a node allows; None where it does not say.  Raises QuantityError."""
-    amount = given_by(node).get("pods")
+    amount = node_quantities(node).get("pods")
     return None if amount is None else quantity.value(str(amount))
 
 
-def given_by(node: JsonObject) -> dict[str, Any]:
+def node_quantities(node: JsonObject) -> dict[str, Any]:
     """Quantities by resource."""
     status = node.get("status") or {}
     return {**(status.get("capacity") or {}), **(status.get("allocatable") or {})}
 
 
-def taken(pod: JsonObject) -> tuple[int, ...]:
+def effective_requests(pod: JsonObject) -> tuple[int, ...]:
     """(millicores, bytes) that a pod takes, by its spec and, while a resize is under way, by its status.
 
     A resize counts with the most of what is wanted, granted and in force; what cannot be granted is not wanted.
@@ -56,16 +56,16 @@ def taken(pod: JsonObject) -> tuple[int, ...]:
         if one.get("resources") or one.get("allocatedResources")
     }
     if statuses:
-        hopeless = _resize_is_infeasible(status)
-        counts = [] if hopeless else counts
-        counts += [_total(spec, lambda container: _granted(container, statuses, hopeless))]
-        counts += [_total(spec, lambda container: _in_force(container, statuses, hopeless))]
+        infeasible = _resize_is_infeasible(status)
+        counts = [] if infeasible else counts
+        counts += [_total(spec, lambda container: _allocated(container, statuses, infeasible))]
+        counts += [_total(spec, lambda container: _actuated(container, statuses, infeasible))]
     most = {name: max(count.get(name, 0) for count in counts) for name in RESOURCES}
     overhead = spec.get("overhead") or {}
     return _rounded({name: most[name] + _nanos(overhead.get(name, "0")) for name in RESOURCES})
 
 
-def asked_for(spec: JsonObject) -> Iterator[tuple[str, str, Any]]:
+def iter_requests(spec: JsonObject) -> Iterator[tuple[str, str, Any]]:
     """(field, resource, quantity) of everything that is counted, whatever the resource."""
     for name, amount in (spec.get("overhead") or {}).items():
         yield f"spec.overhead[{name}]", name, amount
@@ -77,7 +77,7 @@ def asked_for(spec: JsonObject) -> Iterator[tuple[str, str, Any]]:
                 yield f"spec.{field}[{index}].resources.{kind}[{name}]", name, amount
 
 
-def why_no_quantity(amount: Any) -> str:
+def quantity_error(amount: Any) -> str:
     """What is wrong with a quantity, or ""."""
     try:
         quantity.parse(str(amount))
@@ -112,17 +112,17 @@ def _add(total: Nanos, amounts: Mapping[str, Any]) -> None:
             total[name] = total.get(name, 0) + _nanos(amounts[name])
 
 
-def _granted(container: JsonObject, statuses: Mapping[str, JsonObject], hopeless: bool) -> Mapping[str, Any]:
+def _allocated(container: JsonObject, statuses: Mapping[str, JsonObject], infeasible: bool) -> Mapping[str, Any]:
     status = statuses.get(container.get("name", ""), {})
     if "allocatedResources" in status:
         return status["allocatedResources"] or {}
-    return {} if hopeless else declared(container)
+    return {} if infeasible else declared(container)
 
 
-def _in_force(container: JsonObject, statuses: Mapping[str, JsonObject], hopeless: bool) -> Mapping[str, Any]:
+def _actuated(container: JsonObject, statuses: Mapping[str, JsonObject], infeasible: bool) -> Mapping[str, Any]:
     status = statuses.get(container.get("name", ""), {})
     requests = (status.get("resources") or {}).get("requests")
-    return requests if requests is not None else _granted(container, statuses, hopeless)
+    return requests if requests is not None else _allocated(container, statuses, infeasible)
 
 
 def _resize_is_infeasible(status: JsonObject) -> bool:

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES
-from kube32_sim.scheduler.translation.resources import RESOURCES, asked_for
+from kube32_sim.scheduler.translation.resources import RESOURCES, iter_requests
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
@@ -29,7 +29,7 @@ class Problem(NamedTuple):
         return f"{self.field}: {self.why}"
 
 
-def beyond(field: str, what: str) -> Problem:
+def unsupported_field(field: str, what: str) -> Problem:
     return Problem(field, f"Kestrel {what}")
 
 
@@ -40,7 +40,7 @@ FIELDS = {
 }
 """Fields of the spec that decide where a pod may be placed, whatever they hold."""
 
-ONLY_NEW = {
+CREATION_FIELDS = {
     "nodeName": "chooses the node itself",
     "schedulingGates": "has no gates and would place the pod at once",
     "runtimeClassName": "knows no RuntimeClasses, which add overhead, a node selector and tolerations",
@@ -65,30 +65,30 @@ VOLUMES = frozenset(
 """Volumes that are not on every node, cannot be on several at once, or of which a node takes so many only."""
 
 
-def of_new_pods(spec: JsonObject) -> Iterator[Problem]:
-    for field, what in ONLY_NEW.items():
+def check_creation_fields(spec: JsonObject) -> Iterator[Problem]:
+    for field, what in CREATION_FIELDS.items():
         if spec.get(field):
-            yield beyond(f"spec.{field}", what)
+            yield unsupported_field(f"spec.{field}", what)
 
 
-def of_any_pod(spec: JsonObject) -> Iterator[Problem]:
+def check_pod_spec(spec: JsonObject) -> Iterator[Problem]:
     for field, what in FIELDS.items():
         if spec.get(field):
-            yield beyond(f"spec.{field}", what)
+            yield unsupported_field(f"spec.{field}", what)
     if (spec.get("schedulerName") or "") not in SCHEDULER_NAMES:
-        yield beyond("spec.schedulerName", f"is not the scheduler {spec['schedulerName']!r}")
-    if (spec.get("affinity") or {}).get("nodeAffinity") and not only_node(spec):
-        yield beyond("spec.affinity.nodeAffinity", "has node selectors only")
-    yield from _of_tolerations(spec)
-    yield from _of_containers(spec)
+        yield unsupported_field("spec.schedulerName", f"is not the scheduler {spec['schedulerName']!r}")
+    if (spec.get("affinity") or {}).get("nodeAffinity") and not pinned_node(spec):
+        yield unsupported_field("spec.affinity.nodeAffinity", "has node selectors only")
+    yield from _check_tolerations(spec)
+    yield from _check_containers(spec)
     for index, volume in enumerate(spec.get("volumes") or ()):
         for kind in sorted(VOLUMES & volume.keys()):
-            yield beyond(
+            yield unsupported_field(
                 f"spec.volumes[{index}].{kind}", "does not look at volumes, and this one may tie pods to nodes"
             )
 
 
-def only_node(spec: JsonObject) -> str:
+def pinned_node(spec: JsonObject) -> str:
     """The node of a pod that is made for one node, as a DaemonSet's are, or ""; that is all its node affinity says."""
     affinity = (spec.get("affinity") or {}).get("nodeAffinity") or {}
     terms = (affinity.get(REQUIRED) or {}).get("nodeSelectorTerms") or []
@@ -101,25 +101,27 @@ def only_node(spec: JsonObject) -> str:
     return str(names[0]) if len(names) == 1 else ""
 
 
-def _of_tolerations(spec: JsonObject) -> Iterator[Problem]:
+def _check_tolerations(spec: JsonObject) -> Iterator[Problem]:
     for index, toleration in enumerate(spec.get("tolerations") or ()):
         field = f"spec.tolerations[{index}]"
         operator = toleration.get("operator") or "Equal"
         if operator not in ("Equal", "Exists"):
-            yield beyond(f"{field}.operator", "knows the operators Equal and Exists only")
+            yield unsupported_field(f"{field}.operator", "knows the operators Equal and Exists only")
         elif operator == "Equal" and not toleration.get("key"):
             yield Problem(f"{field}.key", "may be empty with the operator Exists only", beyond=False)
 
 
-def _of_containers(spec: JsonObject) -> Iterator[Problem]:
-    for field, name, amount in asked_for(spec):
+def _check_containers(spec: JsonObject) -> Iterator[Problem]:
+    for field, name, amount in iter_requests(spec):
         if name not in RESOURCES and str(amount) != "0":
-            yield beyond(field, "counts cpu and memory only")
+            yield unsupported_field(field, "counts cpu and memory only")
     for kind in ("containers", "initContainers"):
         for index, container in enumerate(spec.get(kind) or ()):
             for place, port in enumerate(container.get("ports") or ()):
                 field = f"spec.{kind}[{index}].ports[{place}]"
                 if port.get("hostPort"):
-                    yield beyond(f"{field}.hostPort", "does not count ports of nodes")
+                    yield unsupported_field(f"{field}.hostPort", "does not count ports of nodes")
                 elif spec.get("hostNetwork"):
-                    yield beyond(f"{field}.containerPort", "does not count ports of nodes (spec.hostNetwork)")
+                    yield unsupported_field(
+                        f"{field}.containerPort", "does not count ports of nodes (spec.hostNetwork)"
+                    )
