@@ -4,6 +4,7 @@ import asyncio
 import logging
 import subprocess
 import sys
+from dataclasses import replace
 from importlib.util import find_spec
 
 import pytest
@@ -13,6 +14,7 @@ from kube32_sim.client import DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, SERVICES
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.profile import KUBE32
 from kube32_sim.options import ServeOptions
 from tests.support.http import Http
 from tests.support.objects import ENDPOINTS
@@ -208,3 +210,10 @@ def test_a_start_does_without_what_few_clusters_need():
     assert "kube32_sim.apis.rbac.authorizer" in loaded
     assert all(map(find_spec, LATE))
     assert loaded & LATE == set()
+
+
+def test_scheduler_profile_overrides_only_the_plugin_set():
+    assert Cluster().profile == KUBE32
+    profile = Cluster(scheduler_profile="kestrel").profile
+    assert profile.scheduler_plugins.name == "kestrel"
+    assert replace(profile, scheduler_plugins=KUBE32.scheduler_plugins) == KUBE32
