@@ -64,7 +64,9 @@ class Bindings:
         pods = self._pods_on.setdefault(node.name, {}).values()
         for pod in pods:
             pod.node = node
-            node.free = tuple(map(int.__sub__, node.free, pod.spec.request.amounts))
+        if pods:
+            used = map(sum, zip(*[pod.spec.request.amounts for pod in pods], strict=True))
+            node.free = tuple(map(int.__sub__, node.free, used))
         self.table.put(node)
 
     def drop_node(self, name: str) -> None:
