@@ -25,6 +25,7 @@ from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.client.runtime.leader_election import BORROWS, LeaderElector, Rules
 from kube32_sim.client.runtime.recorder import Recorder
 from kube32_sim.cluster.controller_manager import ControllerManager, make_recorder
+from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.kubelet.kubelet import HeartbeatConfig
 from kube32_sim.kubelet.process import PROGRAM as KUBELET
 from kube32_sim.kubelet.process import KubeletGroup
@@ -87,12 +88,12 @@ class LocalKubelets:
             await self._boards.stop()
 
     def _made(self) -> KubeletGroup:
-        """What boards are made of is dear to import, and may never be needed."""
         if self._boards is None:
             options, client = self._options, self._client
             pace = HeartbeatConfig(options.node_lease_duration_seconds, options.node_status_update_frequency)
+            node_types = resolve_profile(options).load_node_types()
             self._boards = KubeletGroup(
-                lambda name: client.of(KUBELET, node(name)), self._clock, self._ids, options.boards, pace
+                lambda name: client.of(KUBELET, node(name)), self._clock, self._ids, options.boards, pace, node_types
             )
         return self._boards
 

@@ -7,13 +7,13 @@ import random
 from typing import Any
 
 import pytest
+from kube32_sim.apiserver.registry.allocation import Allocators
 from strategy_objects import NOW, TABLE, UID, context_of
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.schema import json_type, properties, reference
 from kube32_sim.apimachinery.serializer.decode import decode_value
-from kube32_sim.apiserver.registry.allocation import Allocators
 from kube32_sim.apiserver.registry.service_allocation import allocate
 
 JsonObject = dict[str, Any]

@@ -1,0 +1,304 @@
+"""The `kestrel` plugin set: CPU and memory, taints, inter-pod affinity and preemption.
+
+API objects are translated exactly. Fields that Kestrel does not support are reported, never ignored.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, replace
+
+from kube32_sim.apimachinery.quantity import QuantityError
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.requests import declared, pod_totals
+from kube32_sim.kestrel.models import Node, PodSpec, Request, Taint, Term, Toleration, fit
+from kube32_sim.kestrel.policies import KESTREL
+from kube32_sim.scheduler.cache import ZONE_LABEL, PodInfo, Requirements, ResourceModel, SchedulerCache
+from kube32_sim.scheduler.framework import PluginSet
+from kube32_sim.scheduler.kube32 import amount as parse_amount
+from kube32_sim.scheduler.plugins.inter_pod_affinity import check_topology, filter_inter_pod_affinity
+from kube32_sim.scheduler.plugins.node_constraints import (
+    filter_node_name,
+    filter_node_selector,
+    filter_taints,
+    filter_unschedulable,
+)
+from kube32_sim.scheduler.plugins.node_resources import NodeResourcesFit, score_least_allocated
+from kube32_sim.scheduler.plugins.preemption import PriorityPreemption
+from kube32_sim.scheduler.translation.affinity import (
+    NAMESPACE,
+    ParsedTerm,
+    labels_with_namespace,
+    namespaced_name,
+    preferred_terms,
+    required_terms,
+)
+from kube32_sim.scheduler.translation.resources import (
+    RESOURCES,
+    effective_requests,
+    iter_requests,
+    node_allocatable,
+    node_quantities,
+    quantity_error,
+)
+from kube32_sim.scheduler.translation.unsupported import (
+    EFFECTS,
+    Problem,
+    check_creation_fields,
+    check_pod_spec,
+    pinned_node,
+    unsupported_field,
+)
+
+UNSCHEDULABLE = Taint("node.kubernetes.io/unschedulable", "", "NoSchedule")
+"""What kube-scheduler takes spec.unschedulable for: a pod that tolerates this taint may be placed there."""
+PREFER_NO_SCHEDULE = "PreferNoSchedule"
+NO_TIMESTAMP = "~"
+"""After every time: a pod that nothing tells the age of is a new one."""
+
+
+class Translator:
+    """Translates API objects. Subclasses cache the results.
+
+    Attributes:
+        releases_pods: The usage of running pods was already added back to the boards' reports.
+    """
+
+    releases_pods = False
+
+    def node(self, obj: JsonObject) -> tuple[Node, list[Problem]]:
+        return translate_node(obj)
+
+    def pod(self, obj: JsonObject) -> Translation:
+        return translate_pod(obj)
+
+
+# nodes
+
+
+def translate_node(node: JsonObject) -> tuple[Node, list[Problem]]:
+    """The record of a node, and what is wrong with it; percentages are of what pods may take.
+
+    A node in no zone is in one of its own, and PreferNoSchedule taints are left out: the caller's to tell.
+    """
+    name, labels = node["metadata"]["name"], node["metadata"].get("labels") or {}
+    zone = labels.get(ZONE_LABEL, f"/{name}")  # no label has a value with a slash
+    taints, problems = _taints(node), list(_validate_node(node))
+    amounts = (0, 0) if problems else node_allocatable(node)
+    keeping_away = tuple(taint for taint in taints if taint.effect in EFFECTS)
+    if (node.get("spec") or {}).get("unschedulable") and UNSCHEDULABLE not in keeping_away:
+        keeping_away = (UNSCHEDULABLE, *keeping_away)
+    return Node(name, zone, labels, keeping_away, amounts, amounts), problems
+
+
+def _validate_node(node: JsonObject) -> Iterator[Problem]:
+    for resource, amount in node_quantities(node).items():
+        if resource in (*RESOURCES, "pods") and (why := quantity_error(amount)):
+            yield Problem(f"status.allocatable[{resource}]", why, beyond=False)
+    for index, taint in enumerate(_taints(node)):
+        if taint.effect not in (*EFFECTS, PREFER_NO_SCHEDULE):
+            yield Problem(f"spec.taints[{index}].effect", f"{taint.effect!r} is no effect", beyond=False)
+
+
+def soft_taints(node: JsonObject) -> list[Taint]:
+    return [taint for taint in _taints(node) if taint.effect == PREFER_NO_SCHEDULE]
+
+
+def _taints(node: JsonObject) -> list[Taint]:
+    taints = (node.get("spec") or {}).get("taints") or ()
+    return [Taint(taint["key"], taint.get("value") or "", taint.get("effect") or "") for taint in taints]
+
+
+# pods
+
+
+@dataclass(frozen=True, slots=True)
+class Translation:
+    """A translated pod.
+
+    Attributes:
+        spec: The supported part of the pod.
+        accounting_problems: Problems that make the pod's usage or priority unknown.
+        placement_problems: Problems that matter only when the pod is scheduled.
+        unsupported_terms: Anti-affinity terms that are missing from `spec`.
+        notes: Fields that Kestrel evaluates slightly differently from kube-scheduler.
+    """
+
+    spec: PodSpec
+    accounting_problems: tuple[Problem, ...]
+    placement_problems: tuple[Problem, ...]
+    unsupported_terms: tuple[ParsedTerm, ...]
+    notes: tuple[Problem, ...]
+
+    @property
+    def terms(self) -> tuple[Term, ...]:
+        return (*self.spec.affinity_terms, *self.spec.anti_terms)
+
+
+def translate_pod(pod: JsonObject) -> Translation:
+    """Of a pod that is bound or will be; `validate_new_pod` has more about one that is not created yet."""
+    spec = pod["spec"]
+    affinity, anti = required_terms(pod, "podAffinity"), required_terms(pod, "podAntiAffinity")
+    accounting_problems = list(_accounting_problems(pod))
+    try:
+        amounts = effective_requests(pod)
+    except QuantityError as error:
+        amounts = (0, 0)
+        accounting_problems += _bad_quantities(spec) or [Problem("status", str(error), beyond=False)]
+    record = PodSpec(
+        _request(spec, amounts),
+        spec.get("priority") or 0,
+        labels_with_namespace(pod),
+        tuple(read.term for read in affinity if read.term is not None),
+        tuple(read.term for read in anti if read.term is not None),
+        spec.get("preemptionPolicy") != "Never",
+    )
+    placement_problems = [*check_pod_spec(spec), *preferred_terms(pod)]
+    placement_problems += [problem for read in (*affinity, *anti) for problem in read.problems]
+    unsupported_terms = tuple(read for read in anti if read.term is None)
+    return Translation(
+        record, tuple(accounting_problems), tuple(placement_problems), unsupported_terms, tuple(_notes(record))
+    )
+
+
+class CachingTranslator(Translator):
+    """Of pods that are not changed meanwhile: where states are much alike each is translated once."""
+
+    def __init__(self) -> None:
+        self._made: dict[int, tuple[JsonObject, Translation]] = {}
+
+    def pod(self, obj: JsonObject) -> Translation:
+        found = self._made.get(id(obj))
+        if found is None:
+            found = self._made[id(obj)] = obj, translate_pod(obj)
+        return found[1]
+
+
+def validate_new_pod(pod: JsonObject, read: Translation) -> tuple[Problem, ...]:
+    """Everything that keeps a pod which is not created yet from being previewed."""
+    return (*check_creation_fields(pod["spec"]), *read.accounting_problems, *read.placement_problems)
+
+
+def binding_order(pod: JsonObject) -> tuple[str, str]:
+    """Order of the seq of pods that are bound: when they came to their node, as nearly as it is told, then by name.
+
+    status.startTime is what kube-scheduler compares; a pod that no kubelet has seen yet was bound or created at a time.
+    """
+    status = pod.get("status") or {}
+    bound = (one.get("lastTransitionTime") for one in status.get("conditions") or () if one["type"] == "PodScheduled")
+    times = (status.get("startTime"), *bound, pod["metadata"].get("creationTimestamp"), NO_TIMESTAMP)
+    return next(str(time) for time in times if time), namespaced_name(pod)
+
+
+def _request(spec: JsonObject, amounts: tuple[int, ...]) -> Request:
+    selector = tuple(sorted((spec.get("nodeSelector") or {}).items()))
+    tolerated = tuple(tolerations(spec.get("tolerations") or ()))
+    return fit(amounts, selector, tolerated)._replace(node_name=pinned_node(spec))
+
+
+def tolerations(given: Iterable[JsonObject]) -> Iterator[Toleration]:
+    """tolerationSeconds limits how long a pod stays, not where it may go; PreferNoSchedule is about no taint here."""
+    for toleration in given:
+        key, operator = toleration.get("key") or "", toleration.get("operator") or "Equal"
+        value, effect = toleration.get("value") or "", toleration.get("effect") or ""
+        if effect != PREFER_NO_SCHEDULE and (operator == "Exists" or (operator == "Equal" and key)):
+            yield Toleration(key, operator, value, effect)
+
+
+def _accounting_problems(pod: JsonObject) -> Iterator[Problem]:
+    spec = pod["spec"]
+    if spec.get("resources"):
+        yield unsupported_field("spec.resources", "counts what containers ask for")
+    if (pod.get("status") or {}).get("nodeAllocatableResourceClaimStatuses"):
+        yield unsupported_field("status.nodeAllocatableResourceClaimStatuses", "counts what containers ask for")
+    if spec.get("priorityClassName") and spec.get("priority") is None:
+        yield Problem("spec.priorityClassName", f"what priority is {spec['priorityClassName']!r}?", beyond=False)
+
+
+def _bad_quantities(spec: JsonObject) -> list[Problem]:
+    return [
+        Problem(field, why, beyond=False)
+        for field, name, amount in iter_requests(spec)
+        if name in RESOURCES and (why := quantity_error(amount))
+    ]
+
+
+def _notes(spec: PodSpec) -> Iterator[Problem]:
+    if len({term.match for term in spec.affinity_terms}) > 1:
+        yield unsupported_field(
+            "spec.affinity.podAffinity",
+            "lets each term be met by other pods, where kube-scheduler counts only pods that all of them match",
+        )
+
+
+# Plugin set
+
+
+def _read_node(obj: JsonObject) -> Node:
+    node, problems = translate_node(obj)
+    if problems:
+        node.barred = f"node(s) had what Kestrel cannot read ({problems[0].field})"
+    return node
+
+
+def _read_pod(pod: JsonObject, previous: PodInfo | None) -> Requirements:
+    if previous is not None and _is_reusable(previous, pod):
+        old, labels = previous.requirements, labels_with_namespace(pod)
+        return old if old.spec.labels == labels else replace(old, spec=replace(old.spec, labels=labels))
+    result = translate_pod(pod)
+    return Requirements(
+        result.spec,
+        usage=(0, pod_totals(pod["spec"], _board_memory).get("memory", 0)),
+        unsupported="; ".join(map(str, validate_new_pod(pod, result))),
+        uncountable=result.accounting_problems[0].field if result.accounting_problems else "",
+        unsupported_terms=result.unsupported_terms,
+    )
+
+
+def _is_reusable(previous: PodInfo, pod: JsonObject) -> bool:
+    """Return false if the pod was unbound, or if its status affects its requests, as during a resize."""
+    status = pod.get("status") or {}
+    containers = (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
+    return not (
+        previous.requirements.uncountable
+        or previous.node not in ("", pod["spec"].get("nodeName"))
+        or status.get("nodeAllocatableResourceClaimStatuses")
+        or any(container.get("resources") or container.get("allocatedResources") for container in containers)
+    )
+
+
+def _board_memory(container: JsonObject) -> dict[str, int]:
+    """Round a container's memory up to whole KiB, as boards do."""
+    memory = declared(container).get("memory")
+    return {} if memory is None else {"memory": -(-parse_amount(memory) // 1024) * 1024}
+
+
+def check_supported(cache: SchedulerCache, pod: PodInfo) -> str:
+    """Reject a pod that uses unsupported fields, or that an unsupported anti-affinity term may select."""
+    if pod.requirements.unsupported or not cache.unsupported:
+        return pod.requirements.unsupported
+    labels = dict(pod.requirements.spec.labels)
+    identity = {"metadata": {"namespace": labels.pop(NAMESPACE), "labels": labels}}
+    for key, other in sorted(cache.unsupported.items()):
+        for term in other.requirements.unsupported_terms:
+            if key != pod.key and term.may_select(identity):
+                return f"pod {key} on node {other.node}: {'; '.join(map(str, term.problems))}"
+    return ""
+
+
+PLUGINS = PluginSet(
+    KESTREL.name,
+    ResourceModel(KESTREL, RESOURCES, _read_node, _read_pod, capacity_is_allocatable=True, load_order=binding_order),
+    pre_filters=(check_supported, check_topology),
+    filters=(
+        filter_unschedulable,
+        filter_node_name,
+        filter_node_selector,
+        filter_taints,
+        NodeResourcesFit(*RESOURCES),
+        filter_inter_pod_affinity,
+    ),
+    scores=((score_least_allocated, 1),),
+    post_filters=(PriorityPreemption,),
+    vectorized=True,
+)
