@@ -22,7 +22,7 @@ from kube32_sim.scheduler.resources import pod_request
 Operations = list[Any]
 Measure = Callable[[Bench], Awaitable[list[Figure]]]
 
-GOLDEN = Path(__file__).parent.parent / "tests" / "kestrel" / "golden" / "bulk"
+GOLDEN = Path(__file__).parent.parent / "tests" / "unit" / "kestrel" / "golden" / "bulk"
 REPLAY = "replay-100n-1500p"
 PRIORITIES = [0, 10, 100, 1000]
 CAPACITY = {100: 750.0, 1000: 480.0}
@@ -52,7 +52,7 @@ def cluster(nodes: int, pods: int, *, cpu: int, mem: int, groups: int = 48) -> O
 
 async def golden(bench: Bench) -> list[Figure]:
     """The bulk cases whose results are known, and one of them beside the plain implementation."""
-    from tests.kestrel.reference import run as plain
+    from tests.unit.kestrel.reference import run as plain
 
     cases = {path.stem: json.loads(path.read_text()) for path in sorted(GOLDEN.glob("*.json"))}
     used = {name: cpu_of(lambda case=case: run(case["ops"]), bench.runs) for name, case in cases.items()}  # type: ignore[misc]
@@ -80,7 +80,7 @@ def large(name: str, what: str, nodes: int, pods: int, size: int) -> Measure:
 
 async def growth(bench: Bench) -> list[Figure]:
     """Cost of one more pod, on clusters filled alike (two pods a node), from 100 to 5,000 nodes."""
-    from tests.kestrel.reference import run as plain
+    from tests.unit.kestrel.reference import run as plain
 
     cost = {nodes: _cost_of_one_more(run, nodes, bench.amount(2000), bench.runs) for nodes in GROWTH}
     slow = {nodes: _cost_of_one_more(plain, nodes, 30, 1) for nodes in PLAIN_GROWTH}

@@ -18,10 +18,10 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.apis.unreconciled_kinds import IDLE
 from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED
-from tests.conformance.acting import ACTED_ON, ANSWERED, DATA, SILENT, Key
-from tests.conformance.judging import KNOWN_GAPS, Score, scores
+from tests.conformance.evaluation import KNOWN_GAPS, Score, scores
 from tests.conformance.kubectl_player import RELEASE
-from tests.conformance.refusals import REFUSALS
+from tests.conformance.reconciled_kinds import ACTED_ON, ANSWERED, DATA, SILENT, Key
+from tests.conformance.unsupported import REFUSALS
 from tests.support import programs
 from tests.support.servers import CLONE
 
@@ -87,14 +87,14 @@ By name, so that nobody waits for what does not come:
 """
 
 DRIVEN = (
-    ("kubectl", ", ".join(f"1.{minor}" for minor in programs.KUBECTL), "tests/clients/test_kubectl_*.py"),
-    ("helm", ", ".join(helm.version for helm in programs.HELM.values()), "tests/clients/test_helm*.py"),
-    ("Kubernetes' Python client", "kubernetes", "tests/*/test_python_*.py"),
-    ("kubernetes_asyncio", "kubernetes-asyncio", "tests/clients/test_kubernetes_asyncio*.py"),
-    ("kr8s", "kr8s", "tests/clients/test_kr8s*.py"),
-    ("lightkube", "lightkube", "tests/clients/test_lightkube*.py"),
-    ("kopf", "kopf", "tests/operators/test_[bg]*.py"),
-    ("@kubernetes/client-node", "@kubernetes/client-node", "tests/clients/test_node_client*.py"),
+    ("kubectl", ", ".join(f"1.{minor}" for minor in programs.KUBECTL), "tests/e2e/clients/test_kubectl_*.py"),
+    ("helm", ", ".join(helm.version for helm in programs.HELM.values()), "tests/e2e/clients/test_helm*.py"),
+    ("Kubernetes' Python client", "kubernetes", "tests/e2e/clients/test_python_*.py"),
+    ("kubernetes_asyncio", "kubernetes-asyncio", "tests/e2e/clients/test_kubernetes_asyncio*.py"),
+    ("kr8s", "kr8s", "tests/e2e/clients/test_kr8s*.py"),
+    ("lightkube", "lightkube", "tests/e2e/clients/test_lightkube*.py"),
+    ("kopf", "kopf", "tests/e2e/operators/test_[bg]*.py"),
+    ("@kubernetes/client-node", "@kubernetes/client-node", "tests/e2e/clients/test_node_client*.py"),
 )
 """Client, versions (or the package in the dev extras that brings it), its tests; one without tests is not told."""
 

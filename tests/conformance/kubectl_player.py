@@ -22,9 +22,9 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+from tests.conformance.normalization import substitute
 from tests.conformance.player import Result, Session, extending_timeouts
 from tests.conformance.shapes import UUID
-from tests.conformance.shaping import substitute
 from tests.support.http import Http
 from tests.support.waiting import PATIENCE, until
 

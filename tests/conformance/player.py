@@ -2,7 +2,7 @@
 
 A case: `{about, namespace, namespaceLabels, requires, steps}`.  Each has a namespace `${ns}` of its own and a suffix
 `${sfx}` for the names of what is not namespaced, so that cases can run side by side; what they made is removed.
-A step is a `request` with the answer to `expect`, or a `watch` (see `watching.py`).  Cases were recorded from
+A step is a `request` with the answer to `expect`, or a `watch` (see `watch_steps.py`).  Cases were recorded from
 Kubernetes 1.36 without controllers.
 """
 
@@ -22,8 +22,8 @@ from typing import Any
 
 import yaml
 
+from tests.conformance.normalization import resolve, shape, substitute
 from tests.conformance.shapes import Bindings, Comparison
-from tests.conformance.shaping import resolve, shape, substitute
 from tests.support.waiting import PATIENCE, poll
 
 CASES = Path(__file__).parent / "cases"
@@ -136,7 +136,7 @@ class Session:
         if "sleep" in step:
             return  # The recorded server needed time to update its caches. This server must not.
         if "watch" in step:
-            from tests.conformance.watching import watch_step
+            from tests.conformance.watch_steps import watch_step
 
             watch_step(self, step, label)
         else:

@@ -8,9 +8,9 @@ import pytest
 
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.apis.unreconciled_kinds import IDLE
-from tests.conformance.acting import ACTED_ON, ANSWERED, DATA, SILENT
 from tests.conformance.compatibility import PAGE, key_of, page
-from tests.conformance.refusals import REFUSALS
+from tests.conformance.reconciled_kinds import ACTED_ON, ANSWERED, DATA, SILENT
+from tests.conformance.unsupported import REFUSALS
 from tests.support.http import Http
 from tests.support.waiting import until
 

@@ -10,7 +10,7 @@ import pytest
 
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from tests.conformance.judging import KNOWN_GAPS, all_cases, judge
+from tests.conformance.evaluation import KNOWN_GAPS, all_cases, judge
 from tests.conformance.player import Result, load_cases, play
 from tests.support.servers import Server
 

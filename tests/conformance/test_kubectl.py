@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.conformance.judging import judge
+from tests.conformance.evaluation import judge
 from tests.conformance.kubectl_player import RELEASE, alike, load_commands, play_commands
 from tests.support import programs
 from tests.support.servers import Server, running_server

@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support import policies
-from tests.support.definitions import CRDS, custom, definition, object_schema, served, version
+from tests.support.crds import CRDS, custom, definition, object_schema, served, version
 from tests.support.objects import BUDGETS, ENDPOINTS, MAPS, SLICES, config_map, node, pod, service
 from tests.support.scenario import FAULT, template, workload
 from tests.support.wire import Wire, connected

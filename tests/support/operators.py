@@ -1,4 +1,4 @@
-"""Operators of docs/operators as their users run them: processes of their own, as ServiceAccounts, against RBAC."""
+"""Operators of examples/operators as their users run them: processes of their own, as ServiceAccounts, against RBAC."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.support.kubectl import Kubectl
 from tests.support.servers import CLONE, command_environment
 from tests.support.waiting import PATIENCE, until
 
-OPERATORS = CLONE / "docs/operators"
+OPERATORS = CLONE / "examples/operators"
 SERVING = (
     *("--authorization-mode", "RBAC", "--tls-self-signed", "--nodes", "esp32-s3=2,esp32-c3=1"),
     *("--reconcile-interval", "100ms", "--lease-check-interval", "100ms"),

@@ -19,7 +19,7 @@ from filelock import FileLock
 
 CLONE = Path(__file__).resolve().parents[2]
 TOOLS = CLONE / ".tools"
-NODE_PROJECT = CLONE / "tests" / "clients" / "node"
+NODE_PROJECT = CLONE / "tests" / "e2e" / "clients" / "node"
 
 
 @dataclass(frozen=True)

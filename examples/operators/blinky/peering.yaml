@@ -1,0 +1,21 @@
+# One peering, and the permission to write it. Apply peering-crd.yaml first, then start each operator with its priority:
+# kopf run --namespace default --peering blinky --priority 1 examples/operators/blinky/blinky.py
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: blinky-peering
+rules:
+  - {apiGroups: [kopf.dev], resources: [kopfpeerings], verbs: [list, watch, get, patch]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: blinky-peering
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: blinky-peering}
+subjects:
+  - {kind: ServiceAccount, name: blinky-operator, namespace: default}
+---
+apiVersion: kopf.dev/v1
+kind: KopfPeering
+metadata:
+  name: blinky

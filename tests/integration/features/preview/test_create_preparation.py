@@ -1,0 +1,80 @@
+"""Create-time preparation, which is not idempotent, is applied exactly once."""
+
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.cli.commands.verify import differences
+from kube32_sim.client import PODS, Resource
+from kube32_sim.client.manifests import read_manifests
+from kube32_sim.features.preview.placements import ClusterState, PreviewError
+from kube32_sim.features.preview.placers import make_placer, place_all
+from kube32_sim.features.preview.state import read_cluster
+from kube32_sim.features.preview.workloads import wanted_pods
+from tests.support.snapshots import load_files
+
+TERM = {"topologyKey": "zone", "labelSelector": {"matchLabels": {"app": "web"}}, "matchLabelKeys": ["version"]}
+AFFINITY = {
+    "requiredDuringSchedulingIgnoredDuringExecution": [{**TERM, "mismatchLabelKeys": ["tenant"]}],
+    "preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1, "podAffinityTerm": TERM}],
+}
+TEMPLATE = {
+    "metadata": {"name": "web", "labels": {"app": "web", "version": "1", "tenant": "a"}},
+    "spec": {
+        "containers": [{"name": "c", "image": "i"}],
+        "restartPolicy": "Never",
+        "affinity": {"podAffinity": AFFINITY, "podAntiAffinity": AFFINITY},
+        "topologySpreadConstraints": [{**TERM, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}],
+    },
+}
+POD = {"apiVersion": "v1", "kind": "Pod", **TEMPLATE}
+JOB = {
+    "apiVersion": "batch/v1",
+    "kind": "Job",
+    "metadata": {"name": "web"},
+    "spec": {"completions": 2, "parallelism": 2, "template": TEMPLATE},
+}
+
+
+def write(directory: Path, obj: Any) -> str:
+    path = directory / "manifest.json"
+    path.write_text(json.dumps(obj))
+    return str(path)
+
+
+def get_selectors(pod: Any) -> list[Any]:
+    return [pod["spec"][field] for field in ("affinity", "topologySpreadConstraints")]
+
+
+@pytest.mark.parametrize("exported", [False, True])
+@pytest.mark.parametrize(("resource", "manifest"), [(PODS, POD), (Resource("batch", "v1", "jobs"), JOB)])
+async def test_preview_and_verify_produce_the_selectors_that_the_server_stores(
+    tmp_path: Path, resource: Resource, manifest: Any, exported: bool
+) -> None:
+    async with Cluster(clock="virtual") as cluster:
+        state = await read_cluster(cluster.access)
+        stored = await cluster.client.create(resource, "default", manifest)
+        await cluster.advance(2)
+        expected = [get_selectors(pod) for pod in (await cluster.client.list(PODS)).items]
+    wanted, state = wanted_pods(read_manifests([write(tmp_path, stored if exported else manifest)]), state)
+    placements = place_all(make_placer("kube32", state, wanted), wanted, details=False)
+    assert await differences(placements, state) == []
+    assert [get_selectors(pod.obj) for pod in wanted] == expected
+
+
+def test_preview_rejects_a_new_pod_whose_selector_repeats_a_label_key(tmp_path: Path) -> None:
+    pod = json.loads(json.dumps(POD))
+    selector = pod["spec"]["topologySpreadConstraints"][0]["labelSelector"]
+    selector["matchExpressions"] = [{"key": "version", "operator": "In", "values": ["1"]}]
+    with pytest.raises(PreviewError, match="exists in both matchLabelKeys and labelSelector"):
+        wanted_pods(read_manifests([write(tmp_path, pod)]), ClusterState([], []))
+
+
+async def test_snapshot_load_preserves_merged_selectors(tmp_path: Path) -> None:
+    async with Cluster(clock="virtual") as source, Cluster(clock="virtual") as target:
+        stored = await source.client.create(PODS, "default", POD)
+        await load_files(target, write(tmp_path, stored))
+        assert get_selectors(await target.client.get(PODS, "default", "web")) == get_selectors(stored)

@@ -1,0 +1,172 @@
+"""Running pods are counted exactly once, on ordinary nodes and on boards."""
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from kube32_sim import Cluster
+from kube32_sim.apis.core.node_state import reports_free
+from kube32_sim.cli import main
+from kube32_sim.cli.top.cache import ClusterCache
+from kube32_sim.client import NODES, PODS, Resource
+from kube32_sim.kubelet.resume import running_nodes
+from kube32_sim.scheduler.cache import SchedulerCache
+from kube32_sim.scheduler.kestrel_cache import KestrelCache
+from tests.support.snapshots import load_files
+
+PREVIEWS = Resource("sim.kube32.io", "v1alpha1", "schedulingpreviews")
+PROFILES = pytest.mark.parametrize("profile", ["kube32", "kestrel"])
+
+
+def make_node(name: str = "linux-0", labels: dict[str, str] | None = None, **resources: str) -> dict[str, Any]:
+    resources = {"cpu": "4", "memory": "15Gi", **resources}
+    ready = {"type": "Ready", "status": "True"}
+    status = {"capacity": resources, "allocatable": dict(resources), "conditions": [ready]}
+    return {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": labels or {}}, "status": status}
+
+
+def make_pod(name: str, memory: str, node: str = "") -> dict[str, Any]:
+    container = {"name": "c", "image": "i", "resources": {"requests": {"memory": memory}}}
+    return {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": name, "namespace": "default"},
+        "spec": {"nodeName": node, "containers": [container]},
+        "status": {"phase": "Running" if node else "Pending"},
+    }
+
+
+def write(path: Path, *objects: Any) -> str:
+    path.write_text(yaml.safe_dump_all(objects))
+    return str(path)
+
+
+RESIDENT = make_pod("resident", "10Gi", "linux-0")
+
+
+@pytest.mark.parametrize(
+    ("labels", "resources", "expected"),
+    [
+        ({}, {}, False),
+        ({"kubernetes.io/os": "linux"}, {"esp32.io/uart": "1"}, False),
+        ({"kubernetes.io/os": "linux", "kube32.io/board": "cardputer-zero"}, {}, True),
+        ({"kubernetes.io/arch": "xtensa"}, {}, True),
+        ({}, {"esp.io/psram": "8Mi"}, True),
+        ({}, {"esp32.io/gpio": "0"}, True),
+        ({}, {"memory": "300Ki"}, True),
+        ({}, {"memory": "1716Ki"}, True),
+        ({"kubernetes.io/os": "linux"}, {"memory": "1716Ki"}, False),
+        ({}, {"memory": "64Mi"}, False),
+    ],
+)
+def test_boards_are_recognized(labels: dict[str, str], resources: dict[str, str], expected: bool) -> None:
+    assert reports_free(make_node("n", labels, **resources)) is expected
+
+
+@PROFILES
+@pytest.mark.parametrize(
+    ("name", "memory", "options", "expected"),
+    [
+        ("new", "10Gi", ["--verify"], "2 Insufficient memory"),
+        ("new", "5Gi", ["--verify", "-o", "json"], '"node": "linux-0"'),
+        ("resident", "15Gi", ["--verify", "-o", "json"], '"node": "linux-0"'),
+        ("new", "10Gi", ["--explain", "new"], "2 Insufficient memory"),
+        ("new", "2Gi", ["--how-many"], "pod/new    4\n"),
+        ("new", "1Gi", ["--survive", "node"], "2 of 2 are not"),
+    ],
+)
+def test_preview_of_a_file_subtracts_running_pods(
+    tmp_path: Path,
+    capsys: pytest.CaptureFixture[str],
+    profile: str,
+    name: str,
+    memory: str,
+    options: list[str],
+    expected: str,
+) -> None:
+    nodes = write(tmp_path / "nodes.yaml", make_node(), RESIDENT, make_node("other"), make_pod("peer", "10Gi", "other"))
+    manifest = write(tmp_path / "pod.yaml", make_pod(name, memory))
+    assert main.run(["preview", "-f", manifest, "--nodes", nodes, "--profile", profile, *options]) == 0
+    assert expected in capsys.readouterr().out
+
+
+@PROFILES
+@pytest.mark.parametrize("source", ["simulated", "imported", "hand-written"])
+async def test_live_scheduler_and_previews_subtract_running_pods(tmp_path: Path, profile: str, source: str) -> None:
+    count = int(source == "simulated")
+    async with Cluster(nodes=count, board="linux", clock="virtual", scheduler_profile=profile) as cluster:
+        client = cluster.client
+        if source == "imported":
+            await load_files(cluster, write(tmp_path / "state.yaml", make_node(), RESIDENT))
+        else:
+            await client.create(PODS, "default", RESIDENT)
+        if source == "hand-written":
+            await client.patch(PODS, "default", "resident", {"status": RESIDENT["status"]}, subresource="status")
+            await client.create(NODES, "", make_node())
+        await cluster.advance(12)
+        node = await client.get(NODES, "", "linux-0")
+        assert node["status"]["allocatable"]["memory"] == "15Gi"
+        top = ClusterCache()
+        top.list_nodes([node])
+        top.list_pods((await client.list(PODS)).items)
+        assert top.boards()[0].free["memory"] == 5 << 30
+        for pod, expected in ((make_pod("large", "6Gi"), None), (make_pod("small", "5Gi"), "linux-0")):
+            for previewed in ("kube32", "kestrel"):
+                preview = await client.create(PREVIEWS, "", {"spec": {"objects": [pod], "profile": previewed}})
+                assert preview["status"]["placements"][0]["node"] == expected
+            assert (await client.create(PODS, "default", pod))["spec"].get("nodeName") == expected
+
+
+@pytest.mark.parametrize(("cache_type", "memory_index"), [(SchedulerCache, 0), (KestrelCache, 1)])
+@pytest.mark.parametrize("deleted", [False, True])
+def test_pods_are_recounted_when_a_board_becomes_an_ordinary_node(
+    cache_type: type[SchedulerCache], memory_index: int, deleted: bool
+) -> None:
+    cache = cache_type()
+    cache.put_pod(RESIDENT, 1)
+    cache.put_node(make_node(**{"esp32.io/gpio": "1"}), 2)
+    assert cache.table.nodes["linux-0"].free[memory_index] == 15 << 30
+    if deleted:
+        cache.drop_node("linux-0")
+    cache.put_node(make_node(), 3)
+    assert cache.table.nodes["linux-0"].free[memory_index] == 5 << 30
+
+
+async def test_external_board_does_not_subtract_pods_twice_after_import_or_fork(tmp_path: Path) -> None:
+    board = make_node("board", memory="300Ki")
+    board["status"]["allocatable"]["memory"] = "180Ki"
+    async with Cluster(nodes=0, clock="virtual") as cluster:
+        await load_files(cluster, write(tmp_path / "state.yaml", board, make_pod("resident", "100Ki", "board")))
+        await cluster.advance(12)
+        node = await cluster.client.patch(NODES, "", "board", {"metadata": {"annotations": None}})
+        assert node["status"]["allocatable"]["memory"] == "180Ki"
+        assert dict(running_nodes(cluster.store, cluster.clock.now()))["board"].allocatable()["memory"] == 280 << 10
+
+
+INIT = {"name": "init", "image": "i", "resources": {"requests": {"memory": "6Gi"}}}
+SIDECAR = {"name": "sidecar", "image": "i", "resources": {"requests": {"memory": "2Gi"}}, "restartPolicy": "Always"}
+
+
+@pytest.mark.parametrize(
+    ("spec", "used_gib"),
+    [
+        ({"initContainers": [SIDECAR]}, 3),
+        ({"initContainers": [SIDECAR, INIT]}, 8),
+        ({"initContainers": [INIT, SIDECAR]}, 6),
+        ({"resources": {"requests": {"memory": "9Gi"}}}, 9),
+        ({"resources": {"limits": {"memory": "9Gi"}}}, 1),
+        ({"resources": {"limits": {"memory": "9Gi"}}, "containers": [{"name": "c", "image": "i"}]}, 9),
+        ({"overhead": {"memory": "3Gi"}}, 4),
+    ],
+)
+def test_preview_counts_sidecars_pod_level_resources_and_overhead(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], spec: dict[str, Any], used_gib: int
+) -> None:
+    resident = make_pod("resident", "1Gi", "linux-0")
+    resident["spec"] |= spec
+    nodes = write(tmp_path / "nodes.yaml", make_node(), resident)
+    manifest = write(tmp_path / "pod.yaml", make_pod("new", "1Gi"))
+    assert main.run(["preview", "-f", manifest, "--nodes", nodes, "--how-many"]) == 0
+    assert f"pod/new    {15 - used_gib}\n" in capsys.readouterr().out

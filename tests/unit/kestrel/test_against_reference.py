@@ -1,0 +1,141 @@
+"""Kestrel and the reference answer the same, operation by operation, to random sequences of every flavour."""
+
+import json
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from kube32_sim.kestrel import run
+from tests.support.seeds import seeds
+from tests.unit.kestrel import reference
+from tests.unit.kestrel.golden import first_difference
+from tests.unit.kestrel.instrumented import watch
+from tests.unit.kestrel.sequences import FLAVOURS, sequence, shrunk
+
+SLICE = dict.fromkeys(FLAVOURS, 130) | {"rows": 25, "wide-rows": 50}
+SOAK = dict.fromkeys(FLAVOURS, 1750) | {"rows": 300, "wide-rows": 500}
+SOAK_FROM = 10_000
+"""Seeds of the long run, so that it is no repetition."""
+
+
+def difference(operations) -> str:
+    try:
+        results = run(operations)
+    except Exception as error:
+        return f"raises {error!r}"
+    return first_difference(operations, results, reference.run(operations))
+
+
+def judge(flavour: str, seed: int) -> None:
+    operations = sequence(flavour, seed)
+    if found := difference(operations):
+        short = shrunk(operations, lambda some: bool(difference(some)))
+        lines = "\n".join(json.dumps(operation) for operation in short)
+        pytest.fail(f"flavour {flavour!r}, seed {seed}, {found}\nin short:\n{lines}\n{difference(short)}")
+
+
+@pytest.mark.parametrize("flavour", FLAVOURS)
+@pytest.mark.parametrize("offset", seeds(range(5)))
+def test_sequences(flavour, offset):
+    for seed in range(offset, SLICE[flavour], 5):
+        judge(flavour, seed)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("flavour", FLAVOURS)
+def test_many_sequences(flavour):
+    for seed in range(SOAK_FROM, SOAK_FROM + SOAK[flavour]):
+        judge(flavour, seed)
+
+
+# Most sequences of these flavours get there; what is rarer is met in many flavours.
+REACHED = {
+    "mixed": {"evicted", "left pending", "nodes refused by affinity", "unschedulable"},
+    "preemption": {"evicted", "left pending"},
+    "affinity": {"nodes refused by affinity", "nodes that repel", "evicted"},
+    "repelled": {"nodes that repel", "nodes not viable"},
+    "stacks": {"evicted together", "given back", "retried"},
+    "lonely": {"exceptions", "evicted", "left pending"},
+    "ties": {"nodes that repel"},
+    "static": {"unschedulable", "evicted"},
+    "odd": {"invalid"},
+    "huge": {"evicted", "placed again", "left pending"},
+    "equal": {"unschedulable"},
+    "rows": {"exceptions", "placed again"},
+    "wide-rows": {"evicted", "placed again", "left pending"},
+}
+
+
+@pytest.mark.parametrize("flavour", FLAVOURS)
+@pytest.mark.slow
+def test_sequences_get_to_what_they_are_for(flavour):
+    """In at least two of five: measured shares are about half or more."""
+    seen = [watch(sequence(flavour, seed)).keys() for seed in range(20)]
+    shares = {what: sum(what in one for one in seen) for what in REACHED[flavour]}
+    assert min(shares.values()) >= 8, shares
+
+
+def test_a_failing_sequence_is_made_short():
+    operations = sequence("mixed", 1)
+    needed = [operations[3], operations[-1]]
+    assert shrunk(operations, lambda some: all(one in some for one in needed)) == needed
+
+
+LABELS = st.sampled_from([{"app": "x"}, {"app": "y"}, {}])
+SMALL = st.integers(0, 4)
+CAPACITY = st.integers(1, 6)
+TERMS = st.lists(
+    st.fixed_dictionaries({"match": LABELS, "topology": st.sampled_from(["node", "zone"])}), min_size=1, max_size=2
+)
+TAINTS = [{"key": "t", "effect": "NoSchedule"}, {"key": "t", "value": "v", "effect": "NoExecute"}]
+TOLERATIONS = [{"key": "t"}, {"key": "t", "value": "v"}, {"operator": "Exists", "effect": "NoExecute"}]
+NODE_SPECS = st.fixed_dictionaries(
+    {"cpu": CAPACITY, "mem": CAPACITY, "zone": st.sampled_from(["a", "b"])},
+    optional={
+        "labels": LABELS,
+        "taints": st.lists(st.sampled_from(TAINTS), max_size=1),
+    },
+)
+POD_SPECS = st.fixed_dictionaries(
+    {"requests": st.fixed_dictionaries({"cpu": SMALL, "mem": SMALL})},
+    optional={
+        "priority": st.integers(-1, 2),
+        "labels": LABELS,
+        "selector": LABELS,
+        "tolerations": st.lists(st.sampled_from(TOLERATIONS), max_size=2),
+        "affinity": st.fixed_dictionaries({}, optional={"pod_affinity": TERMS, "pod_anti_affinity": TERMS}),
+        "preemption": st.sampled_from(["PreemptLowerPriority", "Never"]),
+    },
+)
+NODES = st.builds(lambda number, spec: ["add_node", f"n{number}", spec], st.integers(0, 11), NODE_SPECS)
+PODS = st.integers(0, 20).map("p{}".format)
+BULK = st.fixed_dictionaries(
+    {
+        "prefix": st.just("p"),
+        "count": st.integers(0, 8),
+        "seed": st.integers(0, 3),
+        "groups": st.integers(1, 4),
+        "cpu": CAPACITY,
+        "mem": CAPACITY,
+        "priorities": st.lists(st.integers(-1, 2), min_size=1, max_size=2),
+    }
+)
+SUBMITS = st.builds(lambda name, spec: ["submit", name, spec], PODS, POD_SPECS)
+QUESTIONS = st.sampled_from([["pending"], ["events", 3], ["node_status", "n0"]])
+CHANGES = st.one_of(
+    SUBMITS,
+    PODS.map(lambda name: ["delete_pod", name]),
+    st.just(["retry_pending"]),
+    NODES,
+    PODS.map(lambda name: ["where", name]),
+    QUESTIONS,
+    BULK.map(lambda params: ["bulk_submit", params]),
+)
+EVERYTHING = [["pending"], ["events", 1000], *(["node_status", f"n{number}"] for number in range(12))]
+
+
+@settings(max_examples=300)
+@given(st.lists(NODES, min_size=1, max_size=3), st.lists(SUBMITS, max_size=12), st.lists(CHANGES, max_size=12))
+def test_any_sequence(nodes, submits, changes):
+    assert not (found := difference([*nodes, *submits, *changes, *EVERYTHING])), found
