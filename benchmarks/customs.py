@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
-from typing import Any
 
 import orjson
 
 from benchmarks.bodies import create
 from benchmarks.load import ask, drive, request
 from benchmarks.measuring import BARE, Bench, Figure
-
-JsonObject = dict[str, Any]
+from kube32_sim.apimachinery.types import JsonObject
 
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 GROUP = "bench.example.com"

@@ -14,8 +14,7 @@ import orjson
 
 from benchmarks.measuring import Bench, Figure
 from benchmarks.processes import ROOT, Process
-
-JsonObject = dict[str, object]
+from kube32_sim.apimachinery.types import JsonObject
 
 OBJECTS = 100_000
 TIME = "2026-01-01T00:00:00Z"

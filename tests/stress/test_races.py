@@ -15,6 +15,7 @@ import pytest
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
@@ -22,7 +23,6 @@ from kube32_sim.options import ServeOptions
 from tests.support.objects import ENDPOINTS, MAPS, config_map, pod, pod_spec, service
 from tests.support.seeds import seeds
 
-JsonObject = dict[str, Any]
 EXPECTED = (404, 409, 403, 422, 429)
 
 

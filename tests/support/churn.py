@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support import policies
@@ -18,8 +19,6 @@ from tests.support.crds import CRDS, custom, definition, object_schema, served, 
 from tests.support.objects import BUDGETS, ENDPOINTS, MAPS, SLICES, config_map, node, pod, service
 from tests.support.scenario import FAULT, template, workload
 from tests.support.wire import Wire, connected
-
-JsonObject = dict[str, Any]
 
 ADMISSION = "admissionregistration.k8s.io"
 POLICIES = Resource(ADMISSION, "v1", "validatingadmissionpolicies")

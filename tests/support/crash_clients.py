@@ -10,12 +10,13 @@ import asyncio
 import random
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import aiohttp
 import orjson
 
-JsonObject = dict[str, Any]
+from kube32_sim.apimachinery.types import JsonObject
+
 Data = dict[str, str]
 
 MAPS = "/api/v1/namespaces/default/configmaps"

@@ -5,9 +5,8 @@ from __future__ import annotations
 import copy
 from typing import Any
 
+from kube32_sim.apimachinery.types import JsonObject
 from tests.support.strategies import changed, created, texts
-
-JsonObject = dict[str, Any]
 
 AT = "spec.validation.openAPIV3Schema"
 """Where messages see the schema of the only version."""

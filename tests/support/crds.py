@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
-
-JsonObject = dict[str, Any]
 
 CRDS = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
 GROUP = "example.com"

@@ -10,9 +10,9 @@ from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver import ui
 
-JsonObject = dict[str, Any]
 PLURALS = ("nodes", "pods", "events")
 END = object()
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-JsonObject = dict[str, Any]
+from kube32_sim.apimachinery.types import JsonObject
 
 SCENARIOS = "/apis/sim.kube32.io/v1alpha1/faultscenarios"
 SCENARIO = f"{SCENARIOS}/cluster"

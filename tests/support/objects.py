@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
-
-JsonObject = dict[str, Any]
 
 MAPS = Resource("", "v1", "configmaps")
 REPLICASETS = Resource("apps", "v1", "replicasets")

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from kube32_sim.apimachinery.types import JsonObject
 from tests.support.strategies import changed, created, texts
-
-JsonObject = dict[str, Any]
 
 AT = "spec.containers[0]"
 

@@ -8,6 +8,7 @@ from typing import Any
 from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Authorizer
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceTable
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.apiserver.admission.matching import Equivalents
@@ -15,7 +16,6 @@ from kube32_sim.apiserver.admission.policy import mutating, validating
 from kube32_sim.apiserver.admission.policy.compiled import Bound, compile_binding
 from kube32_sim.apiserver.admission.request import AdmissionRequest
 
-JsonObject = dict[str, Any]
 Storage = tuple[str, str]
 
 TABLE = builtin_table()

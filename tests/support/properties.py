@@ -14,8 +14,7 @@ from hypothesis import strategies as st
 
 from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.patch.strategic import fields
-
-JsonObject = dict[str, Any]
+from kube32_sim.apimachinery.types import JsonObject
 
 _MORE = int(os.environ.get("PROPERTY_EXAMPLES", "1"))
 

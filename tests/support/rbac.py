@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
 
 from kube32_sim.apimachinery.authorization import Attributes, Decision
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 
-JsonObject = dict[str, Any]
 GROUP = "rbac.authorization.k8s.io"
 
 

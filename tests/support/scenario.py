@@ -10,6 +10,7 @@ import sys
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cli.process import _event_loop
 from kube32_sim.client import CLOCKS, DAEMONSETS, DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Client
 from kube32_sim.client.http import HttpClient
@@ -17,7 +18,6 @@ from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.storage.objects import Event
 from tests.support.objects import BUDGETS, ENDPOINTS, SLICES, pod, pod_spec, service
 
-JsonObject = dict[str, Any]
 Advance = Callable[[str], Awaitable[object]]
 
 FAULT = "sim.kube32.io/fault"

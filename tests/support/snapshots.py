@@ -9,12 +9,11 @@ from typing import Any
 import orjson
 
 from kube32_sim import Cluster
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.http import HttpClient
 from kube32_sim.features.snapshot.load import Loaded, Options, load
 from kube32_sim.features.snapshot.reader import Objects, Source, read
 from kube32_sim.features.snapshot.save import SnapshotSaver, save
-
-JsonObject = dict[str, Any]
 
 KIND = str(Path(__file__).with_name("kind.yaml"))
 COMPUTED = ("Endpoints", "EndpointSlice")

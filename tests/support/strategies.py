@@ -4,16 +4,14 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Sequence
-from typing import Any
 
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer.decode import decode_value
 from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata, validate_metadata_update
 from kube32_sim.apis.builtin import builtin_table
-
-JsonObject = dict[str, Any]
 
 TABLE = builtin_table()
 NOW = "2026-01-01T00:00:00Z"

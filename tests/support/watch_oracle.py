@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any
 
-JsonObject = Mapping[str, Any]
+from kube32_sim.apimachinery.types import JsonObject
+
 Key = tuple[str, str]
 Seen = tuple[str, int, Key]
 """(type of the event, its revision, namespace and name)."""

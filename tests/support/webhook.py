@@ -16,11 +16,11 @@ from typing import Any
 from aiohttp import web
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.certificates import certificates_for
 
-JsonObject = dict[str, Any]
 Answer = Callable[[JsonObject], Any]
 """The `request` of a review -> the `response` without its uid, or a whole HTTP response; may be a coroutine."""
 

@@ -14,6 +14,7 @@ import pytest
 from kubernetes import client, config
 from kubernetes.informer import ADDED, DELETED, SharedInformer
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.faults import SCENARIO, rule, scenario
 from tests.support.http import Http
@@ -21,8 +22,6 @@ from tests.support.kubectl import Kubectl
 from tests.support.objects import MAPS
 from tests.support.servers import Server, running_server
 from tests.support.waiting import PATIENCE, eventually
-
-JsonObject = dict[str, Any]
 
 
 @pytest.fixture(scope="module")

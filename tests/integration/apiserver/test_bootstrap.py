@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.rbac.bootstrap import bootstrap_objects
 from kube32_sim.apiserver import bootstrap as bootstrapping
 from kube32_sim.apiserver.bootstrap import API_SERVER, API_SERVICES, FLOW_SCHEMAS, PRIORITY_LEVELS
@@ -18,7 +19,6 @@ from kube32_sim.options import ServeOptions
 from tests.integration.cluster.test_cluster import DEPLOYMENT
 from tests.support.objects import ENDPOINTS
 
-JsonObject = dict[str, Any]
 SLICES = Resource("discovery.k8s.io", "v1", "endpointslices")
 ADDRESSES = Resource("networking.k8s.io", "v1", "ipaddresses")
 

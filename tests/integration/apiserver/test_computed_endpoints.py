@@ -12,6 +12,7 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.discovery.endpoint_slices import compute_slices
 from kube32_sim.apis.discovery.endpoints import compute_endpoints
@@ -21,8 +22,6 @@ from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.objects import ENDPOINTS, SLICES, pod, service
 from tests.support.seeds import seeds
-
-JsonObject = dict[str, Any]
 
 
 @pytest_asyncio.fixture

@@ -10,6 +10,7 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import (
     CLOCKS,
     DEPLOYMENTS,
@@ -29,7 +30,6 @@ from kube32_sim.options import ServeOptions
 from tests.support.objects import ENDPOINTS, MAPS, REPLICASETS, config_map, node, pod, replica_set, service
 from tests.support.waiting import PATIENCE, eventually
 
-JsonObject = dict[str, Any]
 NEW_EVENTS = Resource("events.k8s.io", "v1", "events")
 SCALERS = [Resource("autoscaling", version, "horizontalpodautoscalers") for version in ("v1", "v2")]
 REVIEWS = Resource("authorization.k8s.io", "v1", "selfsubjectaccessreviews")

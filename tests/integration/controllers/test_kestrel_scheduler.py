@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from kube32_sim import Cluster
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import EVENTS, NODES, PODS, Resource
 
@@ -17,8 +18,6 @@ ZONE, HOSTNAME = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 BARE = {"nodes": 0, "clock": "virtual", "controllers": "scheduler", "scheduler_profile": "kestrel"}
 LEVELS = {"low": 10, "middle": 50, "high": 100}
-
-JsonObject = dict[str, Any]
 
 
 class World:

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import Ids
 from kube32_sim.client import EVENTS, LEASES, NODES, PODS
 from kube32_sim.client.http import HttpClient
@@ -16,7 +15,6 @@ from kube32_sim.kubelet.node_types import profiles
 from tests.support.waiting import eventually
 
 FAULT = "sim.kube32.io/fault"
-JsonObject = dict[str, Any]
 
 
 async def annotate(cluster: Cluster, fault: str | None, node: str = "esp32-0") -> None:

@@ -15,6 +15,7 @@ import aiohttp
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import rfc3339, rfc3339_micro
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS
@@ -24,8 +25,6 @@ from kube32_sim.storage.objects import StoredObject
 from kube32_sim.storage.watch import Selection
 from tests.support.objects import node, pod, pod_spec
 from tests.support.seeds import seeds
-
-JsonObject = dict[str, Any]
 
 STEPS = 40
 BOARDS = 3

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.preview.boards import cache_of
@@ -19,7 +20,6 @@ from kube32_sim.kubelet.node_object import node_object
 from kube32_sim.kubelet.node_types import boards, machines
 from kube32_sim.options import LINUX
 
-JsonObject = dict[str, Any]
 MACHINE = machines()[LINUX]
 MI = 1024 * 1024
 

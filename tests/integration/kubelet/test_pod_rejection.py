@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, EVENTS, JOBS, NODES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 
-JsonObject = dict[str, Any]
 MakeCluster = Callable[..., Awaitable[Cluster]]
 
 

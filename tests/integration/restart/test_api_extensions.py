@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.bootstrap import API_SERVICES
 from kube32_sim.client import NAMESPACES, Resource
 from kube32_sim.client.http import HttpClient
@@ -19,7 +19,6 @@ from tests.support.objects import MAPS, config_map
 from tests.support.restart import Outliving
 from tests.support.webhook import VALIDATING, Hook, rule
 
-JsonObject = dict[str, Any]
 WIDGETS = served()
 BARE: JsonObject = {"nodes": 0, "clock": "real"}
 POLICIES = Resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicies")

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.imported_nodes import description
@@ -15,7 +15,6 @@ from kube32_sim.kubelet.node_types import profiles
 from tests.support.objects import pod
 from tests.support.restart import Outliving
 
-JsonObject = dict[str, Any]
 PAIRS = [("esp32-s3-psram8", "esp32-c3"), ("esp32-c3", "esp32-s3"), ("esp32-s3", "esp32")]
 MINE = {"example.com/laser": "1"}
 NAME = "esp32-0"

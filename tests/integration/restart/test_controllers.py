@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, EVENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Client, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import MAPS, config_map, pod, service
 from tests.support.restart import Outliving, contents
 from tests.support.scenario import begin, suffer, template, workload
 
-JsonObject = dict[str, Any]
 QUOTAS = Resource("", "v1", "resourcequotas")
 ADDRESSES = Resource("networking.k8s.io", "v1", "ipaddresses")
 BUDGETS = Resource("policy", "v1", "poddisruptionbudgets")

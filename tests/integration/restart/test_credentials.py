@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import ssl
 from pathlib import Path
-from typing import Any
 
 import pytest
 from cryptography import x509
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock, VirtualClock
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.apis.core.service_account_tokens import OF_THIS_PROCESS
@@ -23,7 +23,6 @@ from kube32_sim.storage.objects import Event
 from tests.support.objects import MAPS
 from tests.support.restart import Manner, Outliving
 
-JsonObject = dict[str, Any]
 ACCOUNTS = Resource("", "v1", "serviceaccounts")
 SECRETS = Resource("", "v1", "secrets")
 REVIEWS = Resource("authentication.k8s.io", "v1", "selfsubjectreviews")

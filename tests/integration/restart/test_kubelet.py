@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock, parse_time
 from kube32_sim.apimachinery.util.ids import Ids
 from kube32_sim.client import EVENTS, LEASES, NODES, PODS, SERVICES, Client
@@ -17,7 +17,6 @@ from tests.support.objects import pod, service
 from tests.support.restart import Manner, Outliving
 from tests.support.waiting import eventually
 
-JsonObject = dict[str, Any]
 FAULT = "sim.kube32.io/fault"
 
 

@@ -7,17 +7,16 @@ a run without loops and boards, in which only time passes.
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time, rfc3339_micro
 from kube32_sim.client import EVENTS, LEASES, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import node, pod
 from tests.support.restart import Manner, Outliving
 
-JsonObject = dict[str, Any]
 UNREACHABLE = "node.kubernetes.io/unreachable"
 HERE: JsonObject = {"nodes": 0, "controllers": "*"}
 AWAY: JsonObject = {"nodes": 0, "controllers": "none"}

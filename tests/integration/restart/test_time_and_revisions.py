@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 from pathlib import Path
-from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import EPOCH, parse_time
 from kube32_sim.client import CLOCKS, LEASES, NAMESPACES, PODS
 from kube32_sim.client.http import HttpClient
@@ -15,7 +15,6 @@ from tests.support.objects import MAPS, config_map, pod
 from tests.support.restart import Manner, Outliving, contents
 from tests.support.waiting import PATIENCE
 
-JsonObject = dict[str, Any]
 BARE: JsonObject = {"nodes": 0, "controllers": "none"}
 
 

@@ -8,13 +8,13 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
-from typing import Any, Protocol, TypeVar
+from typing import Protocol, TypeVar
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import EVENTS, NODES, PODS, Client, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.waiting import PATIENCE
 
-JsonObject = dict[str, Any]
 T = TypeVar("T")
 
 FAULT = "sim.kube32.io/fault"

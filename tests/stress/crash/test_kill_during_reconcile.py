@@ -19,6 +19,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS, SERVICES, Client, UnreachableError
@@ -32,7 +33,6 @@ from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.slow
 
-JsonObject = dict[str, Any]
 FAST = ("--reconcile-interval", "50ms", "--lease-check-interval", "100ms", "--nodes", "linux=3")
 SMALL = {"kubernetes.io/os": "linux"}
 DEPLOYED, JOB_NAMES = [f"d{number}" for number in range(4)], [f"j{number}" for number in range(4)]

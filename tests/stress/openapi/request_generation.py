@@ -27,11 +27,10 @@ from hypothesis.errors import Unsatisfiable
 from schemathesis.core.failures import Failure, FailureGroup
 from schemathesis.generation import GenerationMode
 
+from kube32_sim.apimachinery.types import JsonObject
 from tests.conformance.normalization import substitute
 from tests.conformance.player import load_cases
 from tests.support.waiting import PATIENCE
-
-JsonObject = dict[str, Any]
 
 FINE = {501: re.compile("is not supported"), 504: re.compile("Too large resource version")}
 """What may be answered with more than 500: what is refused by name, and a revision that is still to come."""

@@ -9,18 +9,16 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 from random import Random
-from typing import Any
 
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NAMESPACES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.storage.objects import Event
 from tests.support.crds import ANYTHING, CRDS, GROUP, custom, definition, object_schema, served, version
 from tests.support.rbac import rule
-
-JsonObject = dict[str, Any]
 
 ADMISSION, RBAC = "admissionregistration.k8s.io", "rbac.authorization.k8s.io"
 KINDS = {"widgets": "Widget", "gadgets": "Gadget", "things": "Thing"}

@@ -13,11 +13,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kube32_sim.apimachinery.types import JsonObject
 from tests.support.http import Http
 from tests.support.properties import trying
 from tests.support.servers import Server
 
-JsonObject = dict[str, Any]
 Values = dict[str, str]
 
 MAPS = "/api/v1/namespaces/default/configmaps"

@@ -12,8 +12,6 @@ from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.rbac.authorizer import RbacAuthorizer
 from tests.support.rbac import PlainPolicy, binding
 
-JsonObject = dict[str, Any]
-
 VERBS, GROUPS, NAMES = ("get", "list", "*"), ("", "apps", "*"), ("a", "b", "")
 RESOURCES = ("pods", "pods/log", "deployments", "*", "*/log", "*/scale")
 PATHS = ("/api", "/api/*", "/apis/x", "*", "/healthz")

@@ -8,13 +8,12 @@ from typing import Any
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural import StructuralSchema
 from kube32_sim.apis.apiextensions.structural.fast_validation import Checker
 from kube32_sim.apis.apiextensions.structural.validation import explain
 from kube32_sim.apis.apiextensions.structural.values import copied, same
 from tests.support.properties import trying
-
-JsonObject = dict[str, Any]
 
 names = st.sampled_from(["a", "b", "c", "k"])
 scalars = st.sampled_from(["", "a", "ab", "1.2.3.4", 0, 1, 2, 7, 1 << 31, 1 << 63, 0.5, 1.0, 2.5, 1e300, True, False])

@@ -5,12 +5,13 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from contextlib import AsyncExitStack
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from hypothesis import given
 from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, Client, Resource, WatchEvent
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
@@ -19,7 +20,6 @@ from tests.support.objects import MAPS
 from tests.support.properties import trying
 from tests.support.waiting import PATIENCE
 
-JsonObject = dict[str, Any]
 END = "end"
 """Annotation of the object by which a follower knows that he has seen everything."""
 

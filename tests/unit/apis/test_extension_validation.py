@@ -7,9 +7,8 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from tests.support.strategies import NOW, changed, created, texts
-
-JsonObject = dict[str, Any]
 
 ADMISSION = "admissionregistration.k8s.io/v1"
 RULE = {"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"]}

@@ -12,6 +12,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.schema import json_type, properties, reference
 from kube32_sim.apimachinery.serializer.decode import decode_value
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apps import strategy as workloads
 from kube32_sim.apis.core import config_strategy
 from kube32_sim.apis.core.service import strategy as services
@@ -20,8 +21,6 @@ from kube32_sim.apis.storage import strategy as storage
 from kube32_sim.apiserver.registry.allocation import Allocators
 from kube32_sim.apiserver.registry.service_allocation import allocate
 from tests.support.strategies import NOW, TABLE, UID, context_of
-
-JsonObject = dict[str, Any]
 
 AREAS = (config_strategy, strategy, services, storage, workloads)
 OWN = {key for area in AREAS for key in area.STRATEGIES}

@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 import base64
-from typing import Any
 
 from kube32_controllers.serviceaccount import SERVICE_ACCOUNTS
 from kube32_controllers.serviceaccount_token import NAME, SECRETS, TYPE, UID, ServiceAccountTokenController, plan_token
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.service_account_tokens import claims_of
 from kube32_sim.apiserver.registry.tokens import Tokens
 from kube32_sim.client.runtime.controller import Delete, Patch, ReconcileResult
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.workload_objects import NOW, FakeView
 
-JsonObject = dict[str, Any]
 ACCOUNT = {"metadata": {"name": "sa", "namespace": "ns", "uid": "u1"}}
 
 

@@ -4,17 +4,15 @@ from __future__ import annotations
 
 import random
 from itertools import count
-from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.scheduler.kestrel_cache import KestrelCache
 from kube32_sim.scheduler.kestrel_pods import read_pod
 from tests.integration.features.preview.translated import node_object, pod_object
 from tests.support.seeds import seeds
 from tests.unit.kestrel.sequences import FLAVOURS, Writer
-
-JsonObject = dict[str, Any]
 
 
 class Churn:

@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
 
-JsonObject = dict[str, Any]
 ADDRESSES = Resource("networking.k8s.io", "v1", "ipaddresses")
 RANGES = Resource("networking.k8s.io", "v1", "servicecidrs")
 

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
 from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.policy import validating
 from kube32_sim.apiserver.registry import policies
 from kube32_sim.client import Resource
@@ -18,7 +17,6 @@ GROUP = "admissionregistration.k8s.io"
 POLICIES = Resource(GROUP, "v1", "validatingadmissionpolicies")
 BINDINGS = Resource(GROUP, "v1", "validatingadmissionpolicybindings")
 MAP_RULES = [{"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["configmaps"]}]
-JsonObject = dict[str, Any]
 
 
 def row(cluster: Cluster, plural: str, group: str = "") -> ResourceType:

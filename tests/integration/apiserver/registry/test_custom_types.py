@@ -8,12 +8,12 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NAMESPACES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.crds import CRDS, custom, definition, object_schema, served, version
 from tests.support.objects import MAPS, config_map
 
-JsonObject = dict[str, Any]
 WIDGETS = served()
 API_SERVICES = Resource("apiregistration.k8s.io", "v1", "apiservices")
 

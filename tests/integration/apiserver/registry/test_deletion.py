@@ -10,12 +10,11 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.options import DeleteOptions
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES, PODS, Client
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import MAPS, config_map, node, pod
-
-JsonObject = dict[str, Any]
 
 
 async def refused(work: Awaitable[Any]) -> ApiError:

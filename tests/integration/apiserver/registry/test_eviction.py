@@ -9,13 +9,12 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry import eviction
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import BUDGETS, node, pod
-
-JsonObject = dict[str, Any]
 
 
 async def refused(work: Awaitable[Any]) -> ApiError:

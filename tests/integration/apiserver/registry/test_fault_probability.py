@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.features.faults.resource import MOST_TOLD, ActiveScenario
 from kube32_sim.features.faults.scenario import Request, read
 from tests.support.faults import rule
 
-JsonObject = dict[str, Any]
 REQUEST = Request("get", "", "pods", "default", "a", "me", "bob")
 
 

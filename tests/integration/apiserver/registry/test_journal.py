@@ -3,19 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
 
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS, Client
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.why.journal import CHANGED, CREATED, DELETED, REMOVED, Journal, JournalEntry
 from tests.support.objects import MAPS, config_map, node, pod
 from tests.support.scenario import template, workload
-
-JsonObject = dict[str, Any]
 
 
 @pytest.fixture

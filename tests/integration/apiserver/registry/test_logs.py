@@ -8,14 +8,13 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.options import LogOptions
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apiserver.registry import logs
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import node, pod
-
-JsonObject = dict[str, Any]
 
 RUNNING = {"running": {"startedAt": "2026-01-01T00:00:30Z"}}
 WAITING = {"waiting": {"reason": "CrashLoopBackOff"}}

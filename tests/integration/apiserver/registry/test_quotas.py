@@ -10,12 +10,12 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import PODS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 
-JsonObject = dict[str, Any]
 QUOTAS = Resource("", "v1", "resourcequotas")
 CLAIMS = Resource("", "v1", "persistentvolumeclaims")
 CLASSES = Resource("storage.k8s.io", "v1", "storageclasses")

@@ -10,13 +10,12 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry import subresources
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import REPLICASETS, pod, replica_set
-
-JsonObject = dict[str, Any]
 
 
 async def refused(work: Awaitable[Any]) -> ApiError:

@@ -8,6 +8,7 @@ import orjson
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.core.service_account_tokens import claims_of
 from kube32_sim.apiserver.endpoints import reviews
@@ -18,7 +19,6 @@ from kube32_sim.client import NODES, PODS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import node, pod
 
-JsonObject = dict[str, Any]
 ACCOUNTS = Resource("", "v1", "serviceaccounts")
 SECRETS = Resource("", "v1", "secrets")
 ENDPOINTS = Resource("", "v1", "endpoints")

@@ -11,6 +11,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import MOST_FAILURE_TEXT, ApiError
 from kube32_sim.apimachinery.options import DeleteOptions
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.registry import steps as steps_module
 from kube32_sim.apiserver.registry import subresources
@@ -18,8 +19,6 @@ from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import BUDGETS, MAPS, config_map, node, pod, service
-
-JsonObject = dict[str, Any]
 
 
 def asked(

@@ -11,6 +11,7 @@ import pytest_asyncio
 
 from kube32_sim.apimachinery import paths
 from kube32_sim.apimachinery.authorization import Attributes
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.authorization import attributes_of
 from kube32_sim.client import PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
@@ -19,7 +20,6 @@ from tests.support.objects import pod
 from tests.support.rbac import binding, rule
 from tests.support.wire import Answer, connected
 
-JsonObject = dict[str, Any]
 GROUP = "rbac.authorization.k8s.io"
 TOKENS = 'root,admin,1,"system:masters"\nann-token,ann,2,"devs"\nbob-token,bob,3\n'
 ACCOUNTS, SECRETS = Resource("", "v1", "serviceaccounts"), Resource("", "v1", "secrets")

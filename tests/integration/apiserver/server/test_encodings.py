@@ -12,6 +12,7 @@ import yaml
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer import protobuf, yamltext
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.endpoints.encodings import to_yaml
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
@@ -21,7 +22,6 @@ MAPS = Resource("", "v1", "configmaps")
 PATH = "/api/v1/namespaces/default/configmaps"
 PROTOBUF = "application/vnd.kubernetes.protobuf"
 PARTIAL = ";as=PartialObjectMetadata;v=v1;g=meta.k8s.io"
-JsonObject = dict[str, Any]
 
 
 def config_map(name: str, **data: str) -> JsonObject:

@@ -11,6 +11,7 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import Ids
 from kube32_sim.client import PODS
 from kube32_sim.client.http import HttpClient
@@ -24,7 +25,6 @@ from tests.support.objects import MAPS
 from tests.support.waiting import NEVER, Stopwatch, eventually
 from tests.support.wire import Answer, Wire, connected
 
-JsonObject = dict[str, Any]
 MAPS_PATH = "/api/v1/namespaces/default/configmaps"
 HEADER = "Sim-Kube32-Fault"
 

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, NAMESPACES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
@@ -13,8 +12,6 @@ from tests.support.crds import CRDS, custom, definition, object_schema, served, 
 from tests.support.objects import MAPS, config_map
 from tests.support.policies import binding, deployment, mutating_policy, params_of, policy
 from tests.support.wire import Answer, Wire
-
-JsonObject = dict[str, Any]
 
 GROUP = "admissionregistration.k8s.io"
 VALIDATING = (

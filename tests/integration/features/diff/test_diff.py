@@ -11,6 +11,7 @@ import orjson
 import pytest
 import yaml
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cli import main
 from kube32_sim.client import CLOCKS, DAEMONSETS, DEPLOYMENTS, NODES, PODS
 from kube32_sim.client.http import HttpClient
@@ -21,8 +22,6 @@ from kube32_sim.features.diff.printer import lines
 from kube32_sim.features.diff.states import State, is_kubeconfig, of_file, of_server
 from tests.support.objects import MAPS, config_map, node, pod
 from tests.support.scenario import FAULT, template, workload
-
-JsonObject = dict[str, Any]
 
 
 async def state(cluster: Cluster, name: str = "x") -> State:

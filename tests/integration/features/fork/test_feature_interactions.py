@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from pathlib import Path
-from typing import Any
 
 import orjson
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import CLOCKS, DEPLOYMENTS, FORKS, PODS, Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
@@ -19,7 +19,6 @@ from tests.support.scenario import template, workload
 from tests.support.waiting import eventually
 from tests.support.wire import connected
 
-JsonObject = dict[str, Any]
 EXPLANATIONS = Resource("sim.kube32.io", "v1alpha1", "explanations")
 
 

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import FORKS, NODES, PODS, UnreachableError
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
@@ -18,8 +19,6 @@ from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.fork.resource import MOST
 from tests.support.objects import MAPS, config_map, pod
 from tests.support.waiting import eventually
-
-JsonObject = dict[str, Any]
 
 
 def fork(name: str = "", port: Any = 0, **metadata: Any) -> JsonObject:

@@ -22,7 +22,6 @@ from tests.support.objects import MAPS, config_map, pod
 from tests.support.scenario import template, workload
 from tests.support.seeds import seeds
 
-JsonObject = dict[str, Any]
 OWN_PLACE = {("", "services"), ("", "endpoints"), ("discovery.k8s.io", "endpointslices")}
 
 

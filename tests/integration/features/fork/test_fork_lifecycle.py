@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock, VirtualClock
 from kube32_sim.apimachinery.util.ids import Ids
 from kube32_sim.client import DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, Client
@@ -18,7 +18,6 @@ from tests.support.objects import MAPS, config_map, node, pod
 from tests.support.scenario import FAULT, template, workload
 from tests.support.waiting import eventually
 
-JsonObject = dict[str, Any]
 OWN = ("services", "endpoints", "endpointslices")
 
 

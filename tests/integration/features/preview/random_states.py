@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import random
-from typing import Any
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.placements import ClusterState, WantedPod
 from kube32_sim.scheduler.translation.affinity import HOSTNAME_LABEL, ZONE_LABEL
 
-JsonObject = dict[str, Any]
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 

@@ -14,6 +14,7 @@ import pytest_asyncio
 
 from kube32_sim import Cluster, ServeOptions
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS, Resource
 from kube32_sim.features.preview.placers import make_placer, place_all
 from kube32_sim.features.preview.printer import document
@@ -24,7 +25,6 @@ from tests.support.rbac import binding, rule
 from tests.support.seeds import seeds
 from tests.support.wire import Answer, connected
 
-JsonObject = dict[str, Any]
 PREVIEWS = Resource("sim.kube32.io", "v1alpha1", "schedulingpreviews")
 PATH = "/apis/sim.kube32.io/v1alpha1/schedulingpreviews"
 ROLES = "rbac.authorization.k8s.io"

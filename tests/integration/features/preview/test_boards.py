@@ -1,10 +1,10 @@
 """Boards report what they measure as free and refuse what they cannot run; the preview knows of both."""
 
 from dataclasses import replace
-from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cli.commands.verify import differences
 from kube32_sim.features.preview.boards import at_rest
 from kube32_sim.features.preview.kestrel import KestrelPlacer
@@ -13,7 +13,6 @@ from kube32_sim.features.preview.placements import ClusterState, WantedPod
 from kube32_sim.kubelet.node_object import amounts, node_labels
 from kube32_sim.kubelet.node_types import profiles
 
-JsonObject = dict[str, Any]
 S3 = profiles()["esp32-s3"]
 
 

@@ -9,10 +9,9 @@ from typing import Any
 import pytest
 import yaml
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cli import main
 from tests.support.servers import running_server
-
-JsonObject = dict[str, Any]
 
 
 def node(name: str, zone: str, memory: str = "100Ki", **labels: str) -> JsonObject:

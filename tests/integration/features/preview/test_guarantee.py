@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from kube32_sim import Cluster, ServeOptions
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cli.commands.verify import differences
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS
 from kube32_sim.client.manifests import Manifest
@@ -18,8 +19,6 @@ from kube32_sim.features.preview.state import read_cluster
 from kube32_sim.features.preview.workloads import wanted_pods
 from tests.integration.features.preview.worlds import ONLY_SCHEDULER, World, refusal
 from tests.support.seeds import seeds
-
-JsonObject = dict[str, Any]
 
 
 async def previewed(cluster: Cluster, manifests: list[Manifest]) -> tuple[list[Placement], Any]:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import random
 from dataclasses import replace
-from typing import Any
 
 import pytest
 
 from kube32_sim import Cluster
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cli.commands.verify import differences
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.features.preview.kestrel import KestrelPlacer
@@ -17,8 +17,6 @@ from kube32_sim.features.preview.placers import place_all
 from tests.integration.features.preview.translated import node_object, pod_object
 from tests.support.seeds import seeds
 from tests.unit.kestrel.sequences import FLAVOURS, Writer
-
-JsonObject = dict[str, Any]
 
 CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
 FLAVOURS_HERE = ("mixed", "preemption", "affinity", "repelled", "stacks", "lonely", "static")

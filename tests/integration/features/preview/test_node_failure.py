@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.capacity import Filling, templates_of
 from kube32_sim.features.preview.explain import runs
 from kube32_sim.features.preview.kestrel_state import age
@@ -16,7 +16,6 @@ from kube32_sim.features.preview.placers import make_placer
 from kube32_sim.scheduler.translation.affinity import name_of
 from tests.integration.features.preview.random_states import Draw
 
-JsonObject = dict[str, Any]
 PROFILES = ("kube32", "kestrel")
 
 

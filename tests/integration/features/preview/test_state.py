@@ -7,13 +7,12 @@ import pytest
 import yaml
 
 from kube32_sim import Cluster, ServeOptions
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.features.preview.placements import PreviewError
 from kube32_sim.features.preview.state import read_cluster, read_file
 from tests.support import objects
-
-JsonObject = dict[str, Any]
 
 
 def node(name: str = "n1", **more: Any) -> JsonObject:

@@ -6,10 +6,9 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.kestrel import KestrelPlacer
 from kube32_sim.features.preview.placements import ClusterState, Placement, PreviewError, WantedPod
-
-JsonObject = dict[str, Any]
 
 TOPOLOGY_KEYS = {"node": "kubernetes.io/hostname", "zone": "topology.kubernetes.io/zone"}
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"

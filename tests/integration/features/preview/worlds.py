@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import random
-from typing import Any
 
 from kube32_sim import Cluster, ServeOptions
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.client.manifests import Manifest
 
-JsonObject = dict[str, Any]
 LIMIT_RANGES = Resource("", "v1", "limitranges")
 ONLY_SCHEDULER = ServeOptions(port=0, nodes=0, controllers="scheduler", clock="virtual")
 

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import PODS, Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
@@ -20,7 +21,6 @@ from tests.support.objects import config_map, pod
 from tests.support.waiting import eventually
 from tests.support.wire import Answer, Wire, connected
 
-JsonObject = dict[str, Any]
 PATH = "/apis/sim.kube32.io/v1alpha1/recordings"
 MAPS_PATH = "/api/v1/namespaces/default/configmaps"
 MAPS = Resource("", "v1", "configmaps")

@@ -10,12 +10,11 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.meta import field_reader
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.features.snapshot.importer.transaction import ImportTransaction
 from kube32_sim.storage.objects import Decoded, StoredObject
 from tests.support.snapshots import config_map, load_objects, owner_reference
-
-JsonObject = dict[str, Any]
 
 UID, OTHER = "11111111-2222-4333-8444-555555555555", "66666666-7777-4888-8999-000000000000"
 MAPS, PODS = ("", "configmaps"), ("", "pods")

@@ -5,17 +5,15 @@ from __future__ import annotations
 import json
 from collections.abc import AsyncIterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 import yaml
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, EVENTS, NODES, PODS, SERVICES, Resource
 from tests.support.snapshots import KIND, load_files
-
-JsonObject = dict[str, Any]
 
 OVENS = Resource("example.com", "v1", "ovens")
 CONFIG_MAPS = Resource("", "v1", "configmaps")

@@ -10,6 +10,7 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.client import NAMESPACES, PODS, Resource
 from kube32_sim.client.http import HttpClient
@@ -18,8 +19,6 @@ from kube32_sim.options import CommandError
 from tests.support.http import Http
 from tests.support.snapshots import config_map, load_objects, owner_reference
 from tests.support.waiting import eventually
-
-JsonObject = dict[str, Any]
 
 CONFIG_MAPS = Resource("", "v1", "configmaps")
 PATH = "/apis/sim.kube32.io/v1alpha1/snapshots"

@@ -4,18 +4,16 @@ from __future__ import annotations
 
 import string
 from pathlib import Path
-from typing import Any
 
 import orjson
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from kube32_sim import Cluster
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, JOBS, NODES, PODS, SERVICES, Resource
 from kube32_sim.features.snapshot.files import writing
 from tests.support.snapshots import by_identity, config_map, load_files, load_objects, save_all
-
-JsonObject = dict[str, Any]
 
 CRDS = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
 TUNES = Resource("example.com", "v1", "tunes")

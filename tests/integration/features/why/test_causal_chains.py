@@ -3,18 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
-from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, Client
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.why.causal_chain import Link, causes_of
 from kube32_sim.features.why.journal_index import JournalIndex
 from tests.support.objects import pod
 from tests.support.scenario import FAULT, FINISHES, template, workload
-
-JsonObject = dict[str, Any]
 
 
 @pytest.fixture

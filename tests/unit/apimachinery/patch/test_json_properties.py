@@ -12,9 +12,8 @@ from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.patch import apply_json_patch
+from kube32_sim.apimachinery.types import JsonObject
 from tests.support.properties import documents, names, trying, values
-
-JsonObject = dict[str, Any]
 
 
 def places(value: Any, at: str = "") -> Iterator[tuple[str, Any]]:

@@ -8,9 +8,8 @@ from typing import Any
 from hypothesis import assume, given
 
 from kube32_sim.apimachinery.patch import apply_merge_patch
+from kube32_sim.apimachinery.types import JsonObject
 from tests.support.properties import documents, patches, trying
-
-JsonObject = dict[str, Any]
 
 
 def difference(old: JsonObject, new: JsonObject) -> JsonObject:

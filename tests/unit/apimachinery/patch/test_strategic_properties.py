@@ -11,10 +11,9 @@ from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.patch import apply_merge_patch, apply_strategic
 from kube32_sim.apimachinery.patch.strategic import Meta, fields
+from kube32_sim.apimachinery.types import JsonObject
 from tests.support.properties import objects, trying
 from tests.unit.apimachinery.patch.test_merge_properties import difference
-
-JsonObject = dict[str, Any]
 
 POD_SPEC = "io.k8s.api.core.v1.PodSpec"
 KINDS = (

@@ -18,8 +18,8 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer.decode import decode_value
 from kube32_sim.apimachinery.serializer.protobuf import decode, encode
 from kube32_sim.apimachinery.serializer.protobuf.messages import Field, _table, fields_of, message_for
+from kube32_sim.apimachinery.types import JsonObject
 
-JsonObject = dict[str, Any]
 BODIES = orjson.loads((Path(__file__).parent / "protobuf_bodies.json").read_bytes())
 """What `kubectl COMMAND` (1.37) sends, and the object it prints with `--dry-run=client -o json`."""
 

@@ -19,10 +19,10 @@ import pytest
 from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.serializer import protobuf
 from kube32_sim.apimachinery.serializer.protobuf import messages
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.apiserver.endpoints.bodies import decode_body, expected
 
-JsonObject = dict[str, Any]
 MESSAGES = orjson.loads((Path(messages.__file__).parent / "fields.json").read_bytes())["messages"]
 NUMBERS = count(1)
 

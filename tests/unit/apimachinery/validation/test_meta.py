@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.meta import (
     validate_metadata,
@@ -14,8 +15,6 @@ from kube32_sim.apimachinery.validation.meta import (
     validate_template_metadata,
 )
 from tests.support.strategies import TABLE
-
-JsonObject = dict[str, Any]
 
 SUBDOMAIN = (
     "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start "

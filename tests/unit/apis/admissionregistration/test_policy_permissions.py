@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
 from kube32_sim.apimachinery.authorization import AlwaysAllow, Attributes, Decision
 from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
 from tests.support.crds import definition
 from tests.support.policies import TABLE, Cluster, binding, mutating_policy, params_of, policy
-
-JsonObject = dict[str, Any]
 
 GROUP = "admissionregistration.k8s.io"
 EVE = User("eve", "7", ("dev", "system:authenticated"), {"k": ["v"]})

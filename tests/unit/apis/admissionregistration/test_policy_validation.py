@@ -7,9 +7,8 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.types import JsonObject
 from tests.support.policies import DEFAULT, TABLE, binding, mutating_policy, policy
-
-JsonObject = dict[str, Any]
 
 GROUP = "admissionregistration.k8s.io"
 

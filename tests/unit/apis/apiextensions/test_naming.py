@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.naming import Taken, conditions_of, is_true, status_of
 from tests.support.crds import definition
 
-JsonObject = dict[str, Any]
 NOW, LATER = "2026-01-01T00:00:00Z", "2026-01-01T01:00:00Z"
 OTHER = {"plural": "gadgets", "singular": "gadget", "shortNames": ["gd"], "kind": "Gadget", "listKind": "GadgetList"}
 

@@ -8,12 +8,12 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.resource_types import rows_of
 from kube32_sim.apis.apiextensions.version import CustomType
 from kube32_sim.apis.autoscaling.scale import UNSET, apply_scale, scale_of
 from tests.support.crds import ANYTHING, definition, version
 
-JsonObject = dict[str, Any]
 PATHS = {
     "specReplicasPath": ".spec.workers",
     "statusReplicasPath": ".status.workers",

@@ -6,9 +6,8 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from tests.support.strategies import UID, changed, created, texts
-
-JsonObject = dict[str, Any]
 
 POD: JsonObject = {"containers": [{"name": "app", "image": "nginx:1.25"}]}
 

@@ -7,9 +7,8 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from tests.support.strategies import changed, context_of, created, decoded, row_of, texts
-
-JsonObject = dict[str, Any]
 
 POD: JsonObject = {"containers": [{"name": "app", "image": "nginx:1.25"}]}
 CLAIM: JsonObject = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}

@@ -7,10 +7,9 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.batch.status_validation import validate_job_status
 from tests.support.strategies import changed, context_of, created, decoded, row_of, texts
-
-JsonObject = dict[str, Any]
 
 POD: JsonObject = {"containers": [{"name": "app", "image": "busybox"}], "restartPolicy": "Never"}
 NEGATIVE = "must be greater than or equal to 0"

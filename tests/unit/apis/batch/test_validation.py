@@ -7,9 +7,8 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.batch.validation import job_fixed, validate_job_spec
-
-JsonObject = dict[str, Any]
 
 
 def spec(**more: Any) -> JsonObject:

@@ -6,9 +6,8 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.cel.rules import SchemaRules
-
-JsonObject = dict[str, Any]
 
 
 def _rules(*rules: str | JsonObject) -> JsonObject:

@@ -7,9 +7,8 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from tests.support.strategies import NOW, changed, created, texts
-
-JsonObject = dict[str, Any]
 
 
 def config_map(**fields: Any) -> JsonObject:

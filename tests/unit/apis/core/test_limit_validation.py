@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from tests.support.strategies import changed, created, texts
 
-JsonObject = dict[str, Any]
 SCOPES = "spec.scopeSelector.matchExpressions"
 
 

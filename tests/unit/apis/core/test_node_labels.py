@@ -6,9 +6,8 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from tests.support.strategies import context_of, created, row_of
-
-JsonObject = dict[str, Any]
 
 OS = 'deprecated since v1.14; use "kubernetes.io/os" instead'
 ZONE = 'deprecated since v1.17; use "topology.kubernetes.io/zone" instead'

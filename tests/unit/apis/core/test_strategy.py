@@ -7,12 +7,11 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.strategy import Strategy
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.strategy import PodStrategy
 from kube32_sim.apis.core.strategy import NamespaceStrategy
 from kube32_sim.apis.strategies import strategy_for
 from tests.support.strategies import TABLE, changed, context_of, created, row_of, texts
-
-JsonObject = dict[str, Any]
 
 
 def body(kind: str, api_version: str = "v1", **rest: Any) -> JsonObject:

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from tests.support.strategies import changed, created, texts
 
-JsonObject = dict[str, Any]
 NET = "networking.k8s.io/v1"
 BAD_IP = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"
 SUBDOMAIN = (

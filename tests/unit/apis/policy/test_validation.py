@@ -6,9 +6,8 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from tests.support.strategies import changed, created, texts
-
-JsonObject = dict[str, Any]
 
 TARGET = {"kind": "Deployment", "name": "web", "apiVersion": "apps/v1"}
 CPU = {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 50}}

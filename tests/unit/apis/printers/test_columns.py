@@ -8,9 +8,9 @@ import orjson
 import pytest
 
 from kube32_sim.apimachinery.tables import render, row_template
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers import _BY_KIND, columns_for
 
-JsonObject = dict[str, Any]
 NOW = 1_767_225_600.0  # 2026-01-01T00:00:00Z
 HOUR_AGO = "2025-12-31T23:00:00Z"
 

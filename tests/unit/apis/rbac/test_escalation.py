@@ -8,6 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.authorization import Authorizer, Chain
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.apis.rbac.aggregation import aggregated
 from kube32_sim.apis.rbac.authorizer import RbacAuthorizer
@@ -15,7 +16,6 @@ from kube32_sim.apis.rbac.coverage import described, uncovered
 from kube32_sim.apis.rbac.escalation import check_binding, check_role
 from tests.support.rbac import binding, rule
 
-JsonObject = dict[str, Any]
 GROUP = "rbac.authorization.k8s.io"
 
 

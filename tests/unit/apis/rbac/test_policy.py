@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
 from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, AlwaysDeny, Attributes, Chain, Decision, refusal_text
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, ANONYMOUS, User
 from kube32_sim.apis.rbac.authorizer import MOST_USERS, RbacAuthorizer
 from kube32_sim.apis.rbac.grants import WIDEST, Grants
 from tests.support.rbac import binding, rule
 
-JsonObject = dict[str, Any]
 ANN = User("ann", "", ("devs", "system:authenticated"))
 ROBOT = User("system:serviceaccount:ns:robot", "", ("system:serviceaccounts",))
 

@@ -6,9 +6,8 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from tests.support.strategies import NOW, changed, created, texts
-
-JsonObject = dict[str, Any]
 
 
 def of(api_version: str, kind: str, **fields: Any) -> JsonObject:

@@ -10,12 +10,12 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security_checks import violations
 from tests.support.strategies import NOW, TABLE
 
-JsonObject = dict[str, Any]
 Objects = dict[tuple[str, str], list[JsonObject]]
 
 

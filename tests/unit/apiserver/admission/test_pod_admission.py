@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security_checks import violated, violations
 from tests.unit.apiserver.admission.test_admission import Objects, context, mutated, pod, refusal
-
-JsonObject = dict[str, Any]
 
 LEVEL = "pod-security.kubernetes.io/"
 SLOW: JsonObject = {

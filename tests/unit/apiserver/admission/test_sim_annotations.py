@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim import annotations as steering
 from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
@@ -16,7 +17,6 @@ from kube32_sim.options import LOOPS, ServeOptions
 from tests.support.strategies import NOW, TABLE
 from tests.unit.apiserver.admission.test_admission import Stored
 
-JsonObject = dict[str, Any]
 PODS, NODES, DEPLOYMENTS, JOBS = ("", "pods"), ("", "nodes"), ("apps", "deployments"), ("batch", "jobs")
 WARNING = AdmissionConfig(steering_warnings=True)
 PREFIX = "sim.kube32.io/"

@@ -10,6 +10,7 @@ import pytest
 from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apimachinery.util.ids import Ids
@@ -17,8 +18,6 @@ from kube32_sim.apis.autoscaling.scale import apply_scale, scale_of
 from kube32_sim.apis.core.service_account_tokens import claims_of
 from kube32_sim.apiserver.registry.reviews import Known, ReviewContext, check_token_request, review, token_request
 from tests.support.strategies import NOW, TABLE, UID
-
-JsonObject = dict[str, Any]
 
 ADMIN = User("admin", "", ("system:masters", "system:authenticated"))
 

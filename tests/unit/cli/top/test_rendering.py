@@ -8,11 +8,10 @@ from typing import Any
 import pytest
 from rich.console import Console
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cli.top.cache import PINS, ClusterCache
 from kube32_sim.cli.top.render import View, amount, plain, room, screen
 from kube32_sim.client import WatchEvent
-
-JsonObject = dict[str, Any]
 
 
 def node(name: str, revision: int = 1, *, memory: str = "300Ki", gpio: str = "30", **more: Any) -> JsonObject:

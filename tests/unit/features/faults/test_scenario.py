@@ -7,10 +7,9 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.faults.scenario import STATUSES, VERBS, Request, Rule, decoded, read
 from tests.support.faults import rule
-
-JsonObject = dict[str, Any]
 
 
 def problems(*rules: JsonObject, **spec: Any) -> dict[str, str]:

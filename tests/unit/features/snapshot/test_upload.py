@@ -9,14 +9,13 @@ import orjson
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.snapshot import load as loading
 from kube32_sim.features.snapshot.load import Loaded, Options, load
 from kube32_sim.features.snapshot.reader import Objects, Source
 from kube32_sim.options import CommandError
 from tests.support.snapshots import config_map
 from tests.support.waiting import eventually
-
-JsonObject = dict[str, Any]
 
 
 class Lines(list[bytes]):

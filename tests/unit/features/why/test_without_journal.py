@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Ref
 from kube32_sim.apimachinery.util.clock import EPOCH, rfc3339
 from kube32_sim.features.why.causal_chain import EVENT, OBJECT, Link
 from kube32_sim.features.why.fallback import of_events, of_object, together
 
-JsonObject = dict[str, Any]
 ABOUT = Ref("Pod", "default", "p", "u")
 
 

@@ -7,9 +7,8 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.managedfields import shapes
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural import StructuralSchema
-
-JsonObject = dict[str, Any]
 
 STRING = {"type": "string"}
 SET = {"type": "array", "items": STRING, "x-kubernetes-list-type": "set"}

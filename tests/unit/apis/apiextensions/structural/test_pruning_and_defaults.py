@@ -8,9 +8,8 @@ import orjson
 import pytest
 
 from kube32_sim.apimachinery.serializer.decode import DecodeError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural import StructuralSchema
-
-JsonObject = dict[str, Any]
 
 STRING = {"type": "string"}
 KEEPING = "x-kubernetes-preserve-unknown-fields"

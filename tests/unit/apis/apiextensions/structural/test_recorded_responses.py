@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural import StructuralSchema
 
-JsonObject = dict[str, Any]
 Cause = tuple[str, str, str]
 
 WIDGET = StructuralSchema(

@@ -6,9 +6,8 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural.defaults import default_faults
-
-JsonObject = dict[str, Any]
 
 STRING = {"type": "string"}
 EMBEDDED = {"type": "object", "x-kubernetes-embedded-resource": True}

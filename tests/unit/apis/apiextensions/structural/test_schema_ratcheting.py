@@ -6,9 +6,8 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural import StructuralSchema
-
-JsonObject = dict[str, Any]
 
 SHORT = {"type": "string", "maxLength": 2}
 ITEM = {"type": "object", "properties": {"k": {"type": "string"}, "v": SHORT}, "required": ["v"]}

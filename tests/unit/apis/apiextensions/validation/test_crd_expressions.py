@@ -7,10 +7,9 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.validation.expressions import check_schema_rules
 from kube32_sim.apis.cel.field_paths import normalized
-
-JsonObject = dict[str, Any]
 
 _INT = {"type": "integer"}
 

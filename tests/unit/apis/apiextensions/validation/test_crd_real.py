@@ -8,10 +8,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from kube32_sim.apimachinery.types import JsonObject
 from tests.support.crd_objects import change_refusals, crd, refusals, stored, version
 from tests.support.strategies import changed, created
-
-JsonObject = dict[str, Any]
 
 STRING: JsonObject = {"type": "string"}
 STATUS = {"status": {}}

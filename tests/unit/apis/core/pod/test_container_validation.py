@@ -6,10 +6,9 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from tests.support.pod_validation import AT, pod, refused
 from tests.support.strategies import created, texts
-
-JsonObject = dict[str, Any]
 
 SHOWN = (
     '{{"Capabilities":{capabilities},"Privileged":{privileged},"SELinuxOptions":null,"WindowsOptions":null,'

@@ -12,11 +12,10 @@ from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.errors import ApiError, FieldError
 from kube32_sim.apimachinery.serializer.decode import decode
 from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata, validate_metadata_update
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.apiserver.admission import plugins
-
-JsonObject = dict[str, Any]
 
 TABLE = builtin_table()
 KINDS = [

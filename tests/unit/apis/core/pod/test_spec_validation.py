@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from tests.support.pod_validation import annotated, pod, refused
 from tests.support.strategies import changed, created, texts
-
-JsonObject = dict[str, Any]
 
 NEEDED = "requiredDuringSchedulingIgnoredDuringExecution"
 SECCOMP = "seccomp.security.alpha.kubernetes.io/pod"

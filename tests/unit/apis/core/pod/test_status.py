@@ -8,13 +8,12 @@ from typing import Any
 import orjson
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.strategy import PodStrategy
 from kube32_sim.apis.core.pod.validation.status import pod_status_warnings
 from kube32_sim.apis.core.pod.validation.warnings import overlapping_paths, pod_template_warnings
 from tests.support.pod_validation import after, pod
 from tests.support.strategies import changed, context_of, created, row_of, texts
-
-JsonObject = dict[str, Any]
 
 
 def test_a_report_keeps_the_quality_of_service() -> None:

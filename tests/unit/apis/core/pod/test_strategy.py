@@ -6,12 +6,11 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.defaults import default_pod_template, pull_policy
 from kube32_sim.apis.core.pod.qos import qos_class
 from kube32_sim.apis.core.pod.strategy import PodStrategy
 from tests.support.strategies import NOW, changed, created
-
-JsonObject = dict[str, Any]
 
 
 def pod(container: JsonObject | None = None, **spec: Any) -> JsonObject:

@@ -7,12 +7,11 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.defaults import default_pod_template
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template
 from kube32_sim.apis.core.pod.validation.warnings import pod_template_warnings
 from tests.support.strategies import changed, created, texts
-
-JsonObject = dict[str, Any]
 
 
 def pod(container: JsonObject | None = None, **spec: Any) -> JsonObject:

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from tests.support.pod_validation import AT, refused
-
-JsonObject = dict[str, Any]
 
 V = "spec.volumes[0]"
 CASES: list[tuple[JsonObject, list[str]]] = [

@@ -7,12 +7,11 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import Ids
 from kube32_sim.apiserver.registry.allocation import Allocators
 from kube32_sim.apiserver.registry.service_allocation import allocate
 from tests.support.strategies import changed, created, texts
-
-JsonObject = dict[str, Any]
 
 
 def service(**spec: Any) -> JsonObject:

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.allocation import Allocators
 from kube32_sim.apiserver.registry.service_allocation import allocate
 from tests.support.strategies import changed, created, texts
 
-JsonObject = dict[str, Any]
 BALANCER = "may only be used when `type` is 'LoadBalancer'"
 RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"
 HINTS, MODE = "service.kubernetes.io/topology-aware-hints", "service.kubernetes.io/topology-mode"

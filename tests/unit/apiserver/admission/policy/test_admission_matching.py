@@ -7,11 +7,10 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.apiserver.admission.matching import Equivalents, RequestMatcher, of_policy, of_webhook
 from kube32_sim.apiserver.admission.request import AdmissionRequest
-
-JsonObject = dict[str, Any]
 
 TABLE = builtin_table()
 EQUIVALENTS = Equivalents(TABLE)

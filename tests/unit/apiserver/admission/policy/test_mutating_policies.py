@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from tests.support.policies import (
     Cluster,
     binding,
@@ -19,8 +20,6 @@ from tests.support.policies import (
     params_of,
     request,
 )
-
-JsonObject = dict[str, Any]
 
 DENIED = "policy 'p' with binding 'b' denied request: "
 

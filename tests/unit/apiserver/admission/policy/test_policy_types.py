@@ -6,10 +6,9 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.policy.typechecking import MOST_TYPES, type_warnings
 from tests.support.policies import TABLE, policy
-
-JsonObject = dict[str, Any]
 
 
 def rule(group: str, *resources: str, **more: Any) -> JsonObject:

@@ -8,6 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.authorization import AlwaysAllow, Attributes, Decision
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apiserver.admission.policy.validating import LONGEST_MESSAGE
 from tests.support.policies import (
@@ -22,8 +23,6 @@ from tests.support.policies import (
     request,
     validate,
 )
-
-JsonObject = dict[str, Any]
 
 DENIED = "ValidatingAdmissionPolicy 'p' with binding 'b' denied request: "
 SMALL = request(deployment(replicas=2))
