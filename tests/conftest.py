@@ -21,13 +21,11 @@ from hypothesis import HealthCheck, settings
 from tests.support.etcd import Etcd, running_etcd
 from tests.support.http import Http
 from tests.support.kubectl import Kubectl
-from tests.support.servers import ADMIN_TOKEN, Server, admin_token_file, running_server
+from tests.support.servers import ADMIN_TOKEN, FAST, Server, admin_token_file, running_server
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.cluster import Cluster  # a test of one small module does not pay for importing everything
 
-
-FAST = ("--reconcile-interval", "100ms", "--lease-check-interval", "100ms")
 
 # Property tests must not depend on the machine's speed, on randomness or on earlier runs.
 settings.register_profile(

@@ -2,8 +2,8 @@
 
     pytest examples/testing
 
-The operator is the one of examples/operators/blinky, as it is.  It runs in this process, in a thread of its own, and finds
-the test's cluster by $KUBECONFIG.
+The operator in examples/operators/blinky runs unmodified in a thread of this process, and finds the test cluster
+through $KUBECONFIG.
 """
 
 from __future__ import annotations

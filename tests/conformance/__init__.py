@@ -1,0 +1,1 @@
+"""Tests against responses recorded from kube-apiserver."""

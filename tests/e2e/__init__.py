@@ -1,0 +1,1 @@
+"""Tests with real processes, Kubernetes clients and a browser."""

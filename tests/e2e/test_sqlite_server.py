@@ -12,8 +12,7 @@ from typing import Any
 
 import pytest
 
-from tests.conftest import FAST
-from tests.support.servers import CLONE, Server, doomed_server, start_command
+from tests.support.servers import CLONE, FAST, Server, doomed_server, start_command
 from tests.support.waiting import PATIENCE, until
 
 MAPS = "/api/v1/namespaces/default/configmaps"

@@ -1,0 +1,1 @@
+"""Tests against an in-process cluster."""

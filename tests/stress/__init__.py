@@ -1,0 +1,1 @@
+"""Concurrency, crash, fuzz and soak tests."""

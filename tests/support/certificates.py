@@ -2,8 +2,18 @@
 
 from __future__ import annotations
 
+import datetime
 import time
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
 
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID, ObjectIdentifier
+
+from kube32_sim.apiserver.authentication.client_certificates import UID
 from kube32_sim.apiserver.server.certificate_authority import made_up, server_certificate
 
 
@@ -11,3 +21,47 @@ def certificates_for(host: str) -> tuple[bytes, bytes, bytes]:
     """(authority, a server's certificate, its key), in PEM."""
     authority = made_up(time.time())
     return authority.certificate, *server_certificate([host], time.time(), authority)
+
+
+NOW = datetime.datetime.now(datetime.UTC)
+DAY = datetime.timedelta(days=1)
+WHOAMI = "/apis/authentication.k8s.io/v1/selfsubjectreviews"
+PEM = serialization.Encoding.PEM
+
+
+@dataclass
+class Maker:
+    """An authority that makes certificates into files of a directory."""
+
+    directory: Path
+    name: str = "authority"
+
+    def __post_init__(self) -> None:
+        self.key = ec.generate_private_key(ec.SECP256R1())
+        subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, self.name)])
+        builder = x509.CertificateBuilder(subject, subject, self.key.public_key(), 1, NOW - 9 * DAY, NOW + 9 * DAY)
+        builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
+        self.certificate = builder.sign(self.key, hashes.SHA256())
+        self.file = self.directory / f"{self.name}.pem"
+        self.file.write_bytes(self.certificate.public_bytes(PEM))
+
+    def client(
+        self,
+        common: str,
+        groups: Sequence[str] = (),
+        days: tuple[int, int] = (-1, 1),
+        usage: ObjectIdentifier = ExtendedKeyUsageOID.CLIENT_AUTH,
+        uid: str = "",
+    ) -> Path:
+        """One file with certificate and key."""
+        key = ec.generate_private_key(ec.SECP256R1())
+        parts = [x509.NameAttribute(NameOID.ORGANIZATION_NAME, group) for group in groups]
+        parts += [x509.NameAttribute(NameOID.COMMON_NAME, common)] if common else []
+        parts += [x509.NameAttribute(ObjectIdentifier(UID), uid)] if uid else []
+        start, end = (NOW + day * DAY for day in days)
+        builder = x509.CertificateBuilder(self.certificate.subject, x509.Name(parts), key.public_key(), 2, start, end)
+        made = builder.add_extension(x509.ExtendedKeyUsage([usage]), critical=False).sign(self.key, hashes.SHA256())
+        path = self.directory / f"{self.name}-client-{common}.pem"
+        private = key.private_bytes(PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+        path.write_bytes(made.public_bytes(PEM) + private)
+        return path

@@ -7,6 +7,18 @@ from typing import Any
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
 
+DEPLOYMENT = {
+    "metadata": {"name": "web"},
+    "spec": {
+        "replicas": 2,
+        "selector": {"matchLabels": {"app": "web"}},
+        "template": {
+            "metadata": {"labels": {"app": "web"}},
+            "spec": {"containers": [{"name": "web", "image": "web:1"}]},
+        },
+    },
+}
+
 MAPS = Resource("", "v1", "configmaps")
 REPLICASETS = Resource("apps", "v1", "replicasets")
 BUDGETS = Resource("policy", "v1", "poddisruptionbudgets")

@@ -16,6 +16,8 @@ from pathlib import Path
 from tests.support.http import Http
 from tests.support.waiting import PATIENCE
 
+FAST = ("--reconcile-interval", "100ms", "--lease-check-interval", "100ms")
+
 CLONE = Path(__file__).resolve().parents[2]
 
 ADMIN_TOKEN = "admin-token"

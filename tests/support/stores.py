@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.objects import Event, StoredObject
+
+MakeStore = Callable[..., MemoryStore]
 
 
 def picture(store: MemoryStore) -> dict[str, Any]:

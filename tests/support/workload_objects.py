@@ -126,3 +126,22 @@ class FakeView:
     def by_field(self, resource, field, value):
         assert field == "spec.nodeName"
         return [obj for obj in self.list(resource) if obj["spec"].get("nodeName", "") == value]
+
+
+def make_daemonset(*, image="app:1", update="RollingUpdate", max_unavailable=1, **spec):
+    return {
+        "metadata": {
+            "name": "web",
+            "namespace": "default",
+            "uid": "uid-web",
+            "resourceVersion": "5",
+            "generation": 3,
+            "creationTimestamp": rfc3339(NOW - 10_000),
+        },
+        "spec": {
+            "selector": {"matchLabels": {"app": "web"}},
+            "updateStrategy": {"type": update, "rollingUpdate": {"maxUnavailable": max_unavailable}},
+            "template": template(image, **spec),
+        },
+        "status": {},
+    }

@@ -1,0 +1,1 @@
+"""Tests of single components. The directories mirror the source tree."""

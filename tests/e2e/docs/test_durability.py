@@ -82,7 +82,7 @@ def told() -> list[str]:
 
 
 ELSEWHERE = ("is gone, and", "Read-only file system", "cannot be written")
-"""Messages of the table that take a disk of their own: see `tests/unit/storage/sqlite/test_paths.py` and its neighbours."""
+"""Messages in the table that need a dedicated disk. They are tested in `tests/unit/storage/sqlite`."""
 
 
 def _unescaped(pattern: str) -> str:

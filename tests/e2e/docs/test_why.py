@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.docs.test_node_failure import parts, played, transcript
+from tests.e2e.docs.transcripts import parts, played, transcript
 from tests.support.servers import CLONE
 
 pytestmark = pytest.mark.slow

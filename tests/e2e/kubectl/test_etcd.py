@@ -9,10 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.conftest import FAST
 from tests.support.etcd import Etcd, running_etcd
 from tests.support.kubectl import Kubectl
-from tests.support.servers import running_server
+from tests.support.servers import FAST, running_server
 from tests.support.waiting import PATIENCE, until
 
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.e2e.ui.helpers import opened
 from tests.support.browser import Browser, start_browser
 from tests.support.fake_api import FakeApi, fake_api
 from tests.support.http import Http
@@ -88,10 +89,3 @@ def manual_timers(browser: Browser) -> Iterator[None]:
 def fake() -> Iterator[FakeApi]:
     with fake_api() as running:
         yield running
-
-
-def opened(browser: Browser, url: str, state: str = "live") -> Browser:
-    browser.get(f"{url}/ui/")
-    browser.wait(f"document.body.dataset.connection === '{state}'")
-    browser.run("await new Promise(requestAnimationFrame)")  # The page draws listed objects in the next frame.
-    return browser

@@ -10,8 +10,7 @@ import pytest
 from selenium.webdriver import Keys
 
 from kube32_sim.apiserver import ui
-from tests.e2e.ui.conftest import opened
-from tests.e2e.ui.test_live_updates import node
+from tests.e2e.ui.helpers import node, opened
 from tests.support import programs
 from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi

@@ -4,26 +4,18 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
-from typing import Any
 
 import pytest
 from selenium.webdriver import Keys
 
-from tests.e2e.ui.conftest import opened
+from kube32_sim.apimachinery.types import JsonObject
+from tests.e2e.ui.helpers import node, opened
 from tests.support.browser import Browser
-from tests.support.fake_api import FakeApi, JsonObject
+from tests.support.fake_api import FakeApi
 from tests.support.servers import ADMIN_TOKEN, admin_token_file, doomed_server, running_server
 from tests.support.waiting import until
 
 EVIL = '<img src=x onerror="window.hurt=1"><script>window.hurt=2</script>"\'`${1}</li>&amp;'
-
-
-def node(name: str, revision: int = 1, **more: Any) -> JsonObject:
-    ready = {"type": "Ready", "status": "True", "reason": "", "message": ""}
-    amounts = {"memory": "300Ki", "esp32.io/gpio": "30"}
-    status = {"conditions": [ready], "capacity": amounts, "allocatable": amounts}
-    metadata = {"name": name, "resourceVersion": str(revision), "labels": {"esp32.io/board": "esp32"}}
-    return {"metadata": metadata, "spec": {}, "status": status, **more}
 
 
 def pod(name: str, revision: int = 1, *, on: str = "", message: str = "") -> JsonObject:

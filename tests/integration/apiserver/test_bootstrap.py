@@ -16,8 +16,7 @@ from kube32_sim.apiserver.bootstrap_objects import own_address, own_slice
 from kube32_sim.client import DEPLOYMENTS, EVENTS, NAMESPACES, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from tests.integration.cluster.test_cluster import DEPLOYMENT
-from tests.support.objects import ENDPOINTS
+from tests.support.objects import DEPLOYMENT, ENDPOINTS
 
 SLICES = Resource("discovery.k8s.io", "v1", "endpointslices")
 ADDRESSES = Resource("networking.k8s.io", "v1", "ipaddresses")

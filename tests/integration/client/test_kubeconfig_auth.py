@@ -20,7 +20,7 @@ from kube32_sim.client import UnreachableError
 from kube32_sim.client.exec_credentials import ExecPlugin, ExecPluginError
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access, find_access, kubeconfig_document, read_access, write_kubeconfig
-from tests.integration.apiserver.server.test_access_certificates import WHOAMI, Maker
+from tests.support.certificates import WHOAMI, Maker
 
 API_VERSION = "client.authentication.k8s.io/v1beta1"
 

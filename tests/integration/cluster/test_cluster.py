@@ -15,7 +15,7 @@ from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.http import Http
-from tests.support.objects import ENDPOINTS
+from tests.support.objects import DEPLOYMENT, ENDPOINTS
 
 
 @pytest.fixture(autouse=True)
@@ -23,19 +23,6 @@ def quiet(caplog):
     """Nothing that happens here is worth a warning."""
     yield
     assert [record.getMessage() for record in caplog.records if record.levelno >= logging.WARNING] == []
-
-
-DEPLOYMENT = {
-    "metadata": {"name": "web"},
-    "spec": {
-        "replicas": 2,
-        "selector": {"matchLabels": {"app": "web"}},
-        "template": {
-            "metadata": {"labels": {"app": "web"}},
-            "spec": {"containers": [{"name": "web", "image": "web:1"}]},
-        },
-    },
-}
 
 
 async def test_a_deployment_runs_after_the_time_it_takes(virtual_cluster):

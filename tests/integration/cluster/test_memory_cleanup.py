@@ -13,7 +13,7 @@ from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.client.runtime.recorder import TTL, Recorder
 from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.memory import MemoryStore
-from tests.unit.client.runtime.test_recorder import Kept, emit
+from tests.support.events import Kept, emit
 
 MAPS = ("", "configmaps")
 

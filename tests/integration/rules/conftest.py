@@ -6,7 +6,7 @@ Marked `everywhere` it runs twice: on the virtual clock, and against processes (
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Iterator
 from contextlib import AsyncExitStack
 from typing import Any
 
@@ -15,9 +15,7 @@ import pytest_asyncio
 
 from kube32_sim.cluster.cluster import Cluster
 from tests.integration.rules.processes import Servers, process_world
-from tests.integration.rules.world import Timings, VirtualWorld, World
-
-MakeWorld = Callable[..., Awaitable[World]]
+from tests.integration.rules.world import MakeWorld, Timings, VirtualWorld, World
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:

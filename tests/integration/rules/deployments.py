@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, PODS
-from tests.integration.rules.world import JsonObject, World, is_ready, pods_of
+from tests.integration.rules.world import World, is_ready, pods_of
 
 READY_AFTER = "sim.kube32.io/ready-after-seconds"
 HASH = "pod-template-hash"

@@ -16,11 +16,12 @@ from pathlib import Path
 from typing import Any
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.client import LEASES, NAMESPACES, NODES, PODS, Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
-from tests.integration.rules.world import JsonObject, T, Timings, is_ready
+from tests.integration.rules.world import T, Timings, is_ready
 from tests.support.servers import Server, put_away, running_server, start_command
 from tests.support.waiting import NEVER, PATIENCE, eventually, observe_for
 

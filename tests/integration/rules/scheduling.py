@@ -8,8 +8,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS
-from tests.integration.rules.world import JsonObject, World, condition
+from tests.integration.rules.world import World, condition
 from tests.support.objects import node, pod
 
 ROOM = {"memory": "100Ki", "esp32.io/gpio": "10"}

@@ -6,11 +6,12 @@ from pathlib import Path
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import LEASES, NODES, PODS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
 from tests.integration.rules.processes import BOARD_OPTIONS, SERVER_OPTIONS, Boards, ProcessWorld, running_boards
-from tests.integration.rules.world import JsonObject, condition, events_of, is_ready, record, taints
+from tests.integration.rules.world import condition, events_of, is_ready, record, taints
 from tests.support.objects import pod
 from tests.support.ports import reserve_port
 from tests.support.servers import running_server

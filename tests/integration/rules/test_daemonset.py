@@ -9,8 +9,8 @@ import pytest
 from kube32_controllers.util.pod_control import template_hash
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, NODES, PODS
-from tests.integration.rules.conftest import MakeWorld
 from tests.integration.rules.workloads import (
     HASH,
     HOSTNAME,
@@ -21,7 +21,7 @@ from tests.integration.rules.workloads import (
     of_owner,
     template,
 )
-from tests.integration.rules.world import JsonObject, World, condition, events_of, is_ready, pods_of
+from tests.integration.rules.world import MakeWorld, World, condition, events_of, is_ready, pods_of
 from tests.support.objects import node
 
 SENSORS = {"nodeSelector": {"role": "sensor"}}

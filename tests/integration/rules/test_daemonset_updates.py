@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.client import DAEMONSETS, PODS
-from tests.integration.rules.conftest import MakeWorld
 from tests.integration.rules.workloads import HASH, READY_AFTER, by_node, daemonset, get_daemonset, names, of_owner
-from tests.integration.rules.world import JsonObject, World, count_available, is_ready, pods_of, record
+from tests.integration.rules.world import MakeWorld, World, count_available, is_ready, pods_of, record
 
 KEEP = "example.com/keep"
 

@@ -7,9 +7,10 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS
 from tests.integration.rules.deployments import create, deployment, get, live, names, patch, rolled_out
-from tests.integration.rules.world import JsonObject, World
+from tests.integration.rules.world import World
 
 UNAVAILABLE = "spec.strategy.rollingUpdate.maxUnavailable"
 LOCKED = "field is immutable"

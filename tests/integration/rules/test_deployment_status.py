@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
 from kube32_sim.client import DEPLOYMENTS, PODS, Resource
 from tests.integration.rules.deployments import (
@@ -20,7 +21,7 @@ from tests.integration.rules.deployments import (
     patch,
     rolled_out,
 )
-from tests.integration.rules.world import JsonObject, World, condition, events_of
+from tests.integration.rules.world import World, condition, events_of
 
 SLOWLY = {READY_AFTER: "10"}
 QUOTAS = Resource("", "v1", "resourcequotas")

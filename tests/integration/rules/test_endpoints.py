@@ -11,10 +11,10 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NAMESPACES, PODS, SERVICES, WatchEvent
-from tests.integration.rules.conftest import MakeWorld
 from tests.integration.rules.scheduling import container, tell
-from tests.integration.rules.world import JsonObject, VirtualWorld, World
+from tests.integration.rules.world import MakeWorld, VirtualWorld, World
 from tests.support.objects import ENDPOINTS, SLICES, pod, service
 from tests.support.wire import PATIENCE, connected
 

@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS
-from tests.integration.rules.conftest import MakeWorld
-from tests.integration.rules.test_node_lifecycle import UNREACHABLE, evicted, node_of, unplugged, wait_until
+from tests.integration.rules.nodes import UNREACHABLE, evicted, node_of, unplugged, wait_until
 from tests.integration.rules.world import (
-    JsonObject,
+    MakeWorld,
     VirtualWorld,
     World,
     condition,

@@ -5,49 +5,19 @@ More is in `test_job_pods.py` (what happens to its pods) and `test_job_options.p
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
 from kube32_sim.client import JOBS, PODS
-from tests.integration.rules.conftest import MakeWorld
+from tests.integration.rules.jobs import BACKOFF, REACHED, active, conditions, create, ended
 from tests.integration.rules.workloads import get_job, job, names, of_owner
-from tests.integration.rules.world import JsonObject, World, condition, events_of, pods_of, record
-
-REACHED = ("CompletionsReached", "Reached expected number of succeeded pods")
-BACKOFF = ("BackoffLimitExceeded", "Job has reached the specified backoff limit")
-
-
-async def create(world: World, **fields: Any) -> JsonObject:
-    return await world.client.create(JOBS, world.namespace, job(**fields))
-
-
-async def ended(world: World, within: float, name: str = "sum") -> JsonObject:
-    """The Job, once it is Complete or Failed."""
-
-    async def over() -> JsonObject | None:
-        found = await get_job(world, name)
-        states = (condition(found, kind).get("status") for kind in ("Complete", "Failed"))
-        return found if "True" in states else None
-
-    return await world.until(over, f"{name} is over", within)
-
-
-async def active(world: World, owner: JsonObject) -> list[JsonObject]:
-    pods = await of_owner(world, owner)
-    return [pod for pod in pods if pod["status"]["phase"] in ("Pending", "Running")]
+from tests.integration.rules.world import MakeWorld, World, condition, events_of, pods_of, record
 
 
 async def phases(world: World, owner: JsonObject) -> list[str]:
     return sorted(pod["status"]["phase"] for pod in await of_owner(world, owner))
-
-
-def conditions(found: JsonObject) -> list[tuple[str, str, str, str]]:
-    return [
-        (one["type"], one["status"], one["reason"], one["message"]) for one in found["status"].get("conditions", ())
-    ]
 
 
 # J1, J2, J3: until enough have succeeded

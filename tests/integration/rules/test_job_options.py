@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
 from kube32_sim.client import JOBS, PODS
-from tests.integration.rules.conftest import MakeWorld
-from tests.integration.rules.test_job import REACHED, active, conditions, create, ended
+from tests.integration.rules.jobs import REACHED, active, conditions, create, ended
 from tests.integration.rules.workloads import EXIT_CODE, RUN_SECONDS, get_job, names, of_owner
-from tests.integration.rules.world import JsonObject, World, condition, events_of, pods_of
+from tests.integration.rules.world import MakeWorld, World, condition, events_of, pods_of
 
 INDEX = "batch.kubernetes.io/job-completion-index"
 

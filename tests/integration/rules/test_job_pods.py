@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import JOBS, NODES, PODS, Resource
-from tests.integration.rules.test_job import BACKOFF, active, conditions, create, ended
+from tests.integration.rules.jobs import BACKOFF, active, conditions, create, ended
 from tests.integration.rules.workloads import EXIT_CODE, RUN_SECONDS, get_job, names, of_owner, template
-from tests.integration.rules.world import JsonObject, World, condition, events_of, is_ready, pods_of
+from tests.integration.rules.world import World, condition, events_of, is_ready, pods_of
 
 QUOTAS = Resource("", "v1", "resourcequotas")
 

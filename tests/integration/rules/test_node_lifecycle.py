@@ -6,39 +6,29 @@ from itertools import pairwise
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import EPOCH, parse_time, rfc3339
 from kube32_sim.client import DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, SERVICES
-from tests.integration.rules.conftest import MakeWorld
-from tests.integration.rules.world import JsonObject, World, condition, events_of, is_ready, pods_of, record, taints
+from tests.integration.rules.nodes import (
+    NO_SCHEDULE,
+    UNREACHABLE,
+    evicted,
+    last_renewal,
+    node_of,
+    unplugged,
+    wait_until,
+)
+from tests.integration.rules.world import (
+    MakeWorld,
+    World,
+    condition,
+    events_of,
+    is_ready,
+    pods_of,
+    record,
+    taints,
+)
 from tests.support.objects import ENDPOINTS, pod, pod_spec, service
-
-UNREACHABLE = "node.kubernetes.io/unreachable"
-NO_SCHEDULE = {"key": UNREACHABLE, "effect": "NoSchedule"}
-
-
-async def node_of(world: World, name: str) -> JsonObject:
-    return await world.client.get(NODES, "", name)
-
-
-async def last_renewal(world: World, node: str) -> float:
-    lease = await world.client.get(LEASES, "kube-node-lease", node)
-    return parse_time(lease["spec"]["renewTime"])
-
-
-async def unplugged(world: World, node: str = "") -> tuple[str, float]:
-    """A board without a network, and when its lease was renewed for the last time."""
-    name = node or world.nodes[0]
-    await world.wait(20)
-    await world.unplug(name)
-    return name, await last_renewal(world, name)
-
-
-async def wait_until(world: World, moment: float) -> None:
-    await world.wait(moment - await world.now())
-
-
-async def evicted(world: World, name: str, node: str) -> bool:
-    return bool((await world.client.get(PODS, world.namespace, name))["spec"].get("nodeName") != node)
 
 
 @pytest.mark.rule("N1")

@@ -12,8 +12,7 @@ import pytest
 from kube32_sim.apimachinery.util.clock import parse_time, rfc3339_micro
 from kube32_sim.client import LEASES, NODES, PODS
 from kube32_sim.cluster.controller_manager import ControllerManager
-from tests.integration.rules.conftest import MakeWorld
-from tests.integration.rules.test_node_lifecycle import (
+from tests.integration.rules.nodes import (
     NO_SCHEDULE,
     evicted,
     last_renewal,
@@ -21,7 +20,7 @@ from tests.integration.rules.test_node_lifecycle import (
     unplugged,
     wait_until,
 )
-from tests.integration.rules.world import VirtualWorld, World, condition, events_of, is_ready, taints
+from tests.integration.rules.world import MakeWorld, VirtualWorld, World, condition, events_of, is_ready, taints
 from tests.support.objects import node as node_object
 from tests.support.objects import pod
 

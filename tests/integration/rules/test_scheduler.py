@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.client import DEPLOYMENTS, EVENTS, NODES, PODS
-from tests.integration.rules.conftest import MakeWorld
 from tests.integration.rules.scheduling import add_node, asking, get_pod, node_of, place
-from tests.integration.rules.world import JsonObject, VirtualWorld, World, condition, events_of, pods_of
+from tests.integration.rules.world import MakeWorld, VirtualWorld, World, condition, events_of, pods_of
 from tests.support.objects import pod
 from tests.support.wire import PATIENCE, connected
 

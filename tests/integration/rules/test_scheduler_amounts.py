@@ -9,11 +9,11 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS
 from kube32_sim.kestrel.filters import evaluate
 from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.scheduler.resources import node_resources, pod_request
-from tests.integration.rules.conftest import MakeWorld
 from tests.integration.rules.scheduling import (
     ROOM,
     add_node,
@@ -27,7 +27,7 @@ from tests.integration.rules.scheduling import (
     tell,
     verdict,
 )
-from tests.integration.rules.world import JsonObject, World, condition, events_of, is_ready
+from tests.integration.rules.world import MakeWorld, World, condition, events_of, is_ready
 from tests.support.objects import node
 
 MISMATCH = "node(s) didn't match Pod's node affinity/selector"

@@ -7,13 +7,13 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES
 from kube32_sim.kestrel.filters import evaluate
 from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.scheduler.resources import node_resources, pod_request
-from tests.integration.rules.conftest import MakeWorld
 from tests.integration.rules.scheduling import add_node, asking, container, fits, get_pod, place, report, verdict
-from tests.integration.rules.world import JsonObject, World
+from tests.integration.rules.world import MakeWorld, World
 from tests.support.objects import PLENTY, node, pod
 
 MISMATCH = "node(s) didn't match Pod's node affinity/selector"

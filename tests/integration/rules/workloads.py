@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DAEMONSETS, JOBS
-from tests.integration.rules.world import JsonObject, World, pods_of
+from tests.integration.rules.world import World, pods_of
 
 RUN_SECONDS, EXIT_CODE = "sim.kube32.io/run-seconds", "sim.kube32.io/exit-code"
 READY_AFTER = "sim.kube32.io/ready-after-seconds"

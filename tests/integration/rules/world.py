@@ -148,3 +148,6 @@ def taints(node: JsonObject) -> dict[str, JsonObject]:
     """The unreachable taints of a node by effect."""
     found = node["spec"].get("taints") or ()
     return {taint["effect"]: taint for taint in found if taint["key"] == "node.kubernetes.io/unreachable"}
+
+
+MakeWorld = Callable[..., Awaitable[World]]

@@ -1,7 +1,8 @@
 """More of everything than a server should get: watchers, writers, readers who do not read, heads that do not end.
 
 The server must limit its memory, keep serving, disconnect slow readers and stop on a signal. Latency under this load
-is measured by `benchmarks/overload.py`; `tests/integration/apiserver/server/test_write_throttle.py` checks that reads overtake writes.
+is measured by `benchmarks/overload.py`; `tests/integration/apiserver/server/test_write_throttle.py` checks
+that reads overtake writes.
 """
 
 from __future__ import annotations

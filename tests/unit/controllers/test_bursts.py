@@ -11,9 +11,16 @@ from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.client import DEPLOYMENTS, EVENTS, PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
 from tests.support.control_plane import control_plane
-from tests.support.workload_objects import NOW, FakeView, deployment_pod, make_deployment, make_node, make_pod
-from tests.unit.controllers.test_daemonset import make_daemonset
-from tests.unit.controllers.test_job import job_pod, make_job
+from tests.support.workload_objects import (
+    NOW,
+    FakeView,
+    deployment_pod,
+    make_daemonset,
+    make_deployment,
+    make_node,
+    make_pod,
+)
+from tests.unit.controllers.job_helpers import job_pod, make_job
 
 MOST = 2**31 - 1
 

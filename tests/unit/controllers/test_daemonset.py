@@ -4,29 +4,9 @@ import pytest
 from kube32_controllers.daemonset import DaemonSetController, plan_daemonset
 from kube32_controllers.util.pod_control import template_hash
 
-from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.client import DAEMONSETS, NODES, PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
-from tests.support.workload_objects import NOW, FakeView, make_node, make_pod, template
-
-
-def make_daemonset(*, image="app:1", update="RollingUpdate", max_unavailable=1, **spec):
-    return {
-        "metadata": {
-            "name": "web",
-            "namespace": "default",
-            "uid": "uid-web",
-            "resourceVersion": "5",
-            "generation": 3,
-            "creationTimestamp": rfc3339(NOW - 10_000),
-        },
-        "spec": {
-            "selector": {"matchLabels": {"app": "web"}},
-            "updateStrategy": {"type": update, "rollingUpdate": {"maxUnavailable": max_unavailable}},
-            "template": template(image, **spec),
-        },
-        "status": {},
-    }
+from tests.support.workload_objects import NOW, FakeView, make_daemonset, make_node, make_pod, template
 
 
 def daemon_pod(node, image="app:1", *, bound=True, **how):

@@ -6,7 +6,7 @@ from kube32_controllers.job.backoff import AT_ONCE, WHOLE_JOB, resting
 from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.client.runtime.controller import Create
 from tests.support.workload_objects import NOW
-from tests.unit.controllers.test_job import job_pod, make_job, of, step
+from tests.unit.controllers.job_helpers import job_pod, make_job, of, step
 
 
 def ended(job, phase, ago, **how):

@@ -5,7 +5,7 @@ from kube32_controllers.job.pods import INDEX
 from kube32_controllers.job.policies import FAILURES, matched_rule
 
 from kube32_sim.client.runtime.controller import Create, Delete
-from tests.unit.controllers.test_job import conditions, job_pod, make_job, of, step
+from tests.unit.controllers.job_helpers import conditions, job_pod, make_job, of, step
 
 
 def failed(job, code=1, **how):

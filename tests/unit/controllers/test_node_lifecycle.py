@@ -1,4 +1,4 @@
-"""Node lifecycle: pure decisions first, then what of the loop tests/integration/rules/test_node_lifecycle.py cannot show."""
+"""Node lifecycle decisions, and controller behavior that tests/integration/rules cannot observe."""
 
 from math import inf
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
@@ -11,9 +11,7 @@ from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.sqlite.store import SqliteStore
-from tests.support.stores import picture
-
-MakeStore = Callable[..., MemoryStore]
+from tests.support.stores import MakeStore, picture
 
 
 @pytest.fixture(params=["memory", "sqlite"])

@@ -12,7 +12,7 @@ from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.storage.memory import MemoryHeartbeatWriter, MemoryStore
 from kube32_sim.storage.objects import Heartbeat
 from kube32_sim.storage.watch import Objects, Selection, WatchBroadcaster
-from tests.unit.storage.conftest import MakeStore
+from tests.support.stores import MakeStore
 
 LEASES = ("coordination.k8s.io", "leases")
 KEY = "kube-node-lease/esp32-0"

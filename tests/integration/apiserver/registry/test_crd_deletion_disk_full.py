@@ -11,7 +11,7 @@ from kube32_sim.apiserver.registry import crd_recovery
 from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
-from tests.integration.apiserver.registry.test_rollback import Disk
+from tests.integration.apiserver.registry.helpers import Disk
 from tests.support.crds import CRDS, definition
 from tests.support.waiting import eventually
 

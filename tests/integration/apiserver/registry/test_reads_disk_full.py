@@ -14,7 +14,7 @@ from kube32_sim import Cluster
 from kube32_sim.client import SERVICES
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
-from tests.integration.apiserver.registry.test_rollback import ENDPOINTS, SERVICE, Disk
+from tests.integration.apiserver.registry.helpers import ENDPOINTS, SERVICE, Disk
 from tests.support.waiting import eventually
 
 Request = Callable[[str, str], Awaitable[tuple[int, str, list[str]]]]

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import sqlite3
-import threading
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -18,45 +16,11 @@ from kube32_sim.client import DEPLOYMENTS, EXPLANATIONS, NODES, PODS, SERVICES, 
 from kube32_sim.cluster.leadership import LocalKubelets
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
+from tests.integration.apiserver.registry.helpers import ENDPOINTS, SERVICE, Disk
 from tests.support.scenario import template, workload
-from tests.support.waiting import PATIENCE, eventually
+from tests.support.waiting import eventually
 
-ENDPOINTS = Resource("", "v1", "endpoints")
 SLICES = Resource("discovery.k8s.io", "v1", "endpointslices")
-SERVICE: JsonObject = {"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}}
-
-
-class Disk:
-    """Of a store; full when told so, which shows as soon as it `answers`."""
-
-    def __init__(self, store: SqliteStore) -> None:
-        self._store = store
-        self.full = False
-        self.answers = threading.Event()
-        self.answers.set()
-        file = store.journal._file
-        self._commit, self._probe = file.commit, file.probe
-        file.commit, file.probe = self.commit, self.probe  # type: ignore[method-assign]
-
-    def _check(self) -> None:
-        self.answers.wait(PATIENCE)
-        if self.full:
-            raise sqlite3.OperationalError("disk is full")
-
-    def commit(self) -> None:
-        self._check()
-        self._commit()
-
-    def probe(self) -> None:
-        self._check()
-        self._probe()
-
-    async def fails(self) -> None:
-        await eventually(lambda: self._store.journal.failing, "something is undone")
-
-    async def has_room(self) -> None:
-        self.full = False
-        await eventually(lambda: not self._store.journal.failing, "the store can be written again")
 
 
 def pod(name: str) -> JsonObject:

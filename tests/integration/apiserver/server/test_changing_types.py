@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from typing import Any
 
 import pytest
 import pytest_asyncio
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.crds import CRDS, custom, definition, object_schema, served, version
 from tests.support.webhook import MUTATING, VALIDATING, Hook, patched, refused, rule
@@ -17,7 +17,6 @@ NAME = "widgets.example.com"
 ALL_WIDGETS = rule(["widgets"], ["*"], "example.com")
 NUMBERS = version(schema=object_schema(spec=object_schema(a={"type": "integer"}, b={"type": "integer"})))
 FEWER = version(schema=object_schema(spec=object_schema(a={"type": "integer"}, c={"type": "integer", "default": 3})))
-Object = dict[str, Any]
 
 
 @pytest_asyncio.fixture
@@ -31,7 +30,7 @@ async def test_nothing_is_stored_of_a_type_that_goes_meanwhile(bare: Cluster, ho
     """Nobody could read it, and the next definition of that name would have it."""
     await bare.client.create(CRDS, "", definition())
 
-    async def answer(_: Object) -> Object:
+    async def answer(_: JsonObject) -> JsonObject:
         await bare.client.delete(CRDS, "", NAME)
         if again:
             await bare.client.create(CRDS, "", definition(scope=again))
@@ -47,7 +46,7 @@ async def test_what_is_stored_has_the_form_that_its_type_has_by_then(bare: Clust
     await bare.client.create(CRDS, "", definition("widgets", "Widget", NUMBERS))
     await bare.client.create(WIDGETS, "default", custom("old", spec={"a": 1, "b": 1}))
 
-    async def answer(_: Object) -> Object:
+    async def answer(_: JsonObject) -> JsonObject:
         await bare.client.patch(CRDS, "", NAME, {"spec": {"versions": [FEWER]}})
         return {"allowed": True}
 

@@ -12,10 +12,9 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apiserver.endpoints import watch
 from kube32_sim.apiserver.filters.inflight import Seats, asked_timeout
-from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import Limits
-from tests.integration.apiserver.server.test_request_limits import MAPS, bounded, filled, handler_of, refused
+from tests.integration.apiserver.server.helpers import MAPS, bounded, connections_of, filled, handler_of, refused
 from tests.support.loop_time import pace_event_loop
 from tests.support.objects import MAPS as MAPS_TYPE
 from tests.support.objects import config_map
@@ -206,13 +205,6 @@ async def test_there_may_be_so_many_connections() -> None:
         await eventually(lambda: len(connections_of(cluster)) == 1, "one connection less")
         async with connected(cluster.port) as fresh:
             assert (await fresh("GET", "/healthz")).status == 200
-
-
-def connections_of(cluster: Cluster) -> list[Any]:
-    server = next(part for part in cluster._stack if isinstance(part, ApiServer))
-    assert server._runner is not None
-    assert server._runner.server is not None
-    return server._runner.server.connections
 
 
 async def test_the_kernel_asks_whether_silent_peers_are_still_there(wire: Wire, bare: Cluster) -> None:

@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.client import NAMESPACES as NAMESPACE_TYPE
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from tests.integration.apiserver.server.test_request_limits import handler_of
+from tests.integration.apiserver.server.helpers import handler_of
 from tests.support.fuzzing import NAMESPACES, Attempt, Fuzzer
 from tests.support.objects import MAPS, config_map
 from tests.support.wire import Answer, Wire, connected, head

@@ -13,8 +13,7 @@ import pytest
 
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import Limits
-from tests.integration.apiserver.server.test_concurrency_limits import connections_of
-from tests.integration.apiserver.server.test_request_limits import handler_of
+from tests.integration.apiserver.server.helpers import connections_of, handler_of
 from tests.support.loop_time import pace_event_loop
 from tests.support.waiting import eventually
 from tests.support.wire import connected, head

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.serializer import jsontext
 from kube32_sim.apimachinery.util.ids import Ids
 from kube32_sim.apiserver.registry import registry
 from kube32_sim.cluster.cluster import Cluster
-from tests.integration.apiserver.server.test_request_limits import MAPS, refused
+from tests.integration.apiserver.server.helpers import MAPS, refused
 from tests.support.objects import MAPS as MAPS_TYPE
 from tests.support.objects import config_map
 from tests.support.wire import Wire, connected

@@ -11,7 +11,7 @@ import pytest
 from kube32_sim.apiserver.server import app
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
-from tests.integration.apiserver.server.test_request_limits import handler_of
+from tests.integration.apiserver.server.helpers import handler_of
 from tests.support.servers import start_command
 from tests.support.waiting import NEVER, PATIENCE, eventually
 from tests.support.wire import connected

@@ -13,6 +13,7 @@ import pytest
 import pytest_asyncio
 from aiohttp import web
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.webhook.connection import Resolver, WebhookUnreachableError
 from kube32_sim.apiserver.admission.webhook.review import LONGEST
 from kube32_sim.apiserver.registry.admission_runner import ATTEMPTS
@@ -29,7 +30,6 @@ from tests.support.wire import Wire
 CREATE_MAPS = rule(["configmaps"], ["CREATE"])
 ALL_MAPS = rule(["configmaps"], ["*"])
 EVERYTHING = rule(["*/*"], ["*"], "*", "*")
-Object = dict[str, Any]
 
 
 @pytest_asyncio.fixture
@@ -47,7 +47,7 @@ async def fails(cluster: Cluster, name: str = "a") -> str:
     return error.message.removeprefix("Internal error occurred: ")
 
 
-async def configure(cluster: Cluster, client: Object, kind: Resource = VALIDATING, **more: Any) -> None:
+async def configure(cluster: Cluster, client: JsonObject, kind: Resource = VALIDATING, **more: Any) -> None:
     webhook = {
         "name": "v.example.com",
         "clientConfig": client,
@@ -60,7 +60,7 @@ async def configure(cluster: Cluster, client: Object, kind: Resource = VALIDATIN
 
 
 async def test_who_is_not_reached(bare: Cluster, hook: Hook) -> None:
-    async def tried(client: Object) -> str:
+    async def tried(client: JsonObject) -> str:
         await configure(bare, client)
         said = await fails(bare)
         await bare.client.delete(VALIDATING, "", "v")
@@ -112,7 +112,7 @@ ANSWERS: dict[str, tuple[Any, str]] = {
 def answering(answer: Any) -> Any:
     """An answer of the table as a webhook gives it."""
 
-    def given(request: Object) -> web.Response:
+    def given(request: JsonObject) -> web.Response:
         if isinstance(answer, int):
             return web.Response(status=answer, text="broken", headers={"Location": "/v"})
         if isinstance(answer, bytes):
@@ -204,7 +204,7 @@ async def test_the_old_version_of_reviews(bare: Cluster, hook: Hook) -> None:
 async def test_validating_webhooks_are_asked_at_the_same_time(bare: Cluster, hook: Hook) -> None:
     both = asyncio.Barrier(2)
 
-    async def answer(request: Object) -> Object:
+    async def answer(request: JsonObject) -> JsonObject:
         await both.wait()
         return ALLOWED
 
@@ -223,7 +223,7 @@ async def test_a_webhook_asks_the_server_itself(hook: Hook) -> None:
     options = ServeOptions(port=0, nodes=0, controllers="deployment", clock="virtual")
     async with Cluster(options) as cluster, HttpClient(cluster.access) as client:
 
-        async def answer(request: Object) -> Object:
+        async def answer(request: JsonObject) -> JsonObject:
             name = request["object"]["metadata"].get("generateName") or request["name"]
             await client.create(MAPS, "default", config_map(f"made-for-{name.strip('-')}"))
             return ALLOWED
@@ -244,7 +244,7 @@ async def test_an_object_that_changes_while_webhooks_are_asked(bare: Cluster, ho
     await bare.client.create(MAPS, "default", config_map("a", k="v"))
     others = [{"data": {"other": "1"}}]
 
-    async def answer(request: Object) -> Object:
+    async def answer(request: JsonObject) -> JsonObject:
         if others and request["userInfo"]["username"] == "system:admin":
             await bare.client.patch(MAPS, "default", "a", others.pop())
         return ALLOWED
@@ -273,7 +273,7 @@ async def test_one_that_changes_every_time_ends_as_a_conflict(bare: Cluster, hoo
     await bare.client.create(MAPS, "default", config_map("a"))
     count = iter(range(1000))
 
-    def answer(request: Object) -> Object:
+    def answer(request: JsonObject) -> JsonObject:
         stored = bare.store.get(("", "configmaps"), "default/a")
         assert stored is not None
         obj = {**stored.copy(), "data": {"n": str(next(count))}}
@@ -289,7 +289,7 @@ async def test_what_went_while_webhooks_were_asked(bare: Cluster, hook: Hook) ->
     await bare.client.create(NAMESPACES, "", {"metadata": {"name": "n"}})
     await bare.client.create(MAPS, "n", config_map("a"))
 
-    async def answer(request: Object) -> Object:
+    async def answer(request: JsonObject) -> JsonObject:
         if request["operation"] == "UPDATE":
             await bare.client.delete(MAPS, "n", "a")
         elif request["name"] == "twice":
@@ -357,7 +357,7 @@ async def test_services_that_lead_somewhere_real(bare: Cluster) -> None:
 
 
 async def test_services_whose_endpoints_somebody_has_written() -> None:
-    stored: Object = {
+    stored: JsonObject = {
         "services": {"spec": {"ports": [{"name": "a", "port": 1}, {"name": "b", "port": 443}]}},
         "endpoints": {
             "subsets": [
@@ -368,10 +368,10 @@ async def test_services_whose_endpoints_somebody_has_written() -> None:
     }
 
     class Cluster:
-        def get(self, storage: tuple[str, str], namespace: str, name: str) -> Object | None:
+        def get(self, storage: tuple[str, str], namespace: str, name: str) -> JsonObject | None:
             return stored[storage[1]] if (namespace, name) == ("default", "hook") else None
 
-        def list(self, storage: tuple[str, str], namespace: str = "") -> list[Object]:
+        def list(self, storage: tuple[str, str], namespace: str = "") -> list[JsonObject]:
             return []
 
     [found] = await Resolver(Cluster()).resolve("hook.default.svc", 443)

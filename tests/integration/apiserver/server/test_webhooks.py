@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from typing import Any
 
 import pytest
 import pytest_asyncio
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
@@ -17,7 +17,6 @@ from tests.support.wire import Wire
 
 CREATE_MAPS = rule(["configmaps"], ["CREATE"])
 ALL_MAPS = rule(["configmaps"], ["*"])
-Object = dict[str, Any]
 
 
 @pytest_asyncio.fixture
@@ -26,7 +25,7 @@ async def hook() -> AsyncIterator[Hook]:
         yield serving
 
 
-async def make(cluster: Cluster, name: str = "a", **labels: str) -> Object:
+async def make(cluster: Cluster, name: str = "a", **labels: str) -> JsonObject:
     return await cluster.client.create(
         MAPS, "default", {**config_map(name), "metadata": {"name": name, "labels": labels}}
     )
@@ -148,7 +147,7 @@ async def test_a_patch_changes_the_object_before_defaults_and_validation(bare: C
 
 async def test_order_of_all(bare: Cluster, hook: Hook) -> None:
     """Mutating before validating, by the names of configurations, then as they stand in these."""
-    hooks: dict[str, Object] = {path: {"rules": [CREATE_MAPS]} for path in ("z", "c", "d")}
+    hooks: dict[str, JsonObject] = {path: {"rules": [CREATE_MAPS]} for path in ("z", "c", "d")}
     await hook.configure(bare, VALIDATING, "v", CREATE_MAPS)
     await hook.configure(bare, MUTATING, "y", CREATE_MAPS)
     await hook.configure_all(bare, MUTATING, "x", hooks)
@@ -160,7 +159,7 @@ async def test_order_of_all(bare: Cluster, hook: Hook) -> None:
 async def test_who_is_asked_again(bare: Cluster, hook: Hook) -> None:
     """Those before the change who want it, once; and they see what has become of the object."""
     again = {"rules": [CREATE_MAPS], "reinvocationPolicy": "IfNeeded"}
-    hooks: dict[str, Object] = {"a": again, "b": {"rules": [CREATE_MAPS]}, "c": again, "d": again}
+    hooks: dict[str, JsonObject] = {"a": again, "b": {"rules": [CREATE_MAPS]}, "c": again, "d": again}
     await hook.configure_all(bare, MUTATING, "m", hooks)
     hook.answers |= dict.fromkeys(hooks, lambda _: {"allowed": True})
     hook.answers["c"] = lambda _: labelled("c")
@@ -324,7 +323,7 @@ async def test_custom_resources_in_the_version_that_a_webhook_knows(bare: Cluste
     definitions = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
     await bare.client.create(definitions, "", {"metadata": {"name": "widgets.example.com"}, "spec": definition})
     await hook.configure(bare, MUTATING, "m", rule(["widgets"], ["CREATE"], "example.com", "v2"))
-    value: Object = {"size": 3, "more": 1}
+    value: JsonObject = {"size": 3, "more": 1}
     hook.answers["m"] = lambda _: patched({"op": "add", "path": "/spec", "value": value})
     path = "/apis/example.com/v1/namespaces/default/widgets"
     widget = {"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "w"}}

@@ -17,7 +17,7 @@ from kube32_sim.features.replay import files
 from kube32_sim.features.replay.history import GONE, compare
 from kube32_sim.features.replay.player import options_of, play
 from kube32_sim.features.snapshot.files import content
-from tests.integration.features.replay.test_record_and_replay import (
+from tests.integration.features.replay.helpers import (
     DEPLOYMENTS,
     FAULT,
     MAPS,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
 
@@ -13,75 +12,31 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.cli import main
-from kube32_sim.client import NODES, PODS, Resource
+from kube32_sim.client import PODS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.replay import buffer, files
-from kube32_sim.features.replay.client import RecordingClient
 from kube32_sim.features.replay.history import BOUND, EVICTED, compare
-from kube32_sim.features.replay.player import ReplayResult, options_of, play
+from kube32_sim.features.replay.player import options_of, play
 from kube32_sim.features.snapshot.files import content
-from tests.support.objects import config_map, pod, pod_spec
+from tests.integration.features.replay.helpers import (
+    DEPLOYMENTS,
+    MAPS,
+    Client,
+    deployment,
+    recorded,
+    replayed,
+    story,
+    written,
+)
+from tests.support.objects import config_map, pod
 
-MAPS = Resource("", "v1", "configmaps")
-DEPLOYMENTS = Resource("apps", "v1", "deployments")
 OWN = "sim.kube32.io/v1alpha1"
-FAULT = "sim.kube32.io/fault"
-
-
-def deployment(name: str, replicas: int, **spec: Any) -> dict[str, Any]:
-    labels = {"app": name}
-    template = {"metadata": {"labels": labels}, "spec": pod_spec(**spec)}
-    return {
-        "metadata": {"name": name},
-        "spec": {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template},
-    }
-
-
-Client = HttpClient
-
-
-@asynccontextmanager
-async def recorded(cluster: Cluster, path: Path) -> AsyncIterator[Client]:
-    """What is done meanwhile by a client outside is recorded into a file."""
-    lines: list[bytes] = []
-    async with HttpClient(cluster.access, program="somebody") as client:
-        taking = RecordingClient(client, "test", lambda obj: lines.append(orjson.dumps(obj)))
-        await taking.begin()
-        yield client
-        await taking.end()
-    written(path, b"\n".join(lines) + b"\n")
-
-
-def written(path: Path, data: bytes) -> None:
-    path.write_bytes(data)
-
-
-async def replayed(path: Path, **options: Any) -> tuple[files.Recording, ReplayResult]:
-    recording = files.read(str(path))
-    return recording, await play(recording, Cluster(options_of(recording, **options)))
 
 
 @pytest.fixture
 def path(tmp_path: Path) -> Path:
     return tmp_path / "recording.jsonl"
-
-
-async def story(cluster: Cluster, client: Client) -> None:
-    """A rollout, a pod deleted by its generated name, a lost board, more replicas."""
-    await client.create(DEPLOYMENTS, "default", deployment("web", 3))
-    await cluster.advance("5s")
-    first = (await client.list(PODS, "default")).items[0]
-    await client.delete(
-        PODS, "default", first["metadata"]["name"], options={"preconditions": {"uid": first["metadata"]["uid"]}}
-    )
-    await cluster.advance("5s")
-    await client.patch(NODES, "", "esp32-1", {"metadata": {"annotations": {FAULT: "stopped"}}})
-    await cluster.advance("400s")
-    web = await client.get(DEPLOYMENTS, "default", "web")
-    web["spec"]["replicas"] = 5
-    await client.update(DEPLOYMENTS, "default", web)
-    await cluster.advance("10s")
 
 
 async def test_pods_go_where_they_went_under_the_names_they_had(path: Path) -> None:

@@ -10,9 +10,10 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
 from kube32_sim.options import CommandError
-from tests.support.snapshots import JsonObject, load_objects
+from tests.support.snapshots import load_objects
 
 THINGS = Resource("example.com", "v1", "things")
 SCHEMA = {"type": "object", "properties": {"spec": {"type": "object", "properties": {"size": {"type": "integer"}}}}}

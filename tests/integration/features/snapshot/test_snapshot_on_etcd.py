@@ -10,12 +10,13 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import PODS
 from kube32_sim.features.snapshot.importer.transaction import AT_A_TIME
 from kube32_sim.storage.etcd.store import EtcdStore
 from kube32_sim.storage.interface import StoreUnavailableError
 from tests.support.etcd import Etcd, fresh_prefix
-from tests.support.snapshots import KIND, JsonObject, config_map, load_files, load_objects, save_all
+from tests.support.snapshots import KIND, config_map, load_files, load_objects, save_all
 from tests.support.waiting import eventually
 
 OWNER = {"apiVersion": "v1", "kind": "ConfigMap", "name": "a"}

@@ -10,19 +10,7 @@ from hypothesis import assume, given
 from kube32_sim.apimachinery.patch import apply_merge_patch
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.properties import documents, patches, trying
-
-
-def difference(old: JsonObject, new: JsonObject) -> JsonObject:
-    """The merge patch from one document without nulls to another."""
-    made: JsonObject = dict.fromkeys(old.keys() - new.keys())
-    for name, value in new.items():
-        if isinstance(value, dict) and isinstance(old.get(name), dict):
-            inner = difference(old[name], value)
-            if inner:
-                made[name] = inner
-        elif name not in old or old[name] != value:
-            made[name] = value
-    return made
+from tests.unit.apimachinery.patch.helpers import difference
 
 
 def both(first: JsonObject, second: JsonObject) -> JsonObject | None:

@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.patch import apply_merge_patch, apply_strategic
 from kube32_sim.apimachinery.patch.strategic import Meta, fields
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.properties import objects, trying
-from tests.unit.apimachinery.patch.test_merge_properties import difference
+from tests.unit.apimachinery.patch.helpers import difference
 
 POD_SPEC = "io.k8s.api.core.v1.PodSpec"
 KINDS = (

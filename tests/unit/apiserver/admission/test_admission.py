@@ -2,66 +2,16 @@
 
 from __future__ import annotations
 
-import copy
-from collections.abc import Sequence
 from typing import Any
 
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.strategy import Context
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security_checks import violations
-from tests.support.strategies import NOW, TABLE
-
-Objects = dict[tuple[str, str], list[JsonObject]]
-
-
-class Stored:
-    """A cluster that holds what a test says, and an active namespace `ns`."""
-
-    def __init__(self, objects: Objects) -> None:
-        self.objects = {("", "namespaces"): [{"metadata": {"name": "ns"}, "status": {"phase": "Active"}}], **objects}
-
-    def get(self, storage: tuple[str, str], namespace: str, name: str) -> JsonObject | None:
-        return next((each for each in self.objects.get(storage, ()) if each["metadata"]["name"] == name), None)
-
-    def list(self, storage: tuple[str, str], namespace: str = "") -> Sequence[JsonObject]:
-        return self.objects.get(storage, [])
-
-
-def context(plural: str, objects: Objects | None = None, group: str = "", **rest: Any) -> Context:
-    row = TABLE.by_path(group, "v1", plural)
-    assert row is not None
-    full = {
-        "namespace": "ns" if row.namespaced else "",
-        "name": "p",
-        "now": NOW,
-        "cluster": Stored(objects or {}),
-        **rest,
-    }
-    return Context(row, **full)
-
-
-def pod(**spec: Any) -> JsonObject:
-    full = {"containers": [{"name": "app", "image": "i", "resources": {}}], **spec}
-    return {"metadata": {"name": "p"}, "spec": copy.deepcopy(full)}
-
-
-def mutated(obj: JsonObject, where: Context, config: AdmissionConfig | None = None) -> list[str]:
-    return list(plugins.mutate("create", obj, None, where, config or AdmissionConfig()))
-
-
-def refusal(obj: JsonObject, where: Context, config: AdmissionConfig | None = None) -> ApiError:
-    """Why a create is refused, by mutation or after it."""
-    try:
-        mutated(obj, where, config)
-        plugins.validate("create", obj, None, where, config or AdmissionConfig())
-    except ApiError as error:
-        return error
-    pytest.fail("the create was accepted")
+from tests.unit.apiserver.admission.helpers import Objects, context, mutated, pod, refusal
 
 
 def test_a_namespace_must_be_there() -> None:

@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security_checks import violated, violations
-from tests.unit.apiserver.admission.test_admission import Objects, context, mutated, pod, refusal
+from tests.unit.apiserver.admission.helpers import Objects, context, mutated, pod, refusal
 
 LEVEL = "pod-security.kubernetes.io/"
 SLOW: JsonObject = {

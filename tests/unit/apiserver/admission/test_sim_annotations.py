@@ -15,7 +15,7 @@ from kube32_sim.apiserver.admission.plugins.pod_security import TEMPLATES
 from kube32_sim.cluster.wiring import admission_config
 from kube32_sim.options import LOOPS, ServeOptions
 from tests.support.strategies import NOW, TABLE
-from tests.unit.apiserver.admission.test_admission import Stored
+from tests.unit.apiserver.admission.helpers import Stored
 
 PODS, NODES, DEPLOYMENTS, JOBS = ("", "pods"), ("", "nodes"), ("apps", "deployments"), ("batch", "jobs")
 WARNING = AdmissionConfig(steering_warnings=True)

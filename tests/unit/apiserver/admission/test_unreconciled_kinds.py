@@ -14,7 +14,7 @@ from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.cluster.wiring import admission_config
 from kube32_sim.options import ServeOptions
 from tests.support.strategies import NOW, TABLE
-from tests.unit.apiserver.admission.test_admission import Stored
+from tests.unit.apiserver.admission.helpers import Stored
 
 WARNING = AdmissionConfig(idle_warnings=True)
 

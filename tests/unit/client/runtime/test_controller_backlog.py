@@ -8,7 +8,7 @@ from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.client.runtime.apply import apply
 from kube32_sim.client.runtime.controller import Delete, ReconcileResult, Update
 from kube32_sim.client.runtime.lister import StoreLister
-from tests.unit.client.runtime.test_controller import MAPS, STORAGE, Looking, Noted, stage
+from tests.unit.client.runtime.helpers import MAPS, STORAGE, Looking, Noted, stage
 
 
 async def test_a_long_plan_lets_others_run_and_can_be_stopped_in_between():

@@ -18,9 +18,9 @@ from kube32_sim.storage.interface import (
     TransactionConflictError,
 )
 from tests.support.etcd import Etcd, Stores, running_etcd, stores_on
+from tests.support.store_model import MAPS
 from tests.support.waiting import PATIENCE
-from tests.unit.storage.etcd.test_store import Deaf, answered_late, config_map, counted
-from tests.unit.storage.test_store_model import MAPS
+from tests.unit.storage.etcd.helpers import Deaf, answered_late, config_map, counted
 
 
 @pytest_asyncio.fixture

@@ -16,9 +16,9 @@ from kube32_sim.storage.etcd import requests, watcher
 from kube32_sim.storage.etcd.store import EtcdStore
 from kube32_sim.storage.interface import CompactedError, StoreError, StoreUnavailableError
 from tests.support.etcd import Etcd, Stores, running_etcd, stores_on
+from tests.support.store_model import MAPS
 from tests.support.waiting import NEVER, PATIENCE, eventually
-from tests.unit.storage.etcd.test_store import config_map, counted
-from tests.unit.storage.test_store_model import MAPS
+from tests.unit.storage.etcd.helpers import config_map, counted
 
 
 @pytest.fixture

@@ -12,6 +12,7 @@ import pytest_asyncio
 from aetcd import rpc
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.storage.etcd.requests import Transaction
 from kube32_sim.storage.fencing import LeadershipLostError, leading, taking
 from kube32_sim.storage.interface import (
@@ -25,26 +26,15 @@ from kube32_sim.storage.interface import (
 )
 from tests.support.etcd import Etcd, Stores, stores_on
 from tests.support.seeds import seeds
+from tests.support.store_model import MAPS, PODS, Model, step
 from tests.support.waiting import eventually
-from tests.unit.storage.test_store_model import MAPS, PODS, Model, step
-
-Json = dict
+from tests.unit.storage.etcd.helpers import Deaf, answered_late, config_map, counted
 
 
 @pytest_asyncio.fixture
 async def stores(etcd: Etcd) -> AsyncIterator[Stores]:
     async with stores_on(etcd) as made:
         yield made
-
-
-def config_map(name: str, **data: str) -> Json:
-    return {"metadata": {"name": name, "namespace": "a", "uid": f"uid-{name}"}, "data": data}
-
-
-def counted(current) -> Json:
-    obj = current.copy()
-    obj["data"]["n"] = str(int(obj["data"].get("n", "0")) + 1)
-    return obj
 
 
 def history(store, storage, since: int) -> list[tuple]:
@@ -116,35 +106,6 @@ async def test_of_several_who_create_the_same_one_wins(stores: Stores) -> None:
             assert store.get(MAPS, f"a/{number}").object()["data"] == {"by": str(winners[0])}
 
 
-class Deaf:
-    """A store that does not hear what etcd tells it, until it is told again."""
-
-    def __init__(self, store) -> None:
-        self._store = store
-        self._following = store._following
-        self._hear = self._following._hear
-        self._missed: list = []
-        self._following._hear = self._missed.append
-
-    def waits(self) -> bool:
-        """For something to be heard."""
-        return bool(self._store._waiting or self._store._curious)
-
-    def hears_again(self) -> None:
-        for response in self._missed:
-            self._hear(response)
-        self._following._hear = self._hear
-
-
-async def answered_late(deaf: Deaf, work):
-    """The outcome of what a store can answer only when it has heard what it missed."""
-    task = asyncio.ensure_future(work)
-    await eventually(lambda: deaf.waits() or task.done(), "it waits")
-    assert not task.done(), "it did not know what it answered"
-    deaf.hears_again()
-    return await task
-
-
 async def test_what_is_there_is_not_missing_because_it_has_not_been_heard_of(stores: Stores) -> None:
     one, other = await stores.open(), await stores.open()
     deaf = Deaf(other)
@@ -207,7 +168,7 @@ async def test_what_a_function_raises_is_raised_when_it_rests_on_the_last_state(
     one, other = await stores.open(), await stores.open()
     await one.create(MAPS, "a/x", config_map("x", open="no"))
 
-    def through(current) -> Json:
+    def through(current) -> JsonObject:
         if current.object()["data"]["open"] == "no":
             raise LookupError("closed")
         return counted(current)

@@ -11,11 +11,10 @@ from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.cluster.store_factory import open_store
 from kube32_sim.options import EtcdAccess, OptionError, ServeOptions
 from kube32_sim.storage.interface import Store, StoreError
-from tests.integration.apiserver.server.test_access_certificates import Maker
-from tests.support.certificates import certificates_for
+from tests.support.certificates import Maker, certificates_for
 from tests.support.etcd import running_etcd
-from tests.unit.storage.etcd.test_store import config_map
-from tests.unit.storage.test_store_model import MAPS
+from tests.support.store_model import MAPS
+from tests.unit.storage.etcd.helpers import config_map
 
 
 async def test_etcd_and_its_callers_know_each_other_by_certificates(tmp_path: Path) -> None:

@@ -19,8 +19,8 @@ from kube32_sim.storage.sqlite.header import FORMAT, MARK
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.seeds import seeds
 from tests.support.servers import command_environment
+from tests.support.store_model import Model, step
 from tests.support.stores import picture
-from tests.unit.storage.test_store_model import Model, step
 
 
 def opened(path: Path) -> SqliteStore:

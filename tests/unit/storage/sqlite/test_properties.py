@@ -17,8 +17,8 @@ from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.sqlite.store import SqliteStore
+from tests.support.store_model import MAPS, PODS, Model, step
 from tests.support.stores import picture
-from tests.unit.storage.test_store_model import MAPS, PODS, Model, step
 
 ACTIONS = ("write", "write", "write", "keep", "fail", "cut off", "reopen", "compact", "advance")
 

@@ -1,0 +1,47 @@
+"""A disk that can fail, and objects for the tests of failed writes."""
+
+from __future__ import annotations
+
+import sqlite3
+import threading
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client import Resource
+from kube32_sim.storage.sqlite.store import SqliteStore
+from tests.support.waiting import PATIENCE, eventually
+
+ENDPOINTS = Resource("", "v1", "endpoints")
+SERVICE: JsonObject = {"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}}
+
+
+class Disk:
+    """Of a store; full when told so, which shows as soon as it `answers`."""
+
+    def __init__(self, store: SqliteStore) -> None:
+        self._store = store
+        self.full = False
+        self.answers = threading.Event()
+        self.answers.set()
+        file = store.journal._file
+        self._commit, self._probe = file.commit, file.probe
+        file.commit, file.probe = self.commit, self.probe  # type: ignore[method-assign]
+
+    def _check(self) -> None:
+        self.answers.wait(PATIENCE)
+        if self.full:
+            raise sqlite3.OperationalError("disk is full")
+
+    def commit(self) -> None:
+        self._check()
+        self._commit()
+
+    def probe(self) -> None:
+        self._check()
+        self._probe()
+
+    async def fails(self) -> None:
+        await eventually(lambda: self._store.journal.failing, "something is undone")
+
+    async def has_room(self) -> None:
+        self.full = False
+        await eventually(lambda: not self._store.journal.failing, "the store can be written again")

@@ -1,0 +1,72 @@
+"""Record and replay clusters in tests."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Any
+
+import orjson
+
+from kube32_sim.client import NODES, PODS, Resource
+from kube32_sim.client.http import HttpClient
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.features.replay import files
+from kube32_sim.features.replay.client import RecordingClient
+from kube32_sim.features.replay.player import ReplayResult, options_of, play
+from tests.support.objects import pod_spec
+
+MAPS = Resource("", "v1", "configmaps")
+DEPLOYMENTS = Resource("apps", "v1", "deployments")
+FAULT = "sim.kube32.io/fault"
+
+
+def deployment(name: str, replicas: int, **spec: Any) -> dict[str, Any]:
+    labels = {"app": name}
+    template = {"metadata": {"labels": labels}, "spec": pod_spec(**spec)}
+    return {
+        "metadata": {"name": name},
+        "spec": {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template},
+    }
+
+
+Client = HttpClient
+
+
+@asynccontextmanager
+async def recorded(cluster: Cluster, path: Path) -> AsyncIterator[Client]:
+    """What is done meanwhile by a client outside is recorded into a file."""
+    lines: list[bytes] = []
+    async with HttpClient(cluster.access, program="somebody") as client:
+        taking = RecordingClient(client, "test", lambda obj: lines.append(orjson.dumps(obj)))
+        await taking.begin()
+        yield client
+        await taking.end()
+    written(path, b"\n".join(lines) + b"\n")
+
+
+def written(path: Path, data: bytes) -> None:
+    path.write_bytes(data)
+
+
+async def replayed(path: Path, **options: Any) -> tuple[files.Recording, ReplayResult]:
+    recording = files.read(str(path))
+    return recording, await play(recording, Cluster(options_of(recording, **options)))
+
+
+async def story(cluster: Cluster, client: Client) -> None:
+    """A rollout, a pod deleted by its generated name, a lost board, more replicas."""
+    await client.create(DEPLOYMENTS, "default", deployment("web", 3))
+    await cluster.advance("5s")
+    first = (await client.list(PODS, "default")).items[0]
+    await client.delete(
+        PODS, "default", first["metadata"]["name"], options={"preconditions": {"uid": first["metadata"]["uid"]}}
+    )
+    await cluster.advance("5s")
+    await client.patch(NODES, "", "esp32-1", {"metadata": {"annotations": {FAULT: "stopped"}}})
+    await cluster.advance("400s")
+    web = await client.get(DEPLOYMENTS, "default", "web")
+    web["spec"]["replicas"] = 5
+    await client.update(DEPLOYMENTS, "default", web)
+    await cluster.advance("10s")

@@ -1,0 +1,67 @@
+"""Jobs, their pods and single reconcile steps for the Job controller tests."""
+
+from __future__ import annotations
+
+from kube32_controllers.job.controller import plan_job
+from kube32_controllers.job.pods import INDEX, TRACKING
+
+from kube32_sim.apimachinery.util.clock import rfc3339
+from kube32_sim.client import JOBS
+from kube32_sim.client.runtime.controller import Delete, Patch
+from tests.support.workload_objects import NOW, make_pod, template
+
+
+def make_job(**spec):
+    return {
+        "metadata": {"name": "sum", "namespace": "default", "uid": "uid-sum", "resourceVersion": "5", "generation": 1},
+        "spec": {
+            "completions": 1,
+            "parallelism": 1,
+            "backoffLimit": 6,
+            "completionMode": "NonIndexed",
+            "template": template(restartPolicy="Never"),
+            **spec,
+        },
+        "status": {},
+    }
+
+
+def job_pod(job, phase="Running", *, index=None, held=True, **how):
+    pod = make_pod(job, "Job", phase=phase, nodeName="a", **how)
+    if held:
+        pod["metadata"]["finalizers"] = [TRACKING]
+    if index is not None:
+        pod["metadata"]["annotations"] = {INDEX: str(index)}
+    return pod
+
+
+def of(plan, kind):
+    return [action for action in plan.actions if isinstance(action, kind)]
+
+
+def merge(target, patch):
+    for key, value in patch.items():
+        if value is None:
+            target.pop(key, None)
+        elif isinstance(value, dict):
+            merge(target.setdefault(key, {}), value)
+        else:
+            target[key] = value
+
+
+def step(job, pods, now=NOW):
+    """A pass whose effects on Job and pods are carried out; answers the plan.  Deleted pods start to terminate."""
+    plan = plan_job(job, pods, now)
+    by_name = {pod["metadata"]["name"]: pod for pod in pods}
+    for action in plan.actions:
+        if isinstance(action, Patch) and action.resource == JOBS:
+            merge(job, action.patch)
+        elif isinstance(action, Patch):
+            merge(by_name[action.name], action.patch)
+        elif isinstance(action, Delete):
+            by_name[action.name]["metadata"]["deletionTimestamp"] = rfc3339(now)
+    return plan
+
+
+def conditions(job):
+    return {one["type"]: (one["status"], one["reason"]) for one in job["status"].get("conditions", [])}

@@ -1,0 +1,23 @@
+"""Structural rules for the test suite."""
+
+import grimp
+
+from tests.support.servers import CLONE
+
+
+def test_test_modules_and_conftest_files_are_not_imported() -> None:
+    graph = grimp.build_graph("tests", cache_dir=None)
+    imports = [
+        f"{importer} imports {module}"
+        for module in graph.modules
+        if module.rpartition(".")[2].startswith(("test_", "conftest"))
+        for importer in graph.find_modules_that_directly_import(module)
+    ]
+    assert not imports, "move the shared code to a helper module or to tests/support"
+
+
+def test_every_test_directory_is_a_package() -> None:
+    """Pytest adds other directories to `sys.path`, and the import graph omits them."""
+    tests = (path.relative_to(CLONE) for path in (CLONE / "tests").rglob("test_*.py"))
+    directories = {parent for path in tests if "node_modules" not in path.parts for parent in path.parents[:-1]}
+    assert [path for path in directories if not (CLONE / path / "__init__.py").exists()] == []
