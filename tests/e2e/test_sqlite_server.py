@@ -12,15 +12,12 @@ from typing import Any
 
 import pytest
 
+from tests.support.objects import config_map
 from tests.support.servers import CLONE, FAST, Server, doomed_server, start_command
 from tests.support.waiting import PATIENCE, until
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 StartServer = Callable[..., AbstractContextManager[Server]]
-
-
-def config_map(name: str, size: int = 0) -> dict[str, Any]:
-    return {"metadata": {"name": name}, "data": {"room": "x" * size}}
 
 
 def limit(server: Server, size: int) -> None:
@@ -40,11 +37,11 @@ def events(server: Server, since: str) -> list[tuple[tuple[str, str], Any]]:
 def test_a_full_disk_is_said_to_writers_and_over_when_there_is_room(start_server: StartServer, tmp_path: Path) -> None:
     path = tmp_path / "store"
     with start_server(*FAST, "--store", f"sqlite:{path}") as server, closing(server.http()) as http:
-        http.post(MAPS, config_map("before"))
+        http.post(MAPS, config_map("before", room=""))
         until(lambda: [ready(node) for node in http.get("/api/v1/nodes")["items"]] == [True, True], "boards are ready")
         watched = http.get(MAPS)["metadata"]["resourceVersion"]
         limit(server, path.with_name("store-wal").stat().st_size)
-        status, answer = http.request("POST", MAPS, config_map("during", 100_000))
+        status, answer = http.request("POST", MAPS, config_map("during", room="x" * 100_000))
         assert status == 503, answer
         assert answer["reason"] == "ServiceUnavailable"
         assert "the store cannot be written: " in answer["message"]
@@ -56,7 +53,7 @@ def test_a_full_disk_is_said_to_writers_and_over_when_there_is_room(start_server
         assert http.get(f"{MAPS}/before")["data"] == {"room": ""}
         assert "the store cannot be written" in server.log.read_text()
         limit(server, resource.RLIM_INFINITY)
-        until(lambda: http.request("POST", MAPS, config_map("after"))[0] == 201, "it goes on by itself")
+        until(lambda: http.request("POST", MAPS, config_map("after", room=""))[0] == 201, "it goes on by itself")
         assert [told for told, _ in events(server, watched)] == [("ADDED", "after")]
         renewed = renewals(http)
         until(lambda: all(renewals(http)[name] > text for name, text in renewed.items()), "boards renew their leases")
@@ -78,7 +75,7 @@ def renewals(http: Any) -> dict[str, str]:
 def test_a_disk_that_is_full_at_the_start(tmp_path: Path) -> None:
     path, log = tmp_path / "store", tmp_path / "log"
     with doomed_server(tmp_path, "--store", f"sqlite:{path}") as server, closing(server.http()) as http:
-        http.post(MAPS, config_map("before"))
+        http.post(MAPS, config_map("before", room=""))
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (path.stat().st_size // 2, hard))
     try:
@@ -98,14 +95,14 @@ def test_a_disk_that_is_full_at_the_start(tmp_path: Path) -> None:
 def test_what_was_answered_is_there_after_a_kill_and_a_watch_goes_on(tmp_path: Path) -> None:
     options = ("--store", f"sqlite:{tmp_path / 'store'}", "--nodes", "0")
     with doomed_server(tmp_path, *options) as server, closing(server.http()) as http:
-        first = http.post(MAPS, config_map("first"))
+        first = http.post(MAPS, config_map("first", room=""))
         since = http.get(MAPS)["metadata"]["resourceVersion"]
-        second = http.post(MAPS, config_map("second"))
+        second = http.post(MAPS, config_map("second", room=""))
         http("DELETE", f"{MAPS}/first")
     with doomed_server(tmp_path, *options) as server, closing(server.http()) as http:
         assert http.get(f"{MAPS}/second") == second
         assert http.request("GET", f"{MAPS}/first")[0] == 404
-        third = http.post(MAPS, config_map("third"))
+        third = http.post(MAPS, config_map("third", room=""))
         assert int(third["metadata"]["resourceVersion"]) > int(second["metadata"]["resourceVersion"])
         found = events(server, since)
         assert [told for told, _ in found] == [("ADDED", "second"), ("DELETED", "first"), ("ADDED", "third")]

@@ -1,4 +1,4 @@
-"""Small valid objects, as fresh copies."""
+"""Builders of minimal Kubernetes objects. Wrap a result in `with_kind` to get a complete manifest."""
 
 from __future__ import annotations
 
@@ -6,18 +6,6 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
-
-DEPLOYMENT = {
-    "metadata": {"name": "web"},
-    "spec": {
-        "replicas": 2,
-        "selector": {"matchLabels": {"app": "web"}},
-        "template": {
-            "metadata": {"labels": {"app": "web"}},
-            "spec": {"containers": [{"name": "web", "image": "web:1"}]},
-        },
-    },
-}
 
 MAPS = Resource("", "v1", "configmaps")
 REPLICASETS = Resource("apps", "v1", "replicasets")
@@ -37,24 +25,84 @@ PLENTY = {
 """Enough, for most pods, of everything that the scheduler looks at."""
 
 
-def pod_spec(**more: Any) -> JsonObject:
-    return {"containers": [{"name": "c", "image": "i"}], **more}
+DEPLOYMENT = {
+    "metadata": {"name": "web"},
+    "spec": {
+        "replicas": 2,
+        "selector": {"matchLabels": {"app": "web"}},
+        "template": {
+            "metadata": {"labels": {"app": "web"}},
+            "spec": {"containers": [{"name": "web", "image": "web:1"}]},
+        },
+    },
+}
+
+_API_VERSIONS = {"DaemonSet": "apps/v1", "Deployment": "apps/v1", "Job": "batch/v1"}
 
 
-def pod(name: str = "", *, spec: JsonObject | None = None, **metadata: Any) -> JsonObject:
-    return {"metadata": {"name": name, **metadata}, "spec": pod_spec(**(spec or {}))}
+def with_kind(kind: str, body: JsonObject) -> JsonObject:
+    """Add `apiVersion` and `kind` to a core object, DaemonSet, Deployment or Job."""
+    return {"apiVersion": _API_VERSIONS.get(kind, "v1"), "kind": kind, **body}
 
 
-def config_map(name: str, **data: str) -> JsonObject:
+def manifest(kind: str, name: str, **fields: Any) -> JsonObject:
+    return with_kind(kind, {"metadata": {"name": name}, **fields})
+
+
+def container(**fields: Any) -> JsonObject:
+    return {"name": "c", "image": "i", **fields}
+
+
+def pod_spec(**fields: Any) -> JsonObject:
+    return {"containers": [container()], **fields}
+
+
+def pod(
+    name: str = "",
+    *,
+    requests: JsonObject | None = None,
+    spec: JsonObject | None = None,
+    status: JsonObject | None = None,
+    **metadata: Any,
+) -> JsonObject:
+    """Build a Pod with one container.
+
+    Args:
+        name: Name of the Pod.
+        requests: Resource requests of the default container.
+        spec: Additional fields of the spec. `containers` replaces the default container.
+        status: The status, which is omitted by default.
+        **metadata: Additional metadata fields.
+    """
+    default = container() if requests is None else container(resources={"requests": requests})
+    body = {"metadata": {"name": name, **metadata}, "spec": {"containers": [default], **(spec or {})}}
+    return body if status is None else body | {"status": status}
+
+
+def pod_manifest(container_fields: JsonObject | None = None, /, **spec: Any) -> JsonObject:
+    """Build the manifest of a Pod named `p`, for tests of defaulting and validation."""
+    return manifest("Pod", "p", spec={"containers": [container(**(container_fields or {}))], **spec})
+
+
+def pod_template(app: str, **spec: Any) -> JsonObject:
+    return {"metadata": {"labels": {"app": app}}, "spec": pod_spec(**spec)}
+
+
+def config_map(name: str, **data: Any) -> JsonObject:
     return {"metadata": {"name": name}, "data": data}
 
 
-def node(name: str, **status: Any) -> JsonObject:
+def config_map_manifest(name: str = "c", **data: Any) -> JsonObject:
+    return with_kind("ConfigMap", config_map(name, **data))
+
+
+def node(name: str, *, metadata: JsonObject | None = None, **status: Any) -> JsonObject:
+    """Build a ready Node with the resources of a small board."""
     ready = {"type": "Ready", "status": "True"}
-    room = {"memory": "300Ki", "esp32.io/gpio": "20", "pods": "110"}
+    resources = {"memory": "300Ki", "esp32.io/gpio": "20", "pods": "110"}
     return {
-        "metadata": {"name": name},
-        "status": {"conditions": [ready], "capacity": room, "allocatable": room, **status},
+        "metadata": {"name": name, **(metadata or {})},
+        "status": {"conditions": [ready], "capacity": resources, "allocatable": resources, **status},
     }
 
 
@@ -66,7 +114,30 @@ def service(name: str, selector: dict[str, str] | None, *, ports: Any = None, **
     }
 
 
+def service_manifest(annotations: JsonObject | None = None, **spec: Any) -> JsonObject:
+    """Build the manifest of a Service named `s`, for tests of defaulting and validation."""
+    metadata = {"name": "s"} | ({"annotations": annotations} if annotations else {})
+    return with_kind("Service", {"metadata": metadata, "spec": {"ports": [{"port": 80}], **spec}})
+
+
+def claim_manifest(name: str, **spec: Any) -> JsonObject:
+    defaults = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    return manifest("PersistentVolumeClaim", name, spec=defaults | spec)
+
+
+def workload(name: str, **spec: Any) -> JsonObject:
+    """Build the fields common to all `apps/v1` workloads. The selector is `app=<name>`."""
+    defaults = {"selector": {"matchLabels": {"app": name}}, "template": pod_template(name)}
+    return {"metadata": {"name": name}, "spec": defaults | spec}
+
+
+def deployment(name: str, replicas: int = 1, **spec: Any) -> JsonObject:
+    return workload(name, replicas=replicas, **spec)
+
+
 def replica_set(name: str, replicas: int = 1) -> JsonObject:
-    template = {"metadata": {"labels": {"app": name}}, "spec": pod_spec()}
-    spec = {"replicas": replicas, "selector": {"matchLabels": {"app": name}}, "template": template}
-    return {"metadata": {"name": name}, "spec": spec}
+    return workload(name, replicas=replicas)
+
+
+def job(name: str, template: JsonObject, **spec: Any) -> JsonObject:
+    return {"metadata": {"name": name}, "spec": {"template": template, **spec}}

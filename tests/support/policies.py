@@ -15,6 +15,7 @@ from kube32_sim.apiserver.admission.matching import Equivalents
 from kube32_sim.apiserver.admission.policy import mutating, validating
 from kube32_sim.apiserver.admission.policy.compiled import Bound, compile_binding
 from kube32_sim.apiserver.admission.request import AdmissionRequest
+from tests.support import objects
 
 Storage = tuple[str, str]
 
@@ -54,9 +55,9 @@ DEFAULT = Cluster(namespace())
 def deployment(name: str = "web", replicas: int = 1, **metadata: Any) -> JsonObject:
     """As it is stored."""
     containers = [{"name": "main", "image": "nginx"}]
-    template = {"metadata": {"labels": {"app": name}}, "spec": {"containers": containers}}
-    spec = {"replicas": replicas, "selector": {"matchLabels": {"app": name}}, "template": template}
-    return {"metadata": {"name": name, "namespace": "default", **metadata}, "spec": spec}
+    body = objects.deployment(name, replicas, template=objects.pod_template(name, containers=containers))
+    body["metadata"] |= {"namespace": "default", **metadata}
+    return body
 
 
 def request(

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 import pytest
 from kubernetes import client, config, dynamic
 
+from tests.support import objects
 from tests.support.servers import Server
 
 
@@ -17,10 +18,9 @@ def api(full_server: Server) -> Iterator[client.ApiClient]:
 
 
 def service(port: int) -> dict[str, object]:
-    return {
-        "apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"},
-        "spec": {"selector": {"app": "web"}, "ports": [{"name": f"http-{port}", "port": port}]},
-    }  # fmt: skip
+    return objects.with_kind(
+        "Service", objects.service("web", {"app": "web"}, ports=[{"name": f"http-{port}", "port": port}])
+    )
 
 
 def test_the_dynamic_client(api, namespace):

@@ -20,6 +20,7 @@ from kube32_sim.client import NODES, PODS
 from kube32_sim.kubelet.node_object import amounts, node_labels
 from kube32_sim.kubelet.node_types import HARDWARE, KIB, NodeType, boards, machines
 from kube32_sim.options import LOOPS
+from tests.support import objects
 from tests.support.documents import blocks, commands, timeless
 from tests.support.http import Http
 from tests.support.kubectl import Kubectl
@@ -230,7 +231,7 @@ CONVERSION = {
 
 
 def pod(name: str, spec: Mapping[str, object]) -> dict[str, object]:
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": {"app": name}}, "spec": spec}
+    return objects.with_kind("Pod", objects.pod(name, labels={"app": name}, spec=dict(spec)))
 
 
 def test_what_keeps_no_pod_from_running(http: Http, namespace: str, kubectl: Kubectl) -> None:

@@ -2,14 +2,13 @@
 
 import json
 
+from tests.support import objects
 from tests.support.text import rows
 
 
 def daemonset(**pod):
-    spec = {"containers": [{"name": "c", "image": "agent:1"}], **pod}
-    template = {"metadata": {"labels": {"app": "agent"}}, "spec": spec}
-    body = {"selector": {"matchLabels": {"app": "agent"}}, "template": template}
-    return json.dumps({"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "agent"}, "spec": body})
+    template = objects.pod_template("agent", containers=[objects.container(image="agent:1")], **pod)
+    return json.dumps(objects.with_kind("DaemonSet", objects.workload("agent", template=template)))
 
 
 def test_rollout_status_and_restart(kubectl):

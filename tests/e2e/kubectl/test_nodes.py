@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from tests.support import objects
 from tests.support.text import rows, section
 from tests.support.waiting import until
 
@@ -16,11 +17,8 @@ def node(kubectl):
 
 
 def deployment(replicas: int) -> str:
-    pod = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [{"name": "web", "image": "web:1"}]}}
-    return json.dumps({
-        "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"},
-        "spec": {"replicas": replicas, "selector": {"matchLabels": {"app": "web"}}, "template": pod},
-    })  # fmt: skip
+    template = objects.pod_template("web", containers=[{"name": "web", "image": "web:1"}])
+    return json.dumps(objects.with_kind("Deployment", objects.deployment("web", replicas, template=template)))
 
 
 def test_cordon_keeps_new_pods_away(kubectl, node):

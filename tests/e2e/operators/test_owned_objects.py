@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
+from tests.support import objects
 from tests.support.kubectl import Kubectl
 from tests.support.servers import CLONE
 
@@ -17,8 +18,7 @@ def job(name: str, **metadata: Any) -> str:
         "metadata": metadata,
         "spec": {"restartPolicy": "Never", "containers": [{"name": "c", "image": "i:1"}]},
     }
-    body = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": name}, "spec": {"template": template}}
-    return json.dumps(body)
+    return json.dumps(objects.with_kind("Job", objects.job(name, template)))
 
 
 def test_jobs_end_that_do_not_say_so(admin: Kubectl) -> None:

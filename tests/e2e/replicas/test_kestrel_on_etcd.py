@@ -8,15 +8,11 @@ from typing import Any
 from kube32_sim import Cluster
 from kube32_sim.client import NODES, PODS, Resource
 from tests.support.etcd import Etcd
+from tests.support.objects import pod
 from tests.support.replicas import ELECTION
 from tests.support.waiting import eventually
 
 CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
-
-
-def pod(name: str, **spec: Any) -> dict[str, Any]:
-    containers = [{"name": "c", "image": "i", "resources": {"requests": {"cpu": "1"}}}]
-    return {"metadata": {"name": name}, "spec": {"containers": containers, **spec}}
 
 
 async def test_two_servers_schedule_by_kestrels_rules(etcd: Etcd) -> None:
@@ -39,10 +35,15 @@ async def test_two_servers_schedule_by_kestrels_rules(etcd: Etcd) -> None:
             lambda: spec_of(other, NODES, "n1").get("taints", 0) is None, "the other server knows the node"
         )
         made = await asyncio.gather(
-            *((one, other)[number % 2].client.create(PODS, "default", pod(f"p{number}")) for number in range(8))
+            *(
+                (one, other)[number % 2].client.create(PODS, "default", pod(f"p{number}", requests={"cpu": "1"}))
+                for number in range(8)
+            )
         )
         assert sum("nodeName" in each["spec"] for each in made) == 3
-        urgent = await other.client.create(PODS, "default", pod("urgent", priorityClassName="high"))
+        urgent = await other.client.create(
+            PODS, "default", pod("urgent", requests={"cpu": "1"}, spec={"priorityClassName": "high"})
+        )
         assert urgent["status"]["nominatedNodeName"] == "n1"
 
         def going() -> list[str]:

@@ -14,6 +14,7 @@ from kube32_sim.client import failover
 from kube32_sim.kubelet.kubelet import RENEWALS, HeartbeatConfig
 from tests.support.etcd import Etcd, fresh_prefix
 from tests.support.http import Http
+from tests.support.objects import pod
 from tests.support.replicas import STABLE, Replica, expire_lease, running_replicas
 from tests.support.servers import put_away, start_command
 from tests.support.waiting import PATIENCE, until
@@ -35,10 +36,6 @@ def boards(log: Path, *options: str) -> Iterator[None]:
         assert "Traceback" not in log.read_text()
     finally:
         put_away(process)
-
-
-def pod(name: str) -> dict[str, Any]:
-    return {"metadata": {"name": name}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
 
 
 def runs(client: Http, name: str) -> bool:

@@ -9,8 +9,10 @@ from typing import Any
 
 import pytest
 
+from tests.support import objects
 from tests.support.etcd import Etcd
 from tests.support.http import Http
+from tests.support.objects import job
 from tests.support.replicas import (
     LEASE,
     STABLE,
@@ -35,13 +37,7 @@ def template(image: str, app: str, **more: Any) -> dict[str, Any]:
 def deployment(replicas: int, image: str, name: str = "web") -> dict[str, Any]:
     pods = template(image, name)
     del pods["metadata"]["annotations"]
-    spec = {"replicas": replicas, "selector": {"matchLabels": {"app": name}}, "template": pods}
-    return {"metadata": {"name": name}, "spec": spec}
-
-
-def job(completions: int) -> dict[str, Any]:
-    pods = template("i", "work", restartPolicy="Never")
-    return {"metadata": {"name": "work"}, "spec": {"completions": completions, "parallelism": 3, "template": pods}}
+    return objects.deployment(name, replicas, template=pods)
 
 
 def images(client: Http, app: str = "web") -> list[str]:
@@ -61,7 +57,7 @@ def test_killed_during_a_rollout_and_a_job(tmp_path: Path, etcd: Etcd) -> None:
         story = Story(replicas.others(first)[0].url, "default")
         one.post(DEPLOYMENTS, deployment(6, "old"))
         until(lambda: images(one) == ["old"] * 6, "the Deployment runs")
-        other.post(JOBS, job(9))
+        other.post(JOBS, job("work", template("i", "work", restartPolicy="Never"), completions=9, parallelism=3))
         gate = {"rollout": "allowed"}  # The rollout cannot finish until the nodes have this label.
         spec = template("new", "web", nodeSelector=gate)["spec"]
         other("PATCH", f"{DEPLOYMENTS}/web", {"spec": {"template": {"spec": spec}}})

@@ -8,6 +8,7 @@ from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import PODS, Resource
 from tests.support.etcd import Etcd
+from tests.support.objects import deployment
 from tests.support.replicas import ELECTION
 from tests.support.snapshots import config_map, load_objects, owner_reference, save_all
 from tests.support.waiting import eventually
@@ -16,12 +17,6 @@ DEPLOYMENTS = Resource("apps", "v1", "deployments")
 MAPS = Resource("", "v1", "configmaps")
 REPLICAS, KIDS = 80, 100
 OWNER = "10000000-0000-4000-8000-000000000000"
-
-
-def deployment(name: str, replicas: int) -> JsonObject:
-    template = {"metadata": {"labels": {"app": name}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
-    spec = {"replicas": replicas, "selector": {"matchLabels": {"app": name}}, "template": template}
-    return {"metadata": {"name": name}, "spec": spec}
 
 
 def available(cluster: Cluster, name: str, replicas: int) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from tests.support import objects
 from tests.support.browser import Browser
 from tests.support.fake_api import JsonObject
 
@@ -18,6 +19,6 @@ def opened(browser: Browser, url: str, state: str = "live") -> Browser:
 def node(name: str, revision: int = 1, **more: Any) -> JsonObject:
     ready = {"type": "Ready", "status": "True", "reason": "", "message": ""}
     amounts = {"memory": "300Ki", "esp32.io/gpio": "30"}
-    status = {"conditions": [ready], "capacity": amounts, "allocatable": amounts}
-    metadata = {"name": name, "resourceVersion": str(revision), "labels": {"esp32.io/board": "esp32"}}
-    return {"metadata": metadata, "spec": {}, "status": status, **more}
+    metadata = {"resourceVersion": str(revision), "labels": {"esp32.io/board": "esp32"}}
+    body = objects.node(name, metadata=metadata, conditions=[ready], capacity=amounts, allocatable=amounts)
+    return {**body, "spec": {}, **more}

@@ -10,6 +10,7 @@ from selenium.webdriver import Keys
 
 from kube32_sim.apimachinery.types import JsonObject
 from tests.e2e.ui.helpers import node, opened
+from tests.support import objects
 from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi
 from tests.support.servers import ADMIN_TOKEN, admin_token_file, doomed_server, running_server
@@ -20,12 +21,10 @@ EVIL = '<img src=x onerror="window.hurt=1"><script>window.hurt=2</script>"\'`${1
 
 def pod(name: str, revision: int = 1, *, on: str = "", message: str = "") -> JsonObject:
     conditions = [{"type": "PodScheduled", "status": "False", "message": message}] if message else []
-    return {
-        "metadata": {"name": name, "namespace": "default", "uid": name, "resourceVersion": str(revision),
-                     "creationTimestamp": "2026-01-01T00:00:00Z"},
-        "spec": {"nodeName": on, "containers": [{"name": "c"}]},
-        "status": {"phase": "Running" if on else "Pending", "conditions": conditions},
-    }  # fmt: skip
+    spec = {"nodeName": on, "containers": [{"name": "c"}]}
+    status = {"phase": "Running" if on else "Pending", "conditions": conditions}
+    metadata = {"uid": name, "resourceVersion": str(revision), "creationTimestamp": "2026-01-01T00:00:00Z"}
+    return objects.pod(name, namespace="default", spec=spec, status=status, **metadata)
 
 
 def names(browser: Browser, *expected: str) -> None:

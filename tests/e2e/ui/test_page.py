@@ -4,21 +4,16 @@ from __future__ import annotations
 
 import json
 import re
-from typing import Any
 
 import pytest
 from selenium.webdriver import Keys
 
 from tests.support.browser import Browser
 from tests.support.http import Http
+from tests.support.objects import pod
 
 PODS = "/api/v1/namespaces/default/pods"
 NODE = "/api/v1/nodes/esp32-s3-0"
-
-
-def pod(name: str, **resources: str) -> dict[str, Any]:
-    container = {"name": "c", "image": "i", "resources": {"requests": resources}}
-    return {"metadata": {"name": name}, "spec": {"containers": [container]}}
 
 
 def card(name: str) -> str:
@@ -43,7 +38,7 @@ def test_boards_have_a_card_with_what_is_free(page: Browser) -> None:
 
 
 def test_a_pod_is_shown_where_it_goes_and_its_request_is_not_free_any_more(page: Browser, api: Http) -> None:
-    made = api.post(PODS, pod("lamp", memory="40Ki", **{"esp32.io/gpio": "3"}))
+    made = api.post(PODS, pod("lamp", requests={"memory": "40Ki", "esp32.io/gpio": "3"}))
     node = made["spec"]["nodeName"]
     page.wait(f"{card(node)}.innerText.includes('lamp')", "the pod is on its board's card")
     assert "288Ki" not in bars(page, node)[f"Heap of {node}"]
@@ -53,7 +48,7 @@ def test_a_pod_is_shown_where_it_goes_and_its_request_is_not_free_any_more(page:
 
 
 def test_a_pod_that_waits_says_why(page: Browser, api: Http) -> None:
-    api.post(PODS, pod("vast", memory="100Gi"))
+    api.post(PODS, pod("vast", requests={"memory": "100Gi"}))
     page.wait("document.querySelector('#waiting').innerText.includes('Insufficient memory')")
     assert page.texts("#waiting strong") == ["default/vast"]
     assert page.text("#waiting-count") == "1"
@@ -120,7 +115,7 @@ def test_a_duration_that_is_none_is_refused_in_words(page: Browser) -> None:
 
 
 def test_the_filter_finds_names_labels_and_pods(page: Browser, api: Http) -> None:
-    node = api.post(PODS, pod("needle"))["spec"]["nodeName"]
+    node = api.post(PODS, pod("needle", requests={}))["spec"]["nodeName"]
     page.wait(f"{card(node)}.innerText.includes('needle')")
     for words, expected in [
         ("psram8", ["esp32-s3-psram8-0"]),
@@ -137,7 +132,7 @@ def test_the_filter_finds_names_labels_and_pods(page: Browser, api: Http) -> Non
 
 def test_many_pods_of_a_board_are_folded(page: Browser, api: Http) -> None:
     for number in range(8):
-        body = pod(f"many-{number}")
+        body = pod(f"many-{number}", requests={})
         body["spec"]["nodeName"] = "linux-0"
         api.post(PODS, body)
     page.wait(f"{card('linux-0')}.innerText.includes('Show 2 more')")

@@ -17,6 +17,7 @@ from kube32_sim.client.http import HttpClient, path_of
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
+from tests.support.objects import manifest
 
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 Serve = Callable[[Handler], Awaitable[HttpClient]]
@@ -198,7 +199,7 @@ CONFIG_MAPS = Resource("", "v1", "configmaps")
 async def test_the_same_verbs_as_in_process(virtual_cluster: Cluster) -> None:
     async with HttpClient(virtual_cluster.access) as client:
         revision = (await client.list(CONFIG_MAPS, "default")).resource_version
-        created = await client.create(CONFIG_MAPS, "default", config_map("a"))
+        created = await client.create(CONFIG_MAPS, "default", manifest("ConfigMap", "a"))
         created["data"] = {"k": "v"}
         await client.update(CONFIG_MAPS, "default", created)
         await client.patch(CONFIG_MAPS, "default", "a", {"data": {"k": None, "l": "w"}})
@@ -220,10 +221,6 @@ async def test_the_same_verbs_as_in_process(virtual_cluster: Cluster) -> None:
                 ("MODIFIED", {"l": "w"}),
                 ("DELETED", {"l": "w"}),
             ]
-
-
-def config_map(name: str) -> dict[str, Any]:
-    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}}
 
 
 async def test_tls_with_the_authority_of_the_kubeconfig() -> None:

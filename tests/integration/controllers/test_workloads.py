@@ -15,6 +15,7 @@ from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, EVENTS, JOBS, NAMESPACES, NODES, PODS, Resource
 from kube32_sim.client.runtime.runner import Runner
 from tests.support.control_plane import control_plane
+from tests.support.objects import deployment, job
 
 
 class World:
@@ -97,11 +98,6 @@ def template(image="app:1", **spec):
     return {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [{"name": "app", "image": image}], **spec}}
 
 
-def deployment(replicas, image="app:1"):
-    spec = {"replicas": replicas, "selector": {"matchLabels": {"app": "web"}}, "template": template(image)}
-    return {"metadata": {"name": "web"}, "spec": spec}
-
-
 async def gone(client, resource, name, namespace="default"):
     with pytest.raises(ApiError) as caught:
         await client.get(resource, namespace, name)
@@ -118,7 +114,7 @@ def conditions(status):
 
 async def test_a_deployment_comes_up_scales_rolls_and_goes():
     async with world("a", "b") as here:
-        await here.client.create(DEPLOYMENTS, "default", deployment(4))
+        await here.client.create(DEPLOYMENTS, "default", deployment("web", 4, template=template("app:1")))
         await here.live(3)
         status = await status_of(here.client, DEPLOYMENTS, "web")
         assert (status["replicas"], status["availableReplicas"], status["observedGeneration"]) == (4, 4, 1)
@@ -159,7 +155,7 @@ async def test_a_deployment_comes_up_scales_rolls_and_goes():
 
 async def test_a_deleted_pod_is_replaced():
     async with world("a") as here:
-        await here.client.create(DEPLOYMENTS, "default", deployment(1))
+        await here.client.create(DEPLOYMENTS, "default", deployment("web", 1, template=template("app:1")))
         await here.live(2)
         (first,) = await here.pods()
         await here.client.delete(PODS, "default", first["metadata"]["name"])
@@ -170,7 +166,7 @@ async def test_a_deleted_pod_is_replaced():
 
 async def test_orphaned_pods_stay_and_foreground_waits_for_them():
     async with world("a") as here:
-        await here.client.create(DEPLOYMENTS, "default", deployment(2))
+        await here.client.create(DEPLOYMENTS, "default", deployment("web", 2, template=template("app:1")))
         await here.live(2)
         await here.client.delete(DEPLOYMENTS, "default", "web", options={"propagationPolicy": "Orphan"})
         await here.live(2)
@@ -179,7 +175,9 @@ async def test_orphaned_pods_stay_and_foreground_waits_for_them():
         assert len(pods) == 2
         assert all("ownerReferences" not in pod["metadata"] for pod in pods)
 
-        await here.client.create(DEPLOYMENTS, "default", {**deployment(1), "metadata": {"name": "other"}})
+        await here.client.create(
+            DEPLOYMENTS, "default", {**deployment("web", 1, template=template("app:1")), "metadata": {"name": "other"}}
+        )
         await here.live(2)
         await here.client.delete(DEPLOYMENTS, "default", "other", options={"propagationPolicy": "Foreground"})
         await here.plane.clock.settle()
@@ -223,14 +221,12 @@ async def test_a_daemonset_update_replaces_one_node_after_the_other():
         assert status["updatedNumberScheduled"] == status["numberAvailable"] == 3
 
 
-def job(**spec):
-    return {"metadata": {"name": "sum"}, "spec": {"template": template(restartPolicy="Never"), **spec}}
-
-
 async def test_a_job_runs_to_completion_and_counts_once():
     async with world("a") as here:
         here.phases["sum-"] = "Succeeded"
-        await here.client.create(JOBS, "default", job(completions=5, parallelism=2))
+        await here.client.create(
+            JOBS, "default", job("sum", template(restartPolicy="Never"), completions=5, parallelism=2)
+        )
         most = 0
         for _ in range(12):
             await here.live(1)
@@ -252,7 +248,7 @@ async def test_a_job_runs_to_completion_and_counts_once():
 async def test_a_job_that_keeps_failing_fails():
     async with world("a") as here:
         here.phases["sum-"] = "Failed"
-        await here.client.create(JOBS, "default", job(backoffLimit=2))
+        await here.client.create(JOBS, "default", job("sum", template(restartPolicy="Never"), backoffLimit=2))
         await here.live(12)
         status = await status_of(here.client, JOBS, "sum")
         assert status["failed"] == 3
@@ -264,7 +260,9 @@ async def test_a_job_that_keeps_failing_fails():
 
 async def test_deleting_a_running_job_leaves_nothing_behind():
     async with world("a") as here:
-        await here.client.create(JOBS, "default", job(parallelism=3, completions=3))
+        await here.client.create(
+            JOBS, "default", job("sum", template(restartPolicy="Never"), parallelism=3, completions=3)
+        )
         await here.live(2)
         assert len(await here.pods()) == 3
         await here.client.delete(JOBS, "default", "sum", options={"propagationPolicy": "Background"})
@@ -275,7 +273,9 @@ async def test_deleting_a_running_job_leaves_nothing_behind():
 async def test_a_finished_job_goes_when_its_time_is_over():
     async with world("a") as here:
         here.phases["sum-"] = "Succeeded"
-        await here.client.create(JOBS, "default", job(ttlSecondsAfterFinished=20))
+        await here.client.create(
+            JOBS, "default", job("sum", template(restartPolicy="Never"), ttlSecondsAfterFinished=20)
+        )
         await here.live(10)
         assert conditions(await status_of(here.client, JOBS, "sum"))["Complete"] == "True"
         await here.live(25)
@@ -291,8 +291,8 @@ async def test_a_namespace_empties_itself_and_goes():
         await here.client.delete(SERVICE_ACCOUNTS, "play", "default")
         await here.plane.clock.settle()
         await here.client.get(SERVICE_ACCOUNTS, "play", "default")
-        await here.client.create(DEPLOYMENTS, "play", deployment(2))
-        await here.client.create(JOBS, "play", job())
+        await here.client.create(DEPLOYMENTS, "play", deployment("web", 2, template=template("app:1")))
+        await here.client.create(JOBS, "play", job("sum", template(restartPolicy="Never")))
         await here.live(2)
         assert len(await here.pods("play")) == 3
         await here.client.delete(NAMESPACES, "", "play")
@@ -321,7 +321,7 @@ async def limit_pods(here, number):
 async def test_a_deployment_whose_pods_are_refused_says_so_until_they_come():
     async with world("a") as here:
         await limit_pods(here, 2)
-        await here.client.create(DEPLOYMENTS, "default", deployment(3))
+        await here.client.create(DEPLOYMENTS, "default", deployment("web", 3, template=template("app:1")))
         await here.plane.clock.settle()
         status = await status_of(here.client, DEPLOYMENTS, "web")
         assert (status["observedGeneration"], status["unavailableReplicas"]) == (1, 3)
@@ -347,7 +347,7 @@ async def test_a_deployment_whose_pods_are_refused_says_so_until_they_come():
 
 async def test_a_rollout_whose_pods_are_refused_tells_of_each_step_once():
     async with world("a") as here:
-        await here.client.create(DEPLOYMENTS, "default", deployment(3))
+        await here.client.create(DEPLOYMENTS, "default", deployment("web", 3, template=template("app:1")))
         await here.live(3)
         await limit_pods(here, 0)
         await here.client.patch(DEPLOYMENTS, "default", "web", {"spec": {"template": template("app:2")}})

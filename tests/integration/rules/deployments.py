@@ -8,6 +8,7 @@ from typing import Any
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, PODS
 from tests.integration.rules.world import World, is_ready, pods_of
+from tests.support import objects
 
 READY_AFTER = "sim.kube32.io/ready-after-seconds"
 HASH = "pod-template-hash"
@@ -34,8 +35,7 @@ def deployment(
         "spec": {"containers": [container], "terminationGracePeriodSeconds": 1},
     }
     wanted: JsonObject = {} if replicas is None else {"replicas": replicas}
-    selector = {"matchLabels": {"app": name}}
-    return {"metadata": {"name": name}, "spec": {**wanted, "selector": selector, "template": template, **spec}}
+    return objects.workload(name, **{**wanted, "template": template, **spec})
 
 
 def rolling(unavailable: int | str) -> JsonObject:

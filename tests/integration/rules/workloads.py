@@ -8,6 +8,7 @@ from typing import Any
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DAEMONSETS, JOBS
 from tests.integration.rules.world import World, pods_of
+from tests.support import objects
 
 RUN_SECONDS, EXIT_CODE = "sim.kube32.io/run-seconds", "sim.kube32.io/exit-code"
 READY_AFTER = "sim.kube32.io/ready-after-seconds"
@@ -34,7 +35,7 @@ def job(
     """A Job whose containers end after so many seconds, with that code."""
     steering = {RUN_SECONDS: f"{seconds:g}", EXIT_CODE: str(code)}
     made = template(annotations=steering, **{"restartPolicy": "Never", **(pod or {})})
-    return {"metadata": {"name": name}, "spec": {"template": made, **spec}}
+    return objects.job(name, made, **spec)
 
 
 async def get_daemonset(world: World, name: str = "agent") -> JsonObject:

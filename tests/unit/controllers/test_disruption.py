@@ -10,6 +10,7 @@ from kube32_sim.client import DEPLOYMENTS, EVENTS, JOBS, PODS
 from kube32_sim.client.runtime.controller import Emit, Update
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
+from tests.support.objects import deployment
 from tests.support.workload_objects import NOW, FakeView, make_deployment, make_pod
 
 OWNER = make_deployment(4)
@@ -213,12 +214,6 @@ def evictions(cluster):
     return evict
 
 
-def deployment(replicas):
-    template = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
-    spec = {"replicas": replicas, "selector": {"matchLabels": {"app": "web"}}, "template": template}
-    return {"metadata": {"name": "web"}, "spec": spec}
-
-
 async def status_of(cluster):
     return (await cluster.client.get(BUDGETS, "default", "web"))["status"]
 
@@ -226,7 +221,7 @@ async def status_of(cluster):
 async def test_evictions_spend_the_budget_and_new_pods_fill_it(virtual_cluster):
     client, clock = virtual_cluster.client, virtual_cluster.clock
     evict = evictions(virtual_cluster)
-    await client.create(DEPLOYMENTS, "default", deployment(3))
+    await client.create(DEPLOYMENTS, "default", deployment("web", 3))
     spec = {"maxUnavailable": 1, "selector": {"matchLabels": {"app": "web"}}}
     await client.create(BUDGETS, "default", {"metadata": {"name": "web"}, "spec": spec})
     await clock.advance(60)

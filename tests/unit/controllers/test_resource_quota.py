@@ -11,6 +11,7 @@ from kube32_sim.client.runtime.controller import ReconcileResult
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.memory import MemoryStore
+from tests.support import objects
 
 CLAIMS = ("", "persistentvolumeclaims")
 
@@ -23,7 +24,7 @@ def quota(status=None, hard=None, **spec):
 def pod(cpu="100m", memory="1Mi", phase="Running", **status):
     resources = {"requests": {"cpu": cpu, "memory": memory}, "limits": {"cpu": "1"}}
     spec = {"containers": [{"name": "c", "resources": resources}]}
-    return {"metadata": {"name": "p"}, "spec": spec, "status": {"phase": phase, **status}}
+    return objects.pod("p", spec=spec, status={"phase": phase, **status})
 
 
 def used(hard, objects, **spec):

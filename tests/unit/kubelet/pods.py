@@ -3,6 +3,7 @@
 from typing import Any
 
 from kube32_sim.kubelet.pod_lifecycle import Advanced, PodState, advance, begin
+from tests.support import objects
 
 T0 = 1_767_225_600.0
 
@@ -15,21 +16,10 @@ def pod(
     **spec: Any,
 ) -> dict[str, Any]:
     """Containers by name (`app` where none is given); annotations without their prefix."""
-    return {
-        "metadata": {
-            "name": "p",
-            "namespace": "n",
-            "uid": "u",
-            "annotations": {f"sim.kube32.io/{key}": value for key, value in (annotations or {}).items()},
-        },
-        "spec": {
-            "restartPolicy": policy,
-            "containers": [{"name": name, "image": f"{name}:1"} for name in containers or ("app",)],
-            "initContainers": list(init),
-            **spec,
-        },
-        "status": {"phase": "Pending"},
-    }
+    prefixed = {f"sim.kube32.io/{key}": value for key, value in (annotations or {}).items()}
+    regular = [{"name": name, "image": f"{name}:1"} for name in containers or ("app",)]
+    spec = {"restartPolicy": policy, "containers": regular, "initContainers": list(init), **spec}
+    return objects.pod("p", namespace="n", uid="u", annotations=prefixed, spec=spec, status={"phase": "Pending"})
 
 
 def deleted(given: dict[str, Any], grace: int = 30) -> dict[str, Any]:

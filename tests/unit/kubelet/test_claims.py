@@ -8,19 +8,18 @@ from hypothesis import strategies as st
 
 from kube32_sim.kubelet.admission import Rejection, admit, free, pod_requests, usage
 from kube32_sim.kubelet.node_types import KIB, profiles
+from tests.support import objects
 
 S3 = profiles()["esp32-s3"]
 C3 = profiles()["esp32-c3"]
 
 
 def pod(*containers: dict[str, str], init: tuple[dict[str, str], ...] = ()) -> dict[str, Any]:
-    return {
-        "metadata": {"name": "p", "namespace": "n", "uid": "u"},
-        "spec": {
-            "containers": [{"name": f"c{n}", "resources": {"requests": wants}} for n, wants in enumerate(containers)],
-            "initContainers": [{"name": f"i{n}", "resources": {"requests": wants}} for n, wants in enumerate(init)],
-        },
+    spec = {
+        "containers": [{"name": f"c{n}", "resources": {"requests": wants}} for n, wants in enumerate(containers)],
+        "initContainers": [{"name": f"i{n}", "resources": {"requests": wants}} for n, wants in enumerate(init)],
     }
+    return objects.pod("p", namespace="n", uid="u", spec=spec)
 
 
 def taken(**wants: str) -> dict[str, int]:

@@ -12,13 +12,14 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
+from tests.support import objects
 
 ADDRESSES = Resource("networking.k8s.io", "v1", "ipaddresses")
 RANGES = Resource("networking.k8s.io", "v1", "servicecidrs")
 
 
 def service(name: str, **spec: Any) -> JsonObject:
-    return {"metadata": {"name": name}, "spec": {"ports": [{"port": 80}]} | spec}
+    return objects.service(name, None, **{"ports": [{"port": 80}], **spec})
 
 
 async def names(cluster: Cluster) -> list[str]:

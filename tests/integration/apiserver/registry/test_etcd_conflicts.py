@@ -14,6 +14,7 @@ from kube32_sim.apiserver.registry.binding import SCHEDULER
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.etcd import Etcd, fresh_prefix
+from tests.support.objects import pod
 from tests.support.waiting import eventually
 
 SERVICES = Resource("", "v1", "services")
@@ -31,12 +32,6 @@ async def two(etcd: Etcd) -> AsyncIterator[list[Cluster]]:
         Cluster(store=store, nodes=0, controllers="scheduler", reconcile_interval=0.05) as other,
     ):
         yield [one, other]
-
-
-def pod(name: str) -> dict:
-    requests = {"memory": "100Ki"}
-    container = {"name": "c", "image": "i", "resources": {"requests": requests}}
-    return {"metadata": {"name": name, "namespace": "default"}, "spec": {"containers": [container]}}
 
 
 async def add_board(cluster: Cluster, name: str) -> None:
@@ -71,7 +66,11 @@ async def test_no_node_is_overcommitted(two: list[Cluster]) -> None:
     await add_board(two[0], NAMES[0])
     await eventually(lambda: two[1].store.count(("", "nodes")) == 1, "the other has heard of the board")
     await asyncio.gather(
-        *(each.client.create(PODS, "default", pod(f"p{place}-{n}")) for n in range(8) for place, each in enumerate(two))
+        *(
+            each.client.create(PODS, "default", pod(f"p{place}-{n}", namespace="default", requests={"memory": "100Ki"}))
+            for n in range(8)
+            for place, each in enumerate(two)
+        )
     )
     assert loads(two[0]) == [EACH, 0]
     await add_board(two[1], NAMES[1])  # now both want to bind the others, by their loops
@@ -85,7 +84,9 @@ async def test_no_node_is_overcommitted(two: list[Cluster]) -> None:
 async def test_what_the_scheduler_chose_must_still_fit_when_it_is_bound(two: list[Cluster]) -> None:
     await add_board(two[0], NAMES[0])
     for number in range(EACH + 1):
-        await two[0].client.create(PODS, "default", pod(f"p{number}"))
+        await two[0].client.create(
+            PODS, "default", pod(f"p{number}", namespace="default", requests={"memory": "100Ki"})
+        )
     last = f"p{EACH}"
     binding = {"metadata": {"name": last}, "target": {"kind": "Node", "name": NAMES[0]}}
     scheduler = two[0].client.of("kube-scheduler", User(SCHEDULER, "", ("system:authenticated",)))

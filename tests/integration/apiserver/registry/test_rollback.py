@@ -10,21 +10,17 @@ from typing import Any
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client import DEPLOYMENTS, EXPLANATIONS, NODES, PODS, SERVICES, Resource
 from kube32_sim.cluster.leadership import LocalKubelets
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.integration.apiserver.registry.helpers import ENDPOINTS, SERVICE, Disk
+from tests.support.objects import pod
 from tests.support.scenario import template, workload
 from tests.support.waiting import eventually
 
 SLICES = Resource("discovery.k8s.io", "v1", "endpointslices")
-
-
-def pod(name: str) -> JsonObject:
-    return {"metadata": {"name": name, "labels": {"app": "web"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
 
 
 async def addresses(cluster: Cluster) -> tuple[int, int]:
@@ -47,7 +43,7 @@ async def test_endpoints_that_could_not_be_kept_are_computed_anew(
         await cluster.client.create(SERVICES, "default", SERVICE)
         if looked_before:
             assert await addresses(cluster) == (0, 0)
-        await cluster.client.create(PODS, "default", pod("one"))
+        await cluster.client.create(PODS, "default", pod("one", labels={"app": "web"}))
 
         def running() -> bool:
             stored = store.get(("", "pods"), "default/one")
@@ -112,11 +108,11 @@ async def told_of(cluster: Cluster, pod: str) -> list[str]:
 async def test_what_was_taken_back_is_no_cause(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(journal, "RETRY", 0.02)
     async with Cluster(port=0, nodes=0, controllers="none", store=f"sqlite:{tmp_path / 'store'}") as cluster:
-        await cluster.client.create(PODS, "default", pod("one"))
+        await cluster.client.create(PODS, "default", pod("one", labels={"app": "web"}))
         before = await told_of(cluster, "one")
         async with undone(cluster):
             await cluster.client.delete(PODS, "default", "one", options={"gracePeriodSeconds": 0})
-            await cluster.client.create(PODS, "default", pod("two"))
+            await cluster.client.create(PODS, "default", pod("two", labels={"app": "web"}))
             await cluster.client.create(DEPLOYMENTS, "default", workload("web", template("web")))
         assert await told_of(cluster, "one") == before
         assert [(noted.did, noted.name) for noted in cluster.journal if noted.name in ("one", "two", "web")] == [
@@ -137,8 +133,8 @@ async def test_where_pods_went_that_were_taken_back_is_not_recorded(
             return str(made["status"]["lines"])
 
         assert await recorded() == ""
-        await cluster.client.create(PODS, "default", pod("one"))
+        await cluster.client.create(PODS, "default", pod("one", labels={"app": "web"}))
         assert "default/one" in await recorded()
         async with undone(cluster):
-            await cluster.client.create(PODS, "default", pod("two"))
+            await cluster.client.create(PODS, "default", pod("two", labels={"app": "web"}))
         assert "default/two" not in await recorded()

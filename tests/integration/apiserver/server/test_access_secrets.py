@@ -17,6 +17,7 @@ from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
+from tests.support import objects
 from tests.support.webhook import MUTATING, VALIDATING, Hook, rule
 from tests.support.wire import Answer, connected
 
@@ -34,7 +35,7 @@ YAML = {"Content_Type": "application/yaml"}
 
 
 def secret(name: str = "bad", **fields: Any) -> dict[str, Any]:
-    return {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, **fields}
+    return objects.manifest("Secret", name, **fields)
 
 
 def text(inner: str) -> bytes:

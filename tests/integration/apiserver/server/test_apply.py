@@ -9,6 +9,8 @@ import pytest
 
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
+from tests.support import objects
+from tests.support.objects import config_map_manifest
 from tests.support.wire import Answer, Wire
 
 APPLY = "application/apply-patch+yaml"
@@ -17,24 +19,9 @@ MAPS = "/api/v1/namespaces/default/configmaps"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 
 
-def config_map(**data: Any) -> dict[str, Any]:
-    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "c"}, "data": data}
-
-
 def deployment(replicas: int = 1) -> dict[str, Any]:
-    return {
-        "apiVersion": "apps/v1",
-        "kind": "Deployment",
-        "metadata": {"name": "d"},
-        "spec": {
-            "replicas": replicas,
-            "selector": {"matchLabels": {"app": "d"}},
-            "template": {
-                "metadata": {"labels": {"app": "d"}},
-                "spec": {"containers": [{"name": "app", "image": "nginx"}]},
-            },
-        },
-    }
+    template = objects.pod_template("d", containers=[{"name": "app", "image": "nginx"}])
+    return objects.with_kind("Deployment", objects.deployment("d", replicas, template=template))
 
 
 async def apply(wire: Wire, path: str, config: Any, manager: str = "one", **options: str) -> Answer:
@@ -48,9 +35,9 @@ def entries(answer: Answer) -> list[tuple[str, str, str]]:
 
 
 async def test_an_apply_creates_changes_and_leaves_alone(wire: Wire) -> None:
-    first = await apply(wire, f"{MAPS}/c", config_map(a="1"))
-    again = await apply(wire, f"{MAPS}/c", config_map(a="1"))
-    other = await apply(wire, f"{MAPS}/c", config_map(a="2"))
+    first = await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
+    again = await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
+    other = await apply(wire, f"{MAPS}/c", config_map_manifest(a="2"))
     assert (first.status, again.status, other.status) == (201, 200, 200)
     assert first.body == again.body
     assert other.json()["data"] == {"a": "2"}
@@ -86,22 +73,34 @@ async def test_a_key_that_comes_twice(wire: Wire) -> None:
         (b"1", 400, "json: cannot unmarshal number into Go value of type map[string]interface {}"),
         (b"yes", 400, "json: cannot unmarshal bool into Go value of type map[string]interface {}"),
         (b"{", 400, "error decoding YAML: error converting YAML to JSON: yaml: line "),
-        (config_map() | {"kind": "Secret"}, 400, "invalid object type: /v1, Kind=Secret"),
-        (config_map() | {"apiVersion": 1, "kind": []}, 400, "invalid object type: /, Kind="),
-        (config_map() | {"apiVersion": "v2"}, 400, "invalid object type: /v2, Kind=ConfigMap"),
-        (config_map() | {"apiVersion": "apps/v1"}, 400, "invalid object type: apps/v1, Kind=ConfigMap"),
-        (config_map() | {"metadata": None}, 400, "the name of the object (c based on URL) was undeterminable"),
-        (config_map() | {"metadata": {}}, 400, "the name of the object (c based on URL) was undeterminable"),
-        (config_map() | {"metadata": {"name": "x"}}, 400, "the name of the object (x) does not match"),
-        (config_map() | {"metadata": {"name": "c", "namespace": "x"}}, 400, "the namespace of the provided object"),
-        (config_map() | {"metadata": {"name": "c", "uid": "u"}}, 409, "uid mismatch: the provided object"),
-        (config_map() | {"metadata": "c"}, 400, ".metadata: expected map"),
-        (config_map() | {"nope": 1}, 400, ".nope: field not declared in schema"),
-        (config_map(a={}), 400, ".data.a: expected string"),
-        (config_map() | {"metadata": {"name": "c", "creationTimestamp": "x"}}, 400, "cannot be handled as a ConfigMap"),
-        (config_map() | {"metadata": {"name": "c", "labels": {"a b": ""}}}, 422, "metadata.labels: Invalid value"),
+        (config_map_manifest() | {"kind": "Secret"}, 400, "invalid object type: /v1, Kind=Secret"),
+        (config_map_manifest() | {"apiVersion": 1, "kind": []}, 400, "invalid object type: /, Kind="),
+        (config_map_manifest() | {"apiVersion": "v2"}, 400, "invalid object type: /v2, Kind=ConfigMap"),
+        (config_map_manifest() | {"apiVersion": "apps/v1"}, 400, "invalid object type: apps/v1, Kind=ConfigMap"),
+        (config_map_manifest() | {"metadata": None}, 400, "the name of the object (c based on URL) was undeterminable"),
+        (config_map_manifest() | {"metadata": {}}, 400, "the name of the object (c based on URL) was undeterminable"),
+        (config_map_manifest() | {"metadata": {"name": "x"}}, 400, "the name of the object (x) does not match"),
+        (
+            config_map_manifest() | {"metadata": {"name": "c", "namespace": "x"}},
+            400,
+            "the namespace of the provided object",
+        ),
+        (config_map_manifest() | {"metadata": {"name": "c", "uid": "u"}}, 409, "uid mismatch: the provided object"),
+        (config_map_manifest() | {"metadata": "c"}, 400, ".metadata: expected map"),
+        (config_map_manifest() | {"nope": 1}, 400, ".nope: field not declared in schema"),
+        (config_map_manifest(a={}), 400, ".data.a: expected string"),
+        (
+            config_map_manifest() | {"metadata": {"name": "c", "creationTimestamp": "x"}},
+            400,
+            "cannot be handled as a ConfigMap",
+        ),
+        (
+            config_map_manifest() | {"metadata": {"name": "c", "labels": {"a b": ""}}},
+            422,
+            "metadata.labels: Invalid value",
+        ),
     ],
-)  # fmt: skip
+)
 async def test_what_is_refused_leaves_nothing(wire: Wire, config: Any, code: int, message: str) -> None:
     answer = await apply(wire, f"{MAPS}/c", config)
     assert answer.status == code, answer.body
@@ -121,43 +120,47 @@ async def test_deep_documents_are_refused(wire: Wire) -> None:
     for _ in range(230):
         entry = {"f:a": entry}
     fields = {"manager": "m", "operation": "Update", "apiVersion": "v1", "fieldsType": "FieldsV1", "fieldsV1": entry}
-    sent = {**config_map(a="1"), "metadata": {"name": "c", "managedFields": [fields]}}
+    sent = {**config_map_manifest(a="1"), "metadata": {"name": "c", "managedFields": [fields]}}
     assert (await wire("POST", MAPS, sent)).status == 201
-    assert (await apply(wire, f"{MAPS}/c", config_map(b="2"))).status == 200
+    assert (await apply(wire, f"{MAPS}/c", config_map_manifest(b="2"))).status == 200
 
 
 async def test_there_is_no_namespace(wire: Wire) -> None:
-    answer = await apply(wire, "/api/v1/namespaces/away/configmaps/c", config_map(a="1"))
+    answer = await apply(wire, "/api/v1/namespaces/away/configmaps/c", config_map_manifest(a="1"))
     assert (answer.status, answer.json()["message"]) == (404, 'namespaces "away" not found')
 
 
 async def test_of_the_state_that_is_meant_or_not_at_all(wire: Wire) -> None:
-    made = (await apply(wire, f"{MAPS}/c", config_map(a="1"))).json()["metadata"]
-    stale = await apply(wire, f"{MAPS}/c", config_map(a="2") | {"metadata": {"name": "c", "resourceVersion": "1"}})
+    made = (await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))).json()["metadata"]
+    stale = await apply(
+        wire, f"{MAPS}/c", config_map_manifest(a="2") | {"metadata": {"name": "c", "resourceVersion": "1"}}
+    )
     assert (stale.status, stale.json()["reason"]) == (409, "Conflict")
     assert "the object has been modified" in stale.json()["message"]
     version = {"name": "c", "resourceVersion": made["resourceVersion"], "uid": made["uid"]}
-    assert (await apply(wire, f"{MAPS}/c", config_map(a="2") | {"metadata": version})).status == 200
+    assert (await apply(wire, f"{MAPS}/c", config_map_manifest(a="2") | {"metadata": version})).status == 200
 
 
 async def test_a_dry_run_tells_and_stores_nothing(wire: Wire) -> None:
-    told = await apply(wire, f"{MAPS}/c", config_map(a="1"), dryRun="All")
+    told = await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"), dryRun="All")
     assert (told.status, entries(told)) == (201, [("one", "Apply", "")])
     assert (await wire("GET", f"{MAPS}/c")).status == 404
 
 
 async def test_conflicts_and_force(wire: Wire) -> None:
-    await apply(wire, f"{MAPS}/c", config_map(a="1"))
-    refused = await apply(wire, f"{MAPS}/c", config_map(a="2"), "two")
+    await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
+    refused = await apply(wire, f"{MAPS}/c", config_map_manifest(a="2"), "two")
     assert refused.status == 409
     assert refused.json()["details"]["causes"] == [
         {"reason": "FieldManagerConflict", "message": 'conflict with "one"', "field": ".data.a"}
     ]
-    assert entries(await apply(wire, f"{MAPS}/c", config_map(a="2"), "two", force="true")) == [("two", "Apply", "")]
+    assert entries(await apply(wire, f"{MAPS}/c", config_map_manifest(a="2"), "two", force="true")) == [
+        ("two", "Apply", "")
+    ]
 
 
 async def test_force_is_for_applies_only(wire: Wire) -> None:
-    await apply(wire, f"{MAPS}/c", config_map(a="1"))
+    await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
     answer = await wire("PATCH", f"{MAPS}/c?force=true", {"data": {"a": "2"}}, Content_Type=MERGE)
     assert (answer.status, answer.json()["details"]["kind"]) == (422, "PatchOptions")
 
@@ -206,17 +209,17 @@ async def test_scaling_takes_over_the_replicas_and_nothing_else(wire: Wire) -> N
     [("kubectl/v1.32.4 (linux/amd64)", "kubectl"), ("plain", "plain"), ("", "unknown"), ("x" * 200, "x" * 128)],
 )
 async def test_who_names_no_manager_is_the_program_that_asks(wire: Wire, agent: str, manager: str) -> None:
-    await wire("POST", MAPS, config_map(a="1"), User_Agent=agent)
+    await wire("POST", MAPS, config_map_manifest(a="1"), User_Agent=agent)
     assert entries(await wire("GET", f"{MAPS}/c")) == [(manager, "Update", "")]
 
 
 async def test_the_manager_may_be_named(wire: Wire) -> None:
-    await wire("POST", f"{MAPS}?fieldManager=me", config_map(a="1"), User_Agent="agent/1")
+    await wire("POST", f"{MAPS}?fieldManager=me", config_map_manifest(a="1"), User_Agent="agent/1")
     assert entries(await wire("GET", f"{MAPS}/c")) == [("me", "Update", "")]
 
 
 async def test_every_form_shows_managed_fields(wire: Wire) -> None:
-    await apply(wire, f"{MAPS}/c", config_map(a="1"))
+    await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
     partial = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1"
     assert entries(await wire("GET", f"{MAPS}/c", Accept=partial)) == [("one", "Apply", "")]
     table = await wire("GET", MAPS, Accept="application/json;as=Table;g=meta.k8s.io;v=v1")
@@ -240,8 +243,8 @@ async def test_what_runs_inside_is_told_apart() -> None:
 
 
 FORGOTTEN: list[tuple[str, str, Any]] = [
-    ("PUT", "application/json", {**config_map(a="1"), "metadata": {"name": "c", "managedFields": []}}),
-    ("PUT", "application/json", {**config_map(a="1"), "metadata": {"name": "c", "managedFields": [{}]}}),
+    ("PUT", "application/json", {**config_map_manifest(a="1"), "metadata": {"name": "c", "managedFields": []}}),
+    ("PUT", "application/json", {**config_map_manifest(a="1"), "metadata": {"name": "c", "managedFields": [{}]}}),
     ("PATCH", MERGE, {"metadata": {"managedFields": []}}),
     ("PATCH", MERGE, {"metadata": {"managedFields": [{}]}}),
     ("PATCH", "application/strategic-merge-patch+json", {"metadata": {"managedFields": [{}]}}),
@@ -252,12 +255,12 @@ FORGOTTEN: list[tuple[str, str, Any]] = [
 
 @pytest.mark.parametrize(("method", "media", "body"), FORGOTTEN)
 async def test_managers_may_be_forgotten(wire: Wire, method: str, media: str, body: Any) -> None:
-    await apply(wire, f"{MAPS}/c", config_map(a="1"))
+    await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
     answer = await wire(method, f"{MAPS}/c", body, Content_Type=media)
     assert (answer.status, entries(answer)) == (200, [])
     stays = await wire("PATCH", f"{MAPS}/c", {"data": {"b": "2"}}, Content_Type=MERGE)
     assert entries(stays) == [], "nobody is told of until somebody applies again"
-    again = await apply(wire, f"{MAPS}/c", config_map(c="3"))
+    again = await apply(wire, f"{MAPS}/c", config_map_manifest(c="3"))
     assert entries(again) == [("one", "Apply", ""), ("before-first-apply", "Update", "")]
 
 
@@ -270,7 +273,7 @@ async def test_not_through_a_subresource(wire: Wire) -> None:
 
 
 async def test_managers_that_cannot_be_read_are_left_as_they_were(wire: Wire) -> None:
-    first = await apply(wire, f"{MAPS}/c", config_map(a="1"))
+    first = await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
     good = {"manager": "x", "operation": "Update", "apiVersion": "v1", "fieldsType": "FieldsV1", "fieldsV1": {}}
     for wrong in ({"operation": "Nope"}, {"apiVersion": ""}, {"fieldsType": ""}, {"fieldsV1": {"nope": {}}}):
         body = {"metadata": {"managedFields": [{**good, **wrong}]}}
@@ -281,7 +284,7 @@ async def test_managers_that_cannot_be_read_are_left_as_they_were(wire: Wire) ->
 
 async def test_client_side_applies_are_taken_over_by_a_patch(wire: Wire) -> None:
     """As `kubectl apply --server-side` does it: its former self's entry is renamed, of the state that it has seen."""
-    await wire("POST", f"{MAPS}?fieldManager=kubectl-client-side-apply", config_map(a="1"))
+    await wire("POST", f"{MAPS}?fieldManager=kubectl-client-side-apply", config_map_manifest(a="1"))
     seen = (await wire("GET", f"{MAPS}/c")).json()["metadata"]
     (entry,) = seen["managedFields"]
     renamed = entry | {"manager": "kubectl", "operation": "Apply"}
@@ -292,7 +295,7 @@ async def test_client_side_applies_are_taken_over_by_a_patch(wire: Wire) -> None
     media = "application/json-patch+json"
     assert entries(await wire("PATCH", f"{MAPS}/c", patch, Content_Type=media)) == [("kubectl", "Apply", "")]
     assert (await wire("PATCH", f"{MAPS}/c", patch, Content_Type=media)).status == 409
-    assert (await apply(wire, f"{MAPS}/c", config_map(b="1"), "kubectl")).json()["data"] == {"b": "1"}
+    assert (await apply(wire, f"{MAPS}/c", config_map_manifest(b="1"), "kubectl")).json()["data"] == {"b": "1"}
 
 
 def quantified(**spec: Any) -> dict[str, Any]:
@@ -312,10 +315,10 @@ async def test_what_is_said_again_in_other_words_is_no_change(wire: Wire) -> Non
 
 
 async def test_null_values_of_a_map(wire: Wire) -> None:
-    made = await apply(wire, f"{MAPS}/c", config_map(a=None, b="1"))
+    made = await apply(wire, f"{MAPS}/c", config_map_manifest(a=None, b="1"))
     assert made.json()["data"] == {"a": "", "b": "1"}
-    assert (await apply(wire, f"{MAPS}/c", config_map(b="1"))).json()["data"] == {"b": "1"}
-    nothing = await apply(wire, f"{MAPS}/c", config_map() | {"data": None}, "two")
+    assert (await apply(wire, f"{MAPS}/c", config_map_manifest(b="1"))).json()["data"] == {"b": "1"}
+    nothing = await apply(wire, f"{MAPS}/c", config_map_manifest() | {"data": None}, "two")
     assert (nothing.status, nothing.json()["data"]) == (200, {"b": "1"})
 
 

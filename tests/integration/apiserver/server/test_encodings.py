@@ -16,16 +16,13 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.endpoints.encodings import to_yaml
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
+from tests.support.objects import config_map_manifest
 from tests.support.wire import Wire, connected
 
 MAPS = Resource("", "v1", "configmaps")
 PATH = "/api/v1/namespaces/default/configmaps"
 PROTOBUF = "application/vnd.kubernetes.protobuf"
 PARTIAL = ";as=PartialObjectMetadata;v=v1;g=meta.k8s.io"
-
-
-def config_map(name: str, **data: str) -> JsonObject:
-    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": data}
 
 
 # protobuf
@@ -50,7 +47,7 @@ def config_map(name: str, **data: str) -> JsonObject:
     ],
 )
 async def test_protobuf_says_what_json_says(bare: Cluster, wire: Wire, path: str) -> None:
-    await bare.client.create(MAPS, "default", config_map("a", k="v"))
+    await bare.client.create(MAPS, "default", config_map_manifest("a", k="v"))
     plain = await wire("GET", path)
     answer = await wire("GET", path, Accept=PROTOBUF)
     assert (answer.status, answer.header("Content-Type")) == (plain.status, PROTOBUF)
@@ -77,7 +74,7 @@ def without_nulls(value: Any) -> Any:
 
 
 async def test_protobuf_of_writes(wire: Wire) -> None:
-    body = protobuf.encode("v1", "ConfigMap", config_map("a", k="v"))
+    body = protobuf.encode("v1", "ConfigMap", config_map_manifest("a", k="v"))
     made = await wire("POST", PATH, body, Content_Type=PROTOBUF, Accept=PROTOBUF)
     assert (made.status, made.header("Content-Type")) == (201, PROTOBUF)
     obj = protobuf.decode(made.body)[2]
@@ -128,7 +125,7 @@ async def frames(wire: Wire) -> AsyncIterator[tuple[str, JsonObject]]:
 
 
 async def test_watches_in_protobuf(bare: Cluster, wire: Wire) -> None:
-    await bare.client.create(MAPS, "default", config_map("a", k="v"))
+    await bare.client.create(MAPS, "default", config_map_manifest("a", k="v"))
     query = "watch=1&allowWatchBookmarks=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan"
     await wire.ask("GET", f"{PATH}?{query}", Accept=f"{PROTOBUF};stream=watch")
     begun = await wire.begin()
@@ -214,7 +211,7 @@ async def test_every_table_can_show_a_bookmark(bare: Cluster) -> None:
 async def test_people_get_json_indented(
     bare: Cluster, wire: Wire, query: str, headers: dict[str, str], indented: bool
 ) -> None:
-    await bare.client.create(MAPS, "default", config_map("a", k="v"))
+    await bare.client.create(MAPS, "default", config_map_manifest("a", k="v"))
     for path in (f"{PATH}/a", PATH, f"{PATH}/none", "/api/v1"):
         answer = await wire("GET", path + query, **headers)
         assert answer.body.startswith(b'{\n  "kind": "') == indented, path
@@ -287,14 +284,14 @@ async def test_errors_and_missing_paths_in_yaml(wire: Wire) -> None:
 
 
 async def test_compressed_bodies_are_read_as_they_come(wire: Wire) -> None:
-    body = gzip.compress(json.dumps(config_map("a")).encode())
+    body = gzip.compress(json.dumps(config_map_manifest("a")).encode())
     answer = await wire("POST", PATH, body, Content_Encoding="gzip")
     assert answer.status == 400
     wanted = (
         "the object provided is unrecognized (must be of type ConfigMap): couldn't get version/kind; json parse error"
     )
     assert answer.json()["message"].startswith(wanted)
-    plain = await wire("POST", PATH, config_map("a"), Content_Encoding="gzip")
+    plain = await wire("POST", PATH, config_map_manifest("a"), Content_Encoding="gzip")
     assert plain.status == 201
 
 
@@ -317,7 +314,7 @@ async def test_compressed_bodies_are_read_as_they_come(wire: Wire) -> None:
     ],
 )
 async def test_cbor_is_refused(bare: Cluster, wire: Wire, method: str, content_type: str, message: str) -> None:
-    await bare.client.create(MAPS, "default", config_map("a"))
+    await bare.client.create(MAPS, "default", config_map_manifest("a"))
     path = PATH if method == "POST" else f"{PATH}/a"
     answer = await wire(method, path, b"\xd9\xd9\xf7\xa0", Content_Type=content_type)
     assert (answer.status, answer.json()["reason"]) == (415, "UnsupportedMediaType")
@@ -402,6 +399,6 @@ async def test_what_is_only_created_has_no_rows(bare: Cluster, wire: Wire) -> No
 
 async def test_a_status_has_no_other_form(bare: Cluster, wire: Wire) -> None:
     for form in (TABLE, PARTIAL):
-        await bare.client.create(MAPS, "default", config_map("a"))
+        await bare.client.create(MAPS, "default", config_map_manifest("a"))
         gone = await wire("DELETE", f"{PATH}/a", Accept=f"application/json{form}")
         assert (gone.status, gone.json()["kind"]) == (200, "Status")

@@ -15,7 +15,7 @@ from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.apiserver.endpoints.non_resource import Documents
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.objects import REPLICASETS, replica_set
+from tests.support.objects import REPLICASETS, config_map_manifest, replica_set
 from tests.support.wire import Wire, connected, head
 
 MAPS = Resource("", "v1", "configmaps")
@@ -23,13 +23,9 @@ PATH = "/api/v1/namespaces/default/configmaps"
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
 
 
-def config_map(name: str, size: int = 0) -> dict[str, Any]:
-    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {"text": "x" * size}}
-
-
 async def fill(cluster: Cluster, count: int, size: int) -> None:
     for number in range(count):
-        await cluster.client.create(MAPS, "default", config_map(f"m{number}", size))
+        await cluster.client.create(MAPS, "default", config_map_manifest(f"m{number}", text="x" * size))
 
 
 # compression
@@ -187,7 +183,7 @@ async def test_discovery_is_known_by_its_tag(wire: Wire) -> None:
 
 
 async def test_bodies_that_are_too_large_are_refused(wire: Wire) -> None:
-    answer = await wire("POST", PATH, config_map("big", 3 << 20))
+    answer = await wire("POST", PATH, config_map_manifest("big", text="x" * (3 << 20)))
     assert (answer.status, answer.json()["reason"]) == (413, "RequestEntityTooLarge")
 
 
@@ -230,7 +226,7 @@ async def test_deprecation_is_told_with_successes_failures_and_watches(bare: Clu
 async def test_a_refusal_tells_the_warnings_too(wire: Wire) -> None:
     refused = await wire("POST", PATH, {"metadata": {"name": "BAD"}, "dta": {}})
     assert (refused.status, refused.header("warning")) == (422, '299 - "unknown field \\"dta\\""')
-    await wire("POST", PATH, config_map("a"))
+    await wire("POST", PATH, config_map_manifest("a", text=""))
     patch = {"dta": {}, "metadata": {"labels": {"bad key": ""}}}
     refused = await wire("PATCH", f"{PATH}/a", patch, Content_Type="application/merge-patch+json")
     assert (refused.status, refused.header("warning")) == (422, '299 - "unknown field \\"dta\\""')
@@ -248,7 +244,7 @@ async def test_scales_are_read_and_written_as_objects_are(bare: Cluster, wire: W
 
 
 async def test_warnings_are_headers_whatever_they_quote(wire: Wire) -> None:
-    body = config_map("w") | {'odd"\\\n\x01é': 1}
+    body = config_map_manifest("w", text="") | {'odd"\\\n\x01é': 1}
     answer = await wire("POST", f"{PATH}?fieldValidation=Warn", body)
     assert answer.status == 201
     assert answer.header("warning").startswith('299 - "unknown field')
@@ -274,7 +270,7 @@ async def test_every_version_prints_the_same_table(bare: Cluster, wire: Wire) ->
 
 
 async def test_header_names_have_no_case(bare: Cluster, wire: Wire) -> None:
-    body = json.dumps(config_map("a")).encode()
+    body = json.dumps(config_map_manifest("a", text="")).encode()
     lines = f"POST {PATH} HTTP/1.1\r\nhost: [::1]\r\ncontent-type: application/json\r\ncontent-length: {len(body)}\r\n"
     await wire.send(lines.encode() + b"aCcEpT: " + TABLE.encode() + b"\r\n\r\n" + body)
     answer = await wire.answer()
@@ -282,7 +278,7 @@ async def test_header_names_have_no_case(bare: Cluster, wire: Wire) -> None:
 
 
 async def test_bodies_may_come_in_chunks(wire: Wire) -> None:
-    body = json.dumps(config_map("a", 100)).encode()
+    body = json.dumps(config_map_manifest("a", text="x" * 100)).encode()
     headers = {"Host": "localhost", "Content-Type": "application/json", "Transfer-Encoding": "chunked"}
     await wire.send(head(f"POST {PATH} HTTP/1.1", headers))
     for start in range(0, len(body), 7):
@@ -294,7 +290,7 @@ async def test_bodies_may_come_in_chunks(wire: Wire) -> None:
 
 
 async def test_a_client_may_wait_to_be_told_to_send_its_body(wire: Wire) -> None:
-    body = json.dumps(config_map("a")).encode()
+    body = json.dumps(config_map_manifest("a", text="")).encode()
     headers = {
         "Host": "localhost",
         "Content-Type": "application/json",

@@ -15,7 +15,7 @@ from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.replay import files
 from kube32_sim.features.replay.client import RecordingClient
 from kube32_sim.features.replay.player import ReplayResult, options_of, play
-from tests.support.objects import pod_spec
+from tests.support import objects
 
 MAPS = Resource("", "v1", "configmaps")
 DEPLOYMENTS = Resource("apps", "v1", "deployments")
@@ -23,12 +23,7 @@ FAULT = "sim.kube32.io/fault"
 
 
 def deployment(name: str, replicas: int, **spec: Any) -> dict[str, Any]:
-    labels = {"app": name}
-    template = {"metadata": {"labels": labels}, "spec": pod_spec(**spec)}
-    return {
-        "metadata": {"name": name},
-        "spec": {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template},
-    }
+    return objects.deployment(name, replicas, template=objects.pod_template(name, **spec))
 
 
 Client = HttpClient

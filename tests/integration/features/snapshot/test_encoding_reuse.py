@@ -14,6 +14,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.features.snapshot.importer.transaction import ImportTransaction
 from kube32_sim.storage.objects import Decoded, StoredObject
+from tests.support import objects
 from tests.support.snapshots import config_map, load_objects, owner_reference
 
 UID, OTHER = "11111111-2222-4333-8444-555555555555", "66666666-7777-4888-8999-000000000000"
@@ -44,7 +45,7 @@ def prepared(monkeypatch: pytest.MonkeyPatch) -> list[str]:
 def pod(**metadata: Any) -> JsonObject:
     named = {"name": "a", "namespace": "default", "uid": UID, **metadata}
     spec = {"containers": [{"name": "web", "image": "web:1"}], "nodeName": "node-1"}
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": named, "spec": spec, "status": {"phase": "Running"}}
+    return objects.with_kind("Pod", objects.pod(spec=spec, status={"phase": "Running"}, **named))
 
 
 @pytest.mark.parametrize(

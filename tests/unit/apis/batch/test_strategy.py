@@ -9,6 +9,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.batch.status_validation import validate_job_status
+from tests.support import objects
 from tests.support.strategies import changed, context_of, created, decoded, row_of, texts
 
 POD: JsonObject = {"containers": [{"name": "app", "image": "busybox"}], "restartPolicy": "Never"}
@@ -17,12 +18,7 @@ RULE = "spec.podFailurePolicy.rules[0]"
 
 
 def job(**spec: Any) -> JsonObject:
-    return {
-        "apiVersion": "batch/v1",
-        "kind": "Job",
-        "metadata": {"name": "j"},
-        "spec": {"template": {"spec": POD}} | spec,
-    }
+    return objects.manifest("Job", "j", spec={"template": {"spec": POD}} | spec)
 
 
 def cron_job(name: str = "c", schedule: str = "0 0 * * *", job: JsonObject | None = None, **spec: Any) -> JsonObject:

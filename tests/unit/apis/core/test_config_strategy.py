@@ -8,15 +8,12 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
+from tests.support.objects import manifest
 from tests.support.strategies import NOW, changed, created, texts
 
 
-def config_map(**fields: Any) -> JsonObject:
-    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "c"}} | fields
-
-
 def secret(**fields: Any) -> JsonObject:
-    return config_map(**fields) | {"kind": "Secret"}
+    return manifest("ConfigMap", "c", **fields) | {"kind": "Secret"}
 
 
 def of(api_version: str, kind: str, name: str = "x", **fields: Any) -> JsonObject:
@@ -28,20 +25,22 @@ def refusals(body: JsonObject) -> list[str]:
 
 
 def test_keys_of_a_config_map() -> None:
-    assert refusals(config_map(data={"ok.key_1": ""}, binaryData={"b": "AA=="})) == []
-    assert refusals(config_map(data={"a": "x"}, binaryData={"a": "AA=="})) == [
+    assert refusals(manifest("ConfigMap", "c", data={"ok.key_1": ""}, binaryData={"b": "AA=="})) == []
+    assert refusals(manifest("ConfigMap", "c", data={"a": "x"}, binaryData={"a": "AA=="})) == [
         'data[a]: Invalid value: "a": duplicate of key present in binaryData'
     ]
-    assert refusals(config_map(data={"..": "x"})) == ["data[..]: Invalid value: \"..\": must not be '..'"]
-    assert refusals(config_map(data={"a": "x" * (1 << 20), "b": "x"})) == [
+    assert refusals(manifest("ConfigMap", "c", data={"..": "x"})) == [
+        "data[..]: Invalid value: \"..\": must not be '..'"
+    ]
+    assert refusals(manifest("ConfigMap", "c", data={"a": "x" * (1 << 20), "b": "x"})) == [
         "[]: Too long: may not be more than 1048576 bytes"
     ]
 
 
 def test_an_immutable_config_map_stays_as_it_is() -> None:
-    old = created(config_map(immutable=True, data={"a": "1"}))[0]
-    assert changed(old, config_map(immutable=True, data={"a": "1"}))[1] == []
-    assert texts(changed(old, config_map(data={"a": "2"}))[1]) == [
+    old = created(manifest("ConfigMap", "c", immutable=True, data={"a": "1"}))[0]
+    assert changed(old, manifest("ConfigMap", "c", immutable=True, data={"a": "1"}))[1] == []
+    assert texts(changed(old, manifest("ConfigMap", "c", data={"a": "2"}))[1]) == [
         "immutable: Forbidden: field is immutable when `immutable` is set",
         "data: Forbidden: field is immutable when `immutable` is set",
     ]

@@ -7,16 +7,12 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
+from tests.support.objects import claim_manifest
 from tests.support.strategies import NOW, changed, created, texts
 
 
 def of(api_version: str, kind: str, **fields: Any) -> JsonObject:
     return {"apiVersion": api_version, "kind": kind, "metadata": {"name": "x"}} | fields
-
-
-def claim(**spec: Any) -> JsonObject:
-    asked = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
-    return of("v1", "PersistentVolumeClaim", spec=asked | spec)
 
 
 def volume(**spec: Any) -> JsonObject:
@@ -25,13 +21,13 @@ def volume(**spec: Any) -> JsonObject:
 
 
 def test_a_claim_waits() -> None:
-    obj, failures, warnings = created(claim())
+    obj, failures, warnings = created(claim_manifest("x"))
     assert (failures, warnings) == ([], [])
     assert (obj["spec"]["volumeMode"], obj["status"]) == ("Filesystem", {"phase": "Pending"})
 
 
 def test_fractions_of_bytes_earn_a_warning() -> None:
-    assert created(claim(resources={"requests": {"storage": "500m"}}))[2] == [
+    assert created(claim_manifest("x", resources={"requests": {"storage": "500m"}}))[2] == [
         'spec.resources.requests[storage]: fractional byte value "500m" is invalid, must be an integer'
     ]
 
@@ -41,20 +37,20 @@ def test_claims_are_refused() -> None:
         "spec.accessModes: Required value: at least 1 access mode is required",
         "spec.resources[storage]: Required value",
     ]
-    assert texts(created(claim(accessModes=["Odd"]))[1]) == [
+    assert texts(created(claim_manifest("x", accessModes=["Odd"]))[1]) == [
         'spec.accessModes: Unsupported value: "Odd": supported values: "ReadOnlyMany", "ReadWriteMany", '
         '"ReadWriteOnce", "ReadWriteOncePod"'
     ]
 
 
 def test_a_claim_grows_once_it_is_bound() -> None:
-    old = created(claim())[0]
-    larger = claim(resources={"requests": {"storage": "2Gi"}})
+    old = created(claim_manifest("x"))[0]
+    larger = claim_manifest("x", resources={"requests": {"storage": "2Gi"}})
     assert [error.field for error in changed(old, larger)[1]] == ["spec"]
-    assert changed(old, claim(volumeName="pv"))[1] == []
+    assert changed(old, claim_manifest("x", volumeName="pv"))[1] == []
     old["status"] = {"phase": "Bound", "capacity": {"storage": "1Gi"}}
     assert changed(old, larger)[1] == []
-    smaller = claim(resources={"requests": {"storage": "1Mi"}})
+    smaller = claim_manifest("x", resources={"requests": {"storage": "1Mi"}})
     assert [error.field for error in changed(old, smaller)[1]] == ["spec.resources.requests.storage"]
 
 

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
+from tests.support.objects import claim_manifest
 from tests.support.strategies import changed, created, texts
 
 NOWHERE = {"key": "z", "values": []}
@@ -28,11 +29,6 @@ def volume(**spec: Any) -> JsonObject:
     base = {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}}
     given = {key: value for key, value in (base | spec).items() if value is not None}
     return of("PersistentVolume", "v1", spec=given)
-
-
-def claim(**spec: Any) -> JsonObject:
-    base = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
-    return of("PersistentVolumeClaim", "v1", spec=base | spec)
 
 
 def sized(size: str) -> JsonObject:
@@ -145,7 +141,7 @@ def sized(size: str) -> JsonObject:
             ],
         ),
         (
-            claim(accessModes=["Odd"], resources=sized("0"), storageClassName="A_B", volumeMode="Odd"),
+            claim_manifest("o", accessModes=["Odd"], resources=sized("0"), storageClassName="A_B", volumeMode="Odd"),
             [
                 'spec.accessModes: Unsupported value: "Odd": supported values: "ReadOnlyMany", "ReadWriteMany", '
                 '"ReadWriteOnce", "ReadWriteOncePod"',
@@ -155,7 +151,7 @@ def sized(size: str) -> JsonObject:
             ],
         ),
         (
-            claim(dataSourceRef={"kind": "Pod", "name": "p"}),
+            claim_manifest("o", dataSourceRef={"kind": "Pod", "name": "p"}),
             [
                 "spec.dataSource: Invalid value: \"Pod\": must be 'PersistentVolumeClaim' when referencing the default "
                 "apiGroup",
@@ -164,7 +160,8 @@ def sized(size: str) -> JsonObject:
             ],
         ),
         (
-            claim(
+            claim_manifest(
+                "o",
                 dataSource={"kind": "PersistentVolumeClaim", "name": "a"},
                 dataSourceRef={"kind": "PersistentVolumeClaim", "name": "b"},
             ),
@@ -328,12 +325,12 @@ FIXED = (
     ],
 )
 def test_what_may_change_of_a_claim(status: JsonObject, spec: JsonObject, expected: list[str]) -> None:
-    old = created(claim())[0] | {"status": status}
-    assert texts(changed(old, claim(**spec))[1]) == expected
+    old = created(claim_manifest("o"))[0] | {"status": status}
+    assert texts(changed(old, claim_manifest("o", **spec))[1]) == expected
 
 
 def test_an_old_kind_of_source_that_is_none_is_dropped() -> None:
-    spec = created(claim(dataSource={"kind": "Pod", "name": "p"}))[0]["spec"]
+    spec = created(claim_manifest("o", dataSource={"kind": "Pod", "name": "p"}))[0]["spec"]
     assert "dataSource" not in spec
     assert "dataSourceRef" not in spec
 
@@ -369,6 +366,6 @@ def test_sources_have_defaults(source: JsonObject, added: JsonObject) -> None:
 
 
 def test_a_report_without_a_phase_is_of_the_first() -> None:
-    for body in (claim(), volume(csi=CSI)):
+    for body in (claim_manifest("o"), volume(csi=CSI)):
         old = created(body)[0] | {"status": {"phase": "Bound"}}
         assert changed(old, body | {"status": {}}, "status")[0]["status"]["phase"] == "Pending"

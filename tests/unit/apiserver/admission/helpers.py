@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.strategy import Context
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
+from tests.support import objects
 from tests.support.strategies import NOW, TABLE
 
 Objects = dict[tuple[str, str], list[JsonObject]]
@@ -46,7 +47,7 @@ def context(plural: str, objects: Objects | None = None, group: str = "", **rest
 
 def pod(**spec: Any) -> JsonObject:
     full = {"containers": [{"name": "app", "image": "i", "resources": {}}], **spec}
-    return {"metadata": {"name": "p"}, "spec": copy.deepcopy(full)}
+    return objects.pod("p", spec=copy.deepcopy(full))
 
 
 def mutated(obj: JsonObject, where: Context, config: AdmissionConfig | None = None) -> list[str]:

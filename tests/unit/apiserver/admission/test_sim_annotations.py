@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
 from kube32_sim.apimachinery.strategy import Context
@@ -14,6 +12,7 @@ from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security import TEMPLATES
 from kube32_sim.cluster.wiring import admission_config
 from kube32_sim.options import LOOPS, ServeOptions
+from tests.support.objects import job
 from tests.support.strategies import NOW, TABLE
 from tests.unit.apiserver.admission.helpers import Stored
 
@@ -108,31 +107,33 @@ def once(policy: str = "Never", container: JsonObject | None = None, **annotatio
     return {**pod(**annotations), "spec": {"restartPolicy": policy, "containers": [{"name": "c", **(container or {})}]}}
 
 
-def job(template: JsonObject, **spec: Any) -> JsonObject:
-    return {"metadata": {"name": "j"}, "spec": {"template": template, **spec}}
-
-
 @pytest.mark.parametrize("policy", ["Never", "OnFailure"])
 def test_containers_that_never_end_are_told_of_once(policy: str) -> None:
     assert told(PODS, once(policy)) == [ENDLESS]
-    assert told(JOBS, job(once(policy))) == [ENDLESS_JOB]
-    assert told(PODS, once(policy), old=once(policy)) == told(JOBS, job(once(policy)), old=job(once(policy))) == []
+    assert told(JOBS, job("j", once(policy))) == [ENDLESS_JOB]
+    assert (
+        told(PODS, once(policy), old=once(policy))
+        == told(JOBS, job("j", once(policy)), old=job("j", once(policy)))
+        == []
+    )
     assert told(PODS, once(policy), config=AdmissionConfig()) == []
 
 
 def test_containers_that_end_or_are_not_to_end_are_not() -> None:
     for ending in (once(run_seconds="1"), once("OnFailure", {"stdinOnce": True}), once("Always"), pod()):
-        assert told(PODS, ending) == told(JOBS, job(ending)) == []
+        assert told(PODS, ending) == told(JOBS, job("j", ending)) == []
     timed = once()
     timed["spec"]["activeDeadlineSeconds"] = 30
-    assert told(PODS, timed) == told(JOBS, job(timed)) == told(JOBS, job(once(), activeDeadlineSeconds=30)) == []
-    assert told(DEPLOYMENTS, job(once())) == []
+    assert (
+        told(PODS, timed) == told(JOBS, job("j", timed)) == told(JOBS, job("j", once(), activeDeadlineSeconds=30)) == []
+    )
+    assert told(DEPLOYMENTS, job("j", once())) == []
 
 
 @pytest.mark.parametrize("owner", ["Job", "CronJob", "Workflow"])
 def test_what_has_an_owner_is_not_told_of(owner: str) -> None:
     """kubectl 1.25 makes no controller of a CronJob when it creates a Job of it."""
-    for storage, obj in ((PODS, once()), (JOBS, job(once()))):
+    for storage, obj in ((PODS, once()), (JOBS, job("j", once()))):
         obj["metadata"]["ownerReferences"] = [{"kind": owner, "name": "j", "uid": "u"}]
         assert told(storage, obj) == []
 

@@ -12,27 +12,25 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cli.top.cache import PINS, ClusterCache
 from kube32_sim.cli.top.render import View, amount, plain, room, screen
 from kube32_sim.client import WatchEvent
+from tests.support import objects
 
 
 def node(name: str, revision: int = 1, *, memory: str = "300Ki", gpio: str = "30", **more: Any) -> JsonObject:
     capacity = {"memory": "400Ki", "esp32.io/gpio": "40"}
     ready = {"type": "Ready", "status": more.pop("ready", "True")}
     labels = {"esp32.io/board": "esp32-s3"}
-    metadata = {"name": name, "resourceVersion": str(revision), "labels": labels, **more}
+    metadata = {"resourceVersion": str(revision), "labels": labels, **more}
     allocatable = {"memory": memory, "esp32.io/gpio": gpio}
-    return {"metadata": metadata, "status": {"conditions": [ready], "capacity": capacity, "allocatable": allocatable}}
+    return objects.node(name, metadata=metadata, conditions=[ready], capacity=capacity, allocatable=allocatable)
 
 
 def pod(name: str, on: str = "", *, revision: int = 1, namespace: str = "default", message: str = "") -> JsonObject:
     conditions = [{"type": "Ready", "status": "True"}] if on else []
     if message:
         conditions.append({"type": "PodScheduled", "status": "False", "message": message})
-    resources = {"requests": {"memory": "100Ki"}}
-    return {
-        "metadata": {"name": name, "namespace": namespace, "resourceVersion": str(revision), "uid": name},
-        "spec": {"nodeName": on, "containers": [{"name": "c", "resources": resources}]},
-        "status": {"phase": "Running" if on else "Pending", "conditions": conditions},
-    }
+    spec = {"nodeName": on, "containers": [{"name": "c", "resources": {"requests": {"memory": "100Ki"}}}]}
+    status = {"phase": "Running" if on else "Pending", "conditions": conditions}
+    return objects.pod(name, namespace=namespace, resourceVersion=str(revision), uid=name, spec=spec, status=status)
 
 
 def picture(nodes: list[JsonObject], pods: list[JsonObject] = [], namespace: str = "") -> ClusterCache:  # noqa: B006

@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.pod_validation import AT, pod, refused
+from tests.support.objects import pod_manifest
+from tests.support.pod_validation import AT, refused
 from tests.support.strategies import created, texts
 
 SHOWN = (
@@ -179,7 +180,7 @@ def test_ephemeral_containers_have_no_ports_probes_or_resources() -> None:
 
 
 def test_what_feature_gates_would_allow_is_dropped() -> None:
-    body = pod({"lifecycle": {"stopSignal": "SIGHUP"}}, schedulingGroup={"podGroupName": "g"})
+    body = pod_manifest({"lifecycle": {"stopSignal": "SIGHUP"}}, schedulingGroup={"podGroupName": "g"})
     body["spec"]["volumes"] = [{"name": "v", "projected": {"sources": [{"clusterTrustBundle": {"path": "p"}}]}}]
     made, failures, _ = created(body)
     assert texts(failures) == []

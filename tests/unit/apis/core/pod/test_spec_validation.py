@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.pod_validation import annotated, pod, refused
+from tests.support.objects import pod_manifest
+from tests.support.pod_validation import annotated, refused
 from tests.support.strategies import changed, created, texts
 
 NEEDED = "requiredDuringSchedulingIgnoredDuringExecution"
@@ -126,11 +127,11 @@ def test_an_annotated_profile_becomes_a_field_with_a_warning() -> None:
 
 
 def test_a_cost_that_was_wrong_may_stay() -> None:
-    old = created(pod())[0]
+    old = created(pod_manifest())[0]
     old["metadata"]["annotations"] = {COST: "high"}
     body = annotated({COST: "high", "a": "b"})
     assert texts(changed(old, body)[1]) == []
-    assert len(set(texts(changed(created(pod())[0], body)[1]))) == 1
+    assert len(set(texts(changed(created(pod_manifest())[0], body)[1]))) == 1
 
 
 def test_profiles_in_annotations_stay() -> None:
@@ -143,7 +144,7 @@ def test_label_keys_are_merged_into_selectors() -> None:
     """So the scheduler needs to know selectors only; keys that the pod does not have say nothing."""
     constraint = {"maxSkew": 1, "topologyKey": "z", "whenUnsatisfiable": "ScheduleAnyway", "labelSelector": {}}
     term = {"topologyKey": "z", "labelSelector": {"matchLabels": {"x": "y"}}, "mismatchLabelKeys": ["app"]}
-    body = pod(
+    body = pod_manifest(
         topologySpreadConstraints=[{**constraint, "matchLabelKeys": ["app", "missing"]}],
         affinity={"podAntiAffinity": {NEEDED: [term]}},
     )
@@ -160,7 +161,7 @@ def test_label_keys_are_merged_into_selectors() -> None:
 
 def test_a_merged_key_is_in_the_selector_once() -> None:
     term = {"topologyKey": "z", "labelSelector": {"matchLabels": {"app": "web"}}, "matchLabelKeys": ["app"]}
-    body = pod(affinity={"podAffinity": {NEEDED: [term]}})
+    body = pod_manifest(affinity={"podAffinity": {NEEDED: [term]}})
     body["metadata"]["labels"] = {"app": "web"}
     assert texts(created(body)[1]) == [
         f'spec.affinity.podAffinity.{NEEDED}[0][0]: Invalid value: "app": exists in both matchLabelKeys and '
@@ -170,7 +171,7 @@ def test_a_merged_key_is_in_the_selector_once() -> None:
 
 def test_the_resources_of_a_pod_come_from_its_containers() -> None:
     made, failures, _ = created(
-        pod({"resources": {"requests": {"cpu": "100m"}}}, resources={"limits": {"cpu": "1", "memory": "1Gi"}})
+        pod_manifest({"resources": {"requests": {"cpu": "100m"}}}, resources={"limits": {"cpu": "1", "memory": "1Gi"}})
     )
     assert texts(failures) == []
     assert made["spec"]["resources"]["requests"] == {"cpu": "100m", "memory": "1Gi"}

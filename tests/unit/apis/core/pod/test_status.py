@@ -12,12 +12,13 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.strategy import PodStrategy
 from kube32_sim.apis.core.pod.validation.status import pod_status_warnings
 from kube32_sim.apis.core.pod.validation.warnings import overlapping_paths, pod_template_warnings
-from tests.support.pod_validation import after, pod
+from tests.support.objects import pod_manifest
+from tests.support.pod_validation import after
 from tests.support.strategies import changed, context_of, created, row_of, texts
 
 
 def test_a_report_keeps_the_quality_of_service() -> None:
-    old = created(pod())[0]
+    old = created(pod_manifest())[0]
     assert after(old, {"phase": "Running"}) == []
     assert after(old, {"qosClass": "Guaranteed"}) == [
         'status.qosClass: Invalid value: "Guaranteed": field is immutable'
@@ -25,17 +26,17 @@ def test_a_report_keeps_the_quality_of_service() -> None:
 
 
 def test_a_report_keeps_the_generations_it_does_not_name() -> None:
-    old = created(pod())[0]
+    old = created(pod_manifest())[0]
     old["status"] |= {"observedGeneration": 3, "conditions": [{"type": "Ready", "observedGeneration": 2}]}
     conditions = [{"type": "Ready", "status": "True"}, {"type": "PodScheduled", "status": "True"}]
-    new, failures = changed(old, {**pod(), "status": {"conditions": conditions}}, "status")
+    new, failures = changed(old, {**pod_manifest(), "status": {"conditions": conditions}}, "status")
     assert not failures
     assert new["status"]["observedGeneration"] == 3
     assert [each.get("observedGeneration") for each in new["status"]["conditions"]] == [2, None]
 
 
 def test_reported_addresses_are_one_of_each_family() -> None:
-    old = created(pod())[0]
+    old = created(pod_manifest())[0]
     addresses = [{"ip": "10.0.0.1"}, {"ip": "10.0.0.1"}]
     assert after(old, {"podIP": "10.0.0.1", "podIPs": addresses}) == [
         'status.podIPs: Invalid value: [{"IP":"10.0.0.1"},{"IP":"10.0.0.1"}]: may specify no more than one IP for each '
@@ -46,7 +47,7 @@ def test_reported_addresses_are_one_of_each_family() -> None:
 
 
 def test_a_report_is_about_the_pod_as_it_is() -> None:
-    old = created(pod(nodeName="n"))[0]
+    old = created(pod_manifest(nodeName="n"))[0]
     report = {"nominatedNodeName": "m", "observedGeneration": -1, "conditions": [{"type": "a b"}]}
     found = after(old, report)
     assert found[0].startswith('status.conditions[0].Type: Invalid value: "a b": name part must consist of')
@@ -72,7 +73,7 @@ def rule(action: str, *values: int) -> JsonObject:
 )
 def test_what_ended_stays_so_unless_its_rules_start_it_again(container: JsonObject, stays: bool) -> None:
     spec = {"restartPolicy": "Never", "containers": [{"name": "c", "image": "i", **container}]}
-    old, failures, _ = created(pod(**spec))
+    old, failures, _ = created(pod_manifest(**spec))
     assert not failures
     old["status"]["containerStatuses"] = [{"name": "c", "state": {"terminated": {"exitCode": 3}}}]
     found = after(old, {"containerStatuses": [{"name": "c", "state": {"running": {}}}]})
@@ -82,7 +83,7 @@ def test_what_ended_stays_so_unless_its_rules_start_it_again(container: JsonObje
 
 def test_the_claim_for_extended_resources() -> None:
     resources = {"limits": {"example.com/a": "1"}}
-    old = created(pod(containers=[{"name": "c", "image": "i", "resources": resources}]))[0]
+    old = created(pod_manifest(containers=[{"name": "c", "image": "i", "resources": resources}]))[0]
     good = {"containerName": "c", "resourceName": "example.com/a", "requestName": "r"}
     claim = {"resourceClaimName": "x", "requestMappings": [good]}
     at = "status.extendedResourceClaimStatus"
@@ -105,7 +106,7 @@ def test_the_claim_for_extended_resources() -> None:
 
 
 def test_reported_claims_users_and_health_are_checked() -> None:
-    old = created(pod())[0]
+    old = created(pod_manifest())[0]
     health = {"name": "cpu", "resources": [{"resourceID": "a", "health": "Odd"}]}
     container = {"name": "c", "image": "i", "user": {"linux": {"uid": -1, "gid": 0}}}
     report = {
@@ -129,7 +130,7 @@ def resized(old: JsonObject, body: JsonObject) -> list[str]:
 
 
 def sized(*, limits: JsonObject | None = None, **requests: str) -> JsonObject:
-    return pod({"resources": {"requests": requests, **({"limits": limits} if limits else {})}})
+    return pod_manifest({"resources": {"requests": requests, **({"limits": limits} if limits else {})}})
 
 
 def test_a_resize_changes_cpu_and_memory() -> None:
@@ -152,8 +153,8 @@ def test_a_resize_changes_nothing_else() -> None:
     only = "spec: Forbidden: only cpu and memory resources are mutable"
     assert resized(old, sized(**{"cpu": "1", "ephemeral-storage": "1"})) == [only]
     policy = [{"resourceName": "cpu", "restartPolicy": "NotRequired"}]
-    assert resized(old, pod({"resources": {"requests": {"cpu": "1"}}, "resizePolicy": policy})) == [only]
-    renamed = pod({"name": "d", "resources": {"requests": {"cpu": "1"}}})
+    assert resized(old, pod_manifest({"resources": {"requests": {"cpu": "1"}}, "resizePolicy": policy})) == [only]
+    renamed = pod_manifest({"name": "d", "resources": {"requests": {"cpu": "1"}}})
     assert resized(old, renamed) == [
         "spec.containers[0].name: Forbidden: containers may not be renamed or reordered on resize"
     ]
@@ -164,40 +165,41 @@ def test_a_resize_changes_nothing_else() -> None:
 
 def test_containers_that_start_a_pod_are_resized_too() -> None:
     first = {"name": "first", "image": "i", "resources": {"requests": {"cpu": "1"}}}
-    old = created(pod({"resources": {"requests": {"cpu": "1"}}}, initContainers=[first]))[0]
+    old = created(pod_manifest({"resources": {"requests": {"cpu": "1"}}}, initContainers=[first]))[0]
     bigger = {**first, "resources": {"requests": {"cpu": "2"}}}
-    assert resized(old, pod({"resources": {"requests": {"cpu": "1"}}}, initContainers=[bigger])) == []
+    assert resized(old, pod_manifest({"resources": {"requests": {"cpu": "1"}}}, initContainers=[bigger])) == []
     more = {**first, "resources": {"requests": {"cpu": "1", "ephemeral-storage": "1"}}}
-    assert resized(old, pod({"resources": {"requests": {"cpu": "1"}}}, initContainers=[more])) == [
+    assert resized(old, pod_manifest({"resources": {"requests": {"cpu": "1"}}}, initContainers=[more])) == [
         "spec.initContainers[0]: Forbidden: only cpu and memory resources for init or sidecar containers are mutable"
     ]
 
 
 def test_a_pod_as_a_whole_is_resized() -> None:
-    old = created(pod(resources={"requests": {"cpu": "1"}}))[0]
-    assert resized(old, pod(resources={"requests": {"cpu": "2"}})) == []
-    assert resized(old, pod()) == [
+    old = created(pod_manifest(resources={"requests": {"cpu": "1"}}))[0]
+    assert resized(old, pod_manifest(resources={"requests": {"cpu": "2"}})) == []
+    assert resized(old, pod_manifest()) == [
         'spec: Invalid value: "Burstable": Pod QOS Class may not change as a result of resizing',
         "spec.resources: Forbidden: pod-level resources cannot be removed",
     ]
-    assert resized(old, pod(resources={"requests": {"memory": "1"}})) == [
+    assert resized(old, pod_manifest(resources={"requests": {"memory": "1"}})) == [
         "spec.resources.requests: Forbidden: pod-level resource requests cannot be removed"
     ]
     assert resized(
-        old, pod(resources={"requests": {"cpu": "1", "hugepages-2Mi": "2Mi"}, "limits": {"hugepages-2Mi": "2Mi"}})
+        old,
+        pod_manifest(resources={"requests": {"cpu": "1", "hugepages-2Mi": "2Mi"}, "limits": {"hugepages-2Mi": "2Mi"}}),
     ) == ["spec: Forbidden: only cpu and memory resources are mutable at pod-level"]
 
 
 def warned(container: JsonObject | None = None, **spec: Any) -> list[str]:
-    _, failures, warnings = created(pod(container, **spec))
+    _, failures, warnings = created(pod_manifest(container, **spec))
     assert texts(failures) == []
     return warnings
 
 
 def test_changes_of_pods_warn_nobody() -> None:
-    old, _, warnings = created(pod(imagePullSecrets=[{"name": ""}]))
+    old, _, warnings = created(pod_manifest(imagePullSecrets=[{"name": ""}]))
     assert warnings
-    body = pod()
+    body = pod_manifest()
     where = context_of(row_of(body), body)
     assert PodStrategy().warnings(old, old, where) == []
 

@@ -10,12 +10,12 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.defaults import default_pod_template, pull_policy
 from kube32_sim.apis.core.pod.qos import qos_class
 from kube32_sim.apis.core.pod.strategy import PodStrategy
+from tests.support import objects
 from tests.support.strategies import NOW, changed, created
 
 
 def pod(container: JsonObject | None = None, **spec: Any) -> JsonObject:
-    containers = [{"name": "c", "image": "nginx:1.25", **(container or {})}]
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}, "spec": {"containers": containers, **spec}}
+    return objects.pod_manifest({"image": "nginx:1.25", **(container or {})}, **spec)
 
 
 def container_of(body: JsonObject) -> JsonObject:

@@ -11,16 +11,12 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.defaults import default_pod_template
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template
 from kube32_sim.apis.core.pod.validation.warnings import pod_template_warnings
+from tests.support.objects import pod_manifest
 from tests.support.strategies import changed, created, texts
 
 
-def pod(container: JsonObject | None = None, **spec: Any) -> JsonObject:
-    containers = [{"name": "c", "image": "i", **(container or {})}]
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}, "spec": {"containers": containers, **spec}}
-
-
 def refused(container: JsonObject | None = None, **spec: Any) -> list[str]:
-    return texts(created(pod(container, **spec))[1])
+    return texts(created(pod_manifest(container, **spec))[1])
 
 
 AT = "spec.containers[0]"
@@ -224,9 +220,9 @@ def test_templates_are_checked_without_what_only_pods_need() -> None:
 
 
 def update(change: JsonObject, **spec: Any) -> list[str]:
-    old, failures, _ = created(pod(**spec))
+    old, failures, _ = created(pod_manifest(**spec))
     assert not failures
-    new = pod(**spec)
+    new = pod_manifest(**spec)
     new["spec"].update(change)
     return texts(changed(old, new)[1])
 
@@ -274,7 +270,7 @@ def test_a_gated_pod_may_be_narrowed() -> None:
 
 def test_a_negative_grace_period_is_one() -> None:
     """Pods are converted so; templates keep what they say, with a warning."""
-    old, _, warnings = created(pod(terminationGracePeriodSeconds=-1))
+    old, _, warnings = created(pod_manifest(terminationGracePeriodSeconds=-1))
     assert old["spec"]["terminationGracePeriodSeconds"] == 1
     assert not warnings
     template = {"spec": {"terminationGracePeriodSeconds": -1}}
@@ -285,9 +281,9 @@ def test_a_negative_grace_period_is_one() -> None:
 
 
 def status_update(old_status: JsonObject, new_status: JsonObject, **spec: Any) -> list[str]:
-    old, _, _ = created(pod(**spec))
+    old, _, _ = created(pod_manifest(**spec))
     old["status"] |= old_status
-    return texts(changed(old, {**pod(**spec), "status": new_status}, "status")[1])
+    return texts(changed(old, {**pod_manifest(**spec), "status": new_status}, "status")[1])
 
 
 def test_ended_containers_stay_ended() -> None:
@@ -310,13 +306,13 @@ def test_reported_addresses_are_checked() -> None:
 
 
 def test_ephemeral_containers_are_only_added() -> None:
-    old, _, _ = created(pod())
-    body = pod()
+    old, _, _ = created(pod_manifest())
+    body = pod_manifest()
     body["spec"]["ephemeralContainers"] = [{"name": "debug", "image": "i", "targetContainerName": "c"}]
     new, failures = changed(old, body, "ephemeralcontainers")
     assert not failures
     assert new["metadata"]["generation"] == 2
-    _, failures = changed(new, pod(), "ephemeralcontainers")
+    _, failures = changed(new, pod_manifest(), "ephemeralcontainers")
     assert texts(failures) == [
         'spec.ephemeralContainers: Forbidden: existing ephemeral containers "debug" may not be removed\n'
     ]
@@ -327,7 +323,7 @@ def warned(body: JsonObject) -> list[str]:
 
 
 def test_warnings() -> None:
-    body = pod(
+    body = pod_manifest(
         {"env": [{"name": "A", "value": "1"}, {"name": "A", "value": "2"}]}, nodeSelector={"beta.kubernetes.io/os": "l"}
     )
     body["metadata"]["name"] = "dots.in.name"

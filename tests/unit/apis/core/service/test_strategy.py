@@ -11,15 +11,12 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import Ids
 from kube32_sim.apiserver.registry.allocation import Allocators
 from kube32_sim.apiserver.registry.service_allocation import allocate
+from tests.support.objects import service_manifest
 from tests.support.strategies import changed, created, texts
 
 
-def service(**spec: Any) -> JsonObject:
-    return {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "s"}, "spec": {"ports": [{"port": 80}]} | spec}
-
-
 def stored(allocators: Allocators, **spec: Any) -> JsonObject:
-    obj, failures, _ = created(service(**spec))
+    obj, failures, _ = created(service_manifest(**spec))
     assert failures == []
     allocate(obj, None, allocators)
     allocators.observe(obj, None)
@@ -27,7 +24,7 @@ def stored(allocators: Allocators, **spec: Any) -> JsonObject:
 
 
 def refused(allocators: Allocators, **spec: Any) -> str:
-    obj = created(service(**spec))[0]
+    obj = created(service_manifest(**spec))[0]
     with pytest.raises(ApiError) as caught:
         allocate(obj, None, allocators)
     assert caught.value.code == 422
@@ -117,7 +114,7 @@ def test_what_is_taken_or_elsewhere_is_refused(spec: JsonObject, expected: str) 
 
 def test_allocating_takes_nothing_until_the_service_is_stored() -> None:
     allocators = Allocators()
-    dry = created(service(clusterIP="10.96.7.7"))[0]
+    dry = created(service_manifest(clusterIP="10.96.7.7"))[0]
     allocate(dry, None, allocators)
     again = stored(allocators, clusterIP="10.96.7.7")
     assert "already allocated" in refused(allocators, clusterIP="10.96.7.7")
@@ -150,7 +147,7 @@ def test_chance_is_the_seed_s() -> None:
 def test_a_put_need_not_know_what_was_given_out() -> None:
     allocators = Allocators()
     old = stored(allocators, type="NodePort")
-    new, failures = changed(old, service(type="NodePort"))
+    new, failures = changed(old, service_manifest(type="NodePort"))
     assert failures == []
     allocate(new, old, allocators)
     assert new["spec"] == old["spec"]
@@ -159,7 +156,7 @@ def test_a_put_need_not_know_what_was_given_out() -> None:
 def test_another_type_lets_go_of_node_ports_and_addresses() -> None:
     allocators = Allocators()
     old = stored(allocators, type="NodePort")
-    body = service(**(old["spec"] | {"type": "ClusterIP"}))
+    body = service_manifest(**(old["spec"] | {"type": "ClusterIP"}))
     plain, failures = changed(old, body)
     assert failures == []
     assert "nodePort" not in plain["spec"]["ports"][0]
@@ -167,7 +164,9 @@ def test_another_type_lets_go_of_node_ports_and_addresses() -> None:
     allocators.observe(plain, old)
     port = old["spec"]["ports"][0]["nodePort"]
     stored(allocators, type="NodePort", ports=[{"port": 80, "nodePort": port}])
-    external, failures = changed(plain, service(**(plain["spec"] | {"type": "ExternalName", "externalName": "x.y"})))
+    external, failures = changed(
+        plain, service_manifest(**(plain["spec"] | {"type": "ExternalName", "externalName": "x.y"}))
+    )
     assert failures == []
     assert "clusterIP" not in external["spec"]
     assert "ipFamilies" not in external["spec"]
@@ -175,7 +174,7 @@ def test_another_type_lets_go_of_node_ports_and_addresses() -> None:
 
 def test_the_address_may_not_change() -> None:
     old = stored(Allocators())
-    body = service(**(old["spec"] | {"clusterIP": "10.96.0.250"}))
+    body = service_manifest(**(old["spec"] | {"clusterIP": "10.96.0.250"}))
     assert texts(changed(old, body)[1]) == [
         'spec.clusterIPs[0]: Invalid value: ["10.96.0.250"]: may not change once set'
     ]
@@ -217,7 +216,7 @@ def test_the_address_may_not_change() -> None:
     ],
 )
 def test_services_are_refused(spec: JsonObject, expected: list[str]) -> None:
-    assert texts(created(service(**spec))[1]) == expected
+    assert texts(created(service_manifest(**spec))[1]) == expected
 
 
 def test_network_policies_default_their_types_and_protocols() -> None:

@@ -10,6 +10,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.allocation import Allocators
 from kube32_sim.apiserver.registry.service_allocation import allocate
+from tests.support.objects import service_manifest
 from tests.support.strategies import changed, created, texts
 
 BALANCER = "may only be used when `type` is 'LoadBalancer'"
@@ -17,13 +18,8 @@ RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"
 HINTS, MODE = "service.kubernetes.io/topology-aware-hints", "service.kubernetes.io/topology-mode"
 
 
-def service(annotations: JsonObject | None = None, **spec: Any) -> JsonObject:
-    metadata = {"name": "s"} | ({"annotations": annotations} if annotations else {})
-    return {"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": {"ports": [{"port": 80}]} | spec}
-
-
 def stored(allocators: Allocators, **spec: Any) -> JsonObject:
-    obj, failures, _ = created(service(**spec))
+    obj, failures, _ = created(service_manifest(**spec))
     assert failures == []
     allocate(obj, None, allocators)
     allocators.observe(obj, None)
@@ -32,7 +28,7 @@ def stored(allocators: Allocators, **spec: Any) -> JsonObject:
 
 def updated(old: JsonObject, allocators: Allocators, **spec: Any) -> JsonObject:
     """The answer to a PUT of this Service."""
-    obj, failures = changed(old, service(**spec))
+    obj, failures = changed(old, service_manifest(**spec))
     assert failures == []
     allocate(obj, old, allocators)
     return obj
@@ -156,7 +152,7 @@ def refusal(obj: JsonObject, old: JsonObject | None, allocators: Allocators) -> 
     ],
 )
 def test_services_are_refused(spec: JsonObject, expected: list[str]) -> None:
-    assert texts(created(service(**spec))[1]) == expected
+    assert texts(created(service_manifest(**spec))[1]) == expected
 
 
 @pytest.mark.parametrize(
@@ -185,7 +181,7 @@ def test_services_are_refused(spec: JsonObject, expected: list[str]) -> None:
     ],
 )
 def test_changes_are_refused(before: JsonObject, after: JsonObject, expected: list[str]) -> None:
-    assert texts(changed(stored(Allocators(), **before), service(**after))[1]) == expected
+    assert texts(changed(stored(Allocators(), **before), service_manifest(**after))[1]) == expected
 
 
 @pytest.mark.parametrize(
@@ -218,7 +214,7 @@ def test_changes_are_refused(before: JsonObject, after: JsonObject, expected: li
     ],
 )
 def test_what_a_cluster_of_one_family_has_not_got(spec: JsonObject, expected: str) -> None:
-    assert refusal(created(service(**spec))[0], None, Allocators()) == expected
+    assert refusal(created(service_manifest(**spec))[0], None, Allocators()) == expected
 
 
 def test_a_preference_for_two_families_makes_do_with_one() -> None:
@@ -231,7 +227,7 @@ def test_a_hand_made_headless_service_lets_go_of_a_family_by_its_policy() -> Non
     both = stored(allocators, clusterIP="None")
     single = merged(both, allocators, ipFamilyPolicy="SingleStack")["spec"]
     assert (single["ipFamilies"], single["ipFamilyPolicy"]) == (["IPv4"], "SingleStack")
-    shorter = changed(both, service(clusterIP="None", ipFamilies=["IPv4"]))[0]
+    shorter = changed(both, service_manifest(clusterIP="None", ipFamilies=["IPv4"]))[0]
     assert refusal(shorter, both, allocators) == (
         "spec.ipFamilyPolicy: Invalid value: \"RequireDualStack\": must be 'SingleStack' to release the secondary IP "
         "family"
@@ -244,7 +240,7 @@ DNS = [{"name": "tcp", "port": 53}, {"name": "udp", "port": 53, "protocol": "UDP
 def test_a_node_port_belongs_to_one_service_whatever_the_protocol() -> None:
     allocators = Allocators()
     stored(allocators, type="NodePort", ports=[{"port": 80, "nodePort": 30001}])
-    other = created(service(type="NodePort", ports=[{"port": 80, "protocol": "UDP", "nodePort": 30001}]))[0]
+    other = created(service_manifest(type="NodePort", ports=[{"port": 80, "protocol": "UDP", "nodePort": 30001}]))[0]
     taken = "spec.ports[0].nodePort: Invalid value: 30001: provided port is already allocated"
     assert refusal(other, None, allocators) == taken
 
@@ -257,13 +253,13 @@ def test_a_named_node_port_serves_the_other_protocol_of_its_port() -> None:
     ]
     first = {"name": "a", "port": 80, "nodePort": 30001}
     apart = [first, {"name": "b", "port": 81, "protocol": "UDP", "nodePort": 30001}]
-    wrong = created(service(type="NodePort", ports=apart))[0]
+    wrong = created(service_manifest(type="NodePort", ports=apart))[0]
     assert refusal(wrong, None, Allocators()).startswith("spec.ports[1].nodePort: Invalid value: 30001: provided port")
 
 
 def test_a_node_port_asked_for_twice_is_all_a_new_service_hears_of() -> None:
     ports = [{"name": name, "port": port, "nodePort": 30001} for name, port in (("a", 80), ("b", 81))]
-    wrong, found, *_ = created(service(type="NodePort", ports=ports, sessionAffinity="x"))
+    wrong, found, *_ = created(service_manifest(type="NodePort", ports=ports, sessionAffinity="x"))
     assert found == []
     taken = "spec.ports[1].nodePort: Invalid value: 30001: provided port is already allocated"
     assert refusal(wrong, None, Allocators()) == taken
@@ -274,7 +270,7 @@ def test_a_load_balancer_without_node_ports_still_has_those_it_asks_for() -> Non
     stored(allocators, type="NodePort", ports=[{"port": 80, "nodePort": 30001}])
     plain = {"type": "LoadBalancer", "allocateLoadBalancerNodePorts": False}
     assert "nodePort" not in stored(allocators, **plain)["spec"]["ports"][0]
-    asking = created(service(**plain, ports=[{"port": 80, "nodePort": 30001}]))[0]
+    asking = created(service_manifest(**plain, ports=[{"port": 80, "nodePort": 30001}]))[0]
     assert refusal(asking, None, allocators).endswith("provided port is already allocated")
 
 
@@ -347,7 +343,7 @@ def test_another_type_forgets_what_the_load_balancer_said() -> None:
 )
 def test_reports_of_load_balancers(entry: JsonObject, expected: list[str]) -> None:
     old = stored(Allocators(), type="LoadBalancer")
-    body = service(type="LoadBalancer") | {"status": {"loadBalancer": {"ingress": [entry]}}}
+    body = service_manifest(type="LoadBalancer") | {"status": {"loadBalancer": {"ingress": [entry]}}}
     head = "status.loadBalancer.ingress[0]."
     assert texts(changed(old, body, "status")[1]) == [head + each for each in expected]
 
@@ -378,15 +374,15 @@ def test_reports_of_load_balancers(entry: JsonObject, expected: list[str]) -> No
     ],
 )
 def test_services_earn_warnings(spec: JsonObject, expected: list[str]) -> None:
-    assert created(service(**spec))[2] == expected
+    assert created(service_manifest(**spec))[2] == expected
 
 
 def test_a_full_range_goes_on_in_the_next() -> None:
     allocators = Allocators(cidr="10.0.0.0/28")
     assert [stored(allocators)["spec"]["clusterIP"] for _ in range(14)][-1] == "10.0.0.14"
-    assert "range is full" in refusal(created(service())[0], None, allocators)
+    assert "range is full" in refusal(created(service_manifest())[0], None, allocators)
     allocators.add_range("more", "10.0.0.0/27")
     allocators.add_range("six", "fd00::/64")
     assert stored(allocators)["spec"]["clusterIP"] == "10.0.0.17"
     allocators.drop_range("more", "10.0.0.0/27")
-    assert "range is full" in refusal(created(service())[0], None, allocators)
+    assert "range is full" in refusal(created(service_manifest())[0], None, allocators)
