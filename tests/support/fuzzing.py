@@ -110,7 +110,7 @@ def recorded() -> list[dict[str, Any]]:
 @cache
 def protobuf_bodies() -> list[tuple[str, bytes]]:
     """(kind, body) of what kubectl sends."""
-    sent = json.loads((TESTS / "api" / "protobuf_bodies.json").read_text(encoding="utf-8"))
+    sent = json.loads((TESTS / "unit/apimachinery/serializer/protobuf_bodies.json").read_text(encoding="utf-8"))
     return [(one["object"]["kind"], base64.b64decode(one["body"])) for one in sent]
 
 

@@ -1,6 +1,6 @@
 """Whatever comes and goes, what is kept is what there is: memory, tasks, connections, and every table of every part.
 
-The simulated clock makes minutes of a week.  `tests/support/churn` is what happens, `census` what is counted.
+The virtual clock runs a week in minutes. `tests/support/churn.py` drives the cluster and `memory_usage.py` measures it.
 """
 
 from __future__ import annotations
