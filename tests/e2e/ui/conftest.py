@@ -1,0 +1,91 @@
+"""One browser for all tests of the page, and a server on a virtual clock, where nothing happens by itself."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+
+from tests.e2e.ui.helpers import opened
+from tests.support.browser import Browser, start_browser
+from tests.support.fake_api import FakeApi, fake_api
+from tests.support.http import Http
+from tests.support.servers import Server, running_server
+
+CLEAN = "sessionStorage.clear(); localStorage.clear();"
+MANUAL_TIMERS = """{
+    const timers = new Map();
+    let lastId = 0;  // Negative IDs cannot collide with those of setInterval.
+    window.setTimeout = (callback, delay = 0) => {
+        timers.set(--lastId, { callback, delay });
+        return lastId;
+    };
+    window.clearTimeout = (id) => timers.delete(id);
+    window.fireTimers = (maxDelay) => {
+        for (const [id, { callback, delay }] of [...timers]) if (delay <= maxDelay && timers.delete(id)) callback();
+    };
+}"""
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Mark every test that needs the browser as `slow`."""
+    if "window" in getattr(item, "fixturenames", ()):
+        item.add_marker(pytest.mark.slow)
+
+
+@pytest.fixture(scope="session")
+def window(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Browser]:
+    with start_browser(tmp_path_factory.mktemp("browser") / "profile") as running:
+        yield running
+
+
+@pytest.fixture
+def browser(window: Browser) -> Iterator[Browser]:
+    """Without anything that an earlier test has left; nothing in it may go wrong unseen."""
+    window.drain_console()
+    yield window
+    messages = window.drain_console()
+    window.emulate()
+    if window.current_url.startswith("http"):
+        window.run(CLEAN)
+    window.get("about:blank")
+    assert not messages
+
+
+@pytest.fixture(scope="session")
+def standing(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
+    """Three boards and an ordinary node, on a clock that stands still; shared."""
+    nodes = "esp32-s3=2,esp32-s3-psram8=1,linux=1"
+    with running_server(tmp_path_factory.mktemp("ui"), "--nodes", nodes, "--clock", "virtual") as server:
+        yield server
+
+
+@pytest.fixture
+def api(standing: Server) -> Iterator[Http]:
+    """A client of the shared server; no pod outlives the test."""
+    client = standing.http()
+    yield client
+    client("DELETE", "/api/v1/namespaces/default/pods?gracePeriodSeconds=0")
+    client.close()
+
+
+@pytest.fixture
+def page(browser: Browser, standing: Server) -> Browser:
+    """The page of the shared server, live."""
+    opened(browser, standing.url)
+    browser.wait("document.querySelector('#now').dateTime !== ''", "the clock controls are shown")
+    return browser
+
+
+@pytest.fixture
+def manual_timers(browser: Browser) -> Iterator[None]:
+    """Make `setTimeout` callbacks run only when the test calls `fireTimers(maxDelay)` in the page."""
+    script = browser.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": MANUAL_TIMERS})
+    yield
+    browser.execute_cdp_cmd("Page.removeScriptToEvaluateOnNewDocument", script)
+
+
+@pytest.fixture
+def fake() -> Iterator[FakeApi]:
+    with fake_api() as running:
+        yield running

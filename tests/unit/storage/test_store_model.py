@@ -1,0 +1,151 @@
+"""Seeded stress: a store of each kind against a plain model, with its own invariants checked after each step."""
+
+import random
+
+import pytest
+
+from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.storage.interface import (
+    CompactedError,
+)
+from tests.support.seeds import seeds
+from tests.support.store_model import MAPS, NAMESPACES, NODES, PODS, Model, step
+
+
+@pytest.mark.parametrize("seed", seeds(range(12)))
+async def test_store_agrees_with_a_plain_model(make_store, seed: int) -> None:
+    rng = random.Random(seed)
+    store, model = make_store(), Model()
+    model.remember(store.revision)
+    for _ in range(150):
+        await step(rng, store, model)
+        store.check()
+    for storage in (PODS, MAPS):
+        for namespace in ("", *NAMESPACES):
+            assert [s.copy() for s in store.list(storage, namespace)] == model.listed(storage, namespace)
+            for revision in rng.sample(sorted(model.past), 10):
+                snapshot = [s.copy() for s in store.snapshot(storage, namespace, revision)]
+                assert snapshot == model.listed(storage, namespace, revision)
+    for node in NODES:
+        wanted = [obj for obj in model.listed(PODS, "") if obj["spec"]["nodeName"] == node]
+        assert [s.copy() for s in store.by_field(PODS, "spec.nodeName", node)] == wanted
+    for owner in range(3):
+        uid = f"owner-{owner}"
+        wanted_keys = {
+            key
+            for key, obj in model.now.items()
+            if any(o["uid"] == uid for o in obj["metadata"].get("ownerReferences", ()))
+        }
+        assert {(s.storage, s.key) for s in store.by_owner(uid)} == wanted_keys
+
+
+@pytest.mark.parametrize("seed", seeds(range(6)))
+async def test_a_list_is_the_fold_of_the_events_since_any_revision(make_store, seed: int) -> None:
+    rng = random.Random(seed)
+    store, model = make_store(), Model()
+    model.remember(store.revision)
+    for _ in range(120):
+        await step(rng, store, model)
+    for revision in model.past:
+        state = {s.key: s.copy() for s in store.snapshot(PODS, "", revision)}
+        last = revision
+        for event in store.events_since(PODS, revision):
+            assert event.revision > last
+            last = event.revision
+            assert (event.stored.key in state) == (event.type != "ADDED")
+            if event.type == "DELETED":
+                del state[event.stored.key]
+            else:
+                state[event.stored.key] = event.stored.copy()
+        assert [state[key] for key in sorted(state)] == model.listed(PODS, "")
+
+
+async def test_pages_of_a_snapshot_join_to_the_whole_though_the_present_moves_on(make_store) -> None:
+    rng = random.Random(5)
+    store, model = make_store(), Model()
+    for _ in range(80):
+        await step(rng, store, model)
+    revision = store.revision
+    whole = [s.raw for s in store.snapshot(PODS, "", revision)]
+    after, pages = None, []
+    while True:
+        page = [s for _, s in zip(range(2), store.page(PODS, "", revision, after), strict=False)]
+        if not page:
+            break
+        pages += page
+        after = page[-1].key
+        for _ in range(5):
+            await step(rng, store, model)
+    assert [s.raw for s in pages] == whole
+
+
+async def test_history_beyond_its_bounds_is_forgotten_and_said_to_be(make_store) -> None:
+    clock = VirtualClock()
+    store = make_store(clock, history_events=5)
+    for number in range(10):
+        await store.create(
+            MAPS, f"a/{number}", {"metadata": {"name": str(number), "namespace": "a", "uid": str(number)}}
+        )
+    store.check()
+    assert len(store.events_since(MAPS, store.revision - 5)) == 5
+    with pytest.raises(CompactedError) as caught:
+        store.events_since(MAPS, store.revision - 6)
+    assert caught.value.oldest == store.revision - 5
+    with pytest.raises(CompactedError):
+        store.snapshot(MAPS, "", 2)
+    assert store.events_since(PODS, 1) == []  # of another type nothing is missing
+    await clock.advance(601)
+    await store.create(MAPS, "a/late", {"metadata": {"name": "late", "namespace": "a", "uid": "late"}})
+    assert [event.stored.name for event in store.events_since(MAPS, store.revision - 1)] == ["late"]
+    with pytest.raises(CompactedError):
+        store.events_since(MAPS, store.revision - 2)
+
+
+async def test_compacting_keeps_what_is_newer(make_store) -> None:
+    store = make_store()
+    for name in "abc":
+        await store.create(MAPS, f"x/{name}", {"metadata": {"name": name, "namespace": "x", "uid": name}})
+    store.compact(store.revision - 1)
+    store.check()
+    assert [event.stored.name for event in store.events_since(MAPS, store.revision - 1)] == ["c"]
+    with pytest.raises(CompactedError):
+        store.events_since(MAPS, store.revision - 2)
+    with pytest.raises(CompactedError):
+        store.events_since(PODS, 1)
+
+
+async def test_a_deleted_object_is_last_seen_under_the_revision_of_its_end(make_store) -> None:
+    store = make_store()
+    created = (await store.create(MAPS, "x/a", {"metadata": {"name": "a", "namespace": "x", "uid": "u"}})).stored
+    final = (await store.delete(MAPS, "x/a", lambda stored: None)).stored
+    assert final.revision == created.revision + 1
+    assert final.object() == {"metadata": {**created.object()["metadata"], "resourceVersion": str(final.revision)}}
+    assert final.metadata_raw().startswith(b'{"resourceVersion":"%d"' % final.revision)
+
+
+async def test_a_listener_that_fails_does_not_fail_the_write(make_store, caplog) -> None:
+    store = make_store()
+    heard = []
+
+    def failing(event) -> None:
+        raise RuntimeError("boom")
+
+    store.subscribe(failing)
+    stop = store.subscribe(lambda event: heard.append(event.stored.name), [MAPS])
+    await store.create(MAPS, "x/a", {"metadata": {"name": "a", "namespace": "x", "uid": "u"}})
+    stop()
+    await store.create(MAPS, "x/b", {"metadata": {"name": "b", "namespace": "x", "uid": "v"}})
+    assert heard == ["a"]
+    assert "boom" in caplog.text
+
+
+async def test_large_objects_do_not_stay_decoded(make_store) -> None:
+    store = make_store(history_bytes=1 << 20)
+    key = await store.create(MAPS, "x/a", {"metadata": {"name": "a", "namespace": "x", "uid": "u"}})
+    states = [key.stored]
+    for number in range(40):
+        obj = {"metadata": {"name": "a", "namespace": "x", "uid": "u"}, "data": {"k": str(number) * (1 << 20)}}
+        states.append((await store.update(MAPS, "x/a", lambda stored, obj=obj: obj)).stored)
+    decoded = [state for state in states if state.decoded is not None]
+    assert decoded[-1] is states[-1]
+    assert sum(len(state.raw) for state in decoded) <= 16 << 20
