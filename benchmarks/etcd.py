@@ -110,7 +110,7 @@ async def lag(bench: Bench) -> list[Figure]:
     async with _etcd() as etcd:
         one, other = await _store(etcd, "/lag"), await _store(etcd, "/lag")
         await one.create(MAPS, "default/first", _object("first"))
-        await other.heard(one.revision, 10)  # etcd takes a tenth of a second to know a watcher
+        await other.wait_until_synced(one.revision, 10)  # etcd takes a tenth of a second to know a watcher
         heard: dict[str, float] = {}
 
         def hear(event: Event) -> None:
@@ -127,7 +127,7 @@ async def lag(bench: Bench) -> list[Figure]:
             tasks.append(asyncio.create_task(make(f"{number:06}")))
             await asyncio.sleep(max(0.0, start + (number + 1) / RATE - time.perf_counter()))
         await asyncio.gather(*tasks)
-        await other.heard(one.revision, 10)
+        await other.wait_until_synced(one.revision, 10)
         lags = sorted(max(0.0, heard[name] - at) for name, at in written.items())
         await one.close()
         await other.close()

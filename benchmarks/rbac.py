@@ -6,7 +6,7 @@ import time
 from collections.abc import Sequence
 
 from benchmarks.measuring import Bench, Figure
-from kube32_sim.apimachinery.authorization import Attributes, Chain
+from kube32_sim.apimachinery.authorization import Attributes, UnionAuthorizer
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.rbac.authorizer import RbacAuthorizer
 from kube32_sim.apis.rbac.bootstrap import bootstrap_objects
@@ -34,7 +34,9 @@ def policy() -> RbacAuthorizer:
     return made
 
 
-def each(authorizer: Chain, users: Sequence[User], asked: Sequence[Attributes], runs: int, count: int) -> float:
+def each(
+    authorizer: UnionAuthorizer, users: Sequence[User], asked: Sequence[Attributes], runs: int, count: int
+) -> float:
     """CPU microseconds of a decision, of the cheapest run."""
     used = []
     for _ in range(runs):
@@ -46,7 +48,7 @@ def each(authorizer: Chain, users: Sequence[User], asked: Sequence[Attributes], 
 
 
 async def decisions(bench: Bench) -> list[Figure]:
-    authorizer = Chain([policy()])
+    authorizer = UnionAuthorizer([policy()])
     groups = ("system:authenticated",)
     one, many = [User("ann", "", groups)], [User(f"user-{number}", "", groups) for number in range(BINDINGS)]
     reads = [Attributes("get", "", "v1", "configmaps", "", "default", f"config-{number}") for number in range(BINDINGS)]

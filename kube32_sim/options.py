@@ -13,7 +13,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from kube32_sim.apimachinery.util.hosts import is_loopback, spelled
+from kube32_sim.apimachinery.util.hosts import is_loopback, normalize_host
 
 if TYPE_CHECKING:
     from _typeshed import DataclassInstance
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     T = TypeVar("T", bound=DataclassInstance)
 
 
-def flag(name: str) -> str:
+def flag_name(name: str) -> str:
     """Return the command-line option for a field name."""
     return f"--{name.replace('_', '-')}"
 
@@ -37,12 +37,12 @@ def one_of(choices: Iterable[str]) -> str:
     return f"must be one of {', '.join(choices)}"
 
 
-def taken(kind: type[T], values: dict[str, Any]) -> T:
+def pop_dataclass(kind: type[T], values: dict[str, Any]) -> T:
     """Build a dataclass from parsed options, removing its fields from `values`."""
     return kind(**{each.name: values.pop(each.name) for each in fields(kind)})
 
 
-def _bound(default: float, text: str, least: float = 1) -> Any:
+def _limit_field(default: float, text: str, least: float = 1) -> Any:
     """A field with its option: a number, or where the default is a float, a duration in seconds."""
     return field(default=default, metadata={"text": text, "least": least})
 
@@ -51,41 +51,47 @@ def _bound(default: float, text: str, least: float = 1) -> Any:
 class Limits:
     """Each field is an option of the same name; sizes are bytes, durations seconds.  Raises ValueError."""
 
-    max_request_body_bytes: int = _bound(3 << 20, "Maximum size of a request body. Larger requests get HTTP 413.")
-    max_object_bytes: int = _bound(1536 << 10, "Maximum size of a stored object. Larger writes get HTTP 413.")
-    max_url_bytes: int = _bound(64 << 10, "Maximum length of a request URL. Longer URLs get HTTP 414.", 1 << 10)
-    max_header_bytes: int = _bound(
+    max_request_body_bytes: int = _limit_field(3 << 20, "Maximum size of a request body. Larger requests get HTTP 413.")
+    max_object_bytes: int = _limit_field(1536 << 10, "Maximum size of a stored object. Larger writes get HTTP 413.")
+    max_url_bytes: int = _limit_field(64 << 10, "Maximum length of a request URL. Longer URLs get HTTP 414.", 1 << 10)
+    max_header_bytes: int = _limit_field(
         1 << 20, "Maximum total size of a request's headers. Larger headers get HTTP 431.", 4 << 10
     )
-    max_connections: int = _bound(
+    max_connections: int = _limit_field(
         10_000, "Maximum number of open connections. Further connections get HTTP 429 and are closed."
     )
-    max_requests_inflight: int = _bound(
+    max_requests_inflight: int = _limit_field(
         400,
         "Maximum number of concurrent reads. Further reads are queued, and get HTTP 429 if the queue is full or "
         "they wait too long.",
     )
-    max_mutating_requests_inflight: int = _bound(
+    max_mutating_requests_inflight: int = _limit_field(
         200,
         "Maximum number of concurrent writes. Further writes are queued, and get HTTP 429 if the queue is full or "
         "they wait too long.",
     )
-    max_watches: int = _bound(10_000, "Maximum number of open watches and log streams. Further ones get HTTP 429.")
-    max_watch_backlog_bytes: int = _bound(
+    max_watches: int = _limit_field(
+        10_000, "Maximum number of open watches and log streams. Further ones get HTTP 429."
+    )
+    max_watch_backlog_bytes: int = _limit_field(
         32 << 20, "Maximum unread data for one watcher before it is disconnected.", 1 << 16
     )
-    max_total_backlog_bytes: int = _bound(
+    max_total_backlog_bytes: int = _limit_field(
         512 << 20, "Maximum unread data for all watchers. Those furthest behind are disconnected first.", 1 << 16
     )
-    request_timeout: float = _bound(60.0, "Timeout for requests other than watches. Slower requests get HTTP 504.", 0.1)
-    min_request_timeout: int = _bound(1800, "Watches that set no timeout are closed after between N and 2N seconds.", 1)
-    watch_history_events: int = _bound(
+    request_timeout: float = _limit_field(
+        60.0, "Timeout for requests other than watches. Slower requests get HTTP 504.", 0.1
+    )
+    min_request_timeout: int = _limit_field(
+        1800, "Watches that set no timeout are closed after between N and 2N seconds.", 1
+    )
+    watch_history_events: int = _limit_field(
         50_000,
         "Maximum number of events in the watch history. Watches and lists at an older resourceVersion get HTTP 410.",
     )
-    watch_history_bytes: int = _bound(64 << 20, "Maximum size of the old object versions in the watch history.")
-    watch_history_duration: float = _bound(600.0, "Maximum age of the events in the watch history.", 1.0)
-    read_header_timeout: float = _bound(
+    watch_history_bytes: int = _limit_field(64 << 20, "Maximum size of the old object versions in the watch history.")
+    watch_history_duration: float = _limit_field(600.0, "Maximum age of the events in the watch history.", 1.0)
+    read_header_timeout: float = _limit_field(
         32.0, "Timeout for receiving a request's headers. Slower requests get HTTP 408.", 0.1
     )
 
@@ -93,7 +99,7 @@ class Limits:
         for bound in fields(self):
             value, least = getattr(self, bound.name), bound.metadata["least"]
             if value < least:
-                raise ValueError(invalid_value(flag(bound.name), value, f"must be at least {least}"))
+                raise ValueError(invalid_value(flag_name(bound.name), value, f"must be at least {least}"))
 
 
 DEFAULT_LIMITS = Limits()
@@ -102,26 +108,28 @@ ELECTION_JITTER = 1.2
 """Candidates wait up to this much of the retry period longer (client-go's JitterFactor)."""
 
 
-def _option(default: Any, text: str, shown: str) -> Any:
+def _option_field(default: Any, text: str, shown: str) -> Any:
     return field(default=default, metadata={"text": text, "shown": shown})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Election:
+class LeaderElectionOptions:
     """Each field is an option of the same name; durations are seconds.  Raises ValueError."""
 
-    leader_elect: bool | None = _option(
+    leader_elect: bool | None = _option_field(
         None, "Elect one of the replicas that share an etcd to run the controllers and nodes.", "true with etcd"
     )
-    leader_elect_lease_duration: float = _option(
+    leader_elect_lease_duration: float = _option_field(
         15.0, "Time without a renewal after which another replica can become leader, in whole seconds.", "15s"
     )
-    leader_elect_renew_deadline: float = _option(
+    leader_elect_renew_deadline: float = _option_field(
         10.0, "Time without a successful renewal after which the leader steps down.", "10s"
     )
-    leader_elect_retry_period: float = _option(2.0, "Interval between attempts to acquire or renew the Lease.", "2s")
-    leader_elect_resource_name: str = _option("kube32-sim", "Name of the leader election Lease.", "kube32-sim")
-    leader_elect_resource_namespace: str = _option(
+    leader_elect_retry_period: float = _option_field(
+        2.0, "Interval between attempts to acquire or renew the Lease.", "2s"
+    )
+    leader_elect_resource_name: str = _option_field("kube32-sim", "Name of the leader election Lease.", "kube32-sim")
+    leader_elect_resource_namespace: str = _option_field(
         "kube-system", "Namespace of the leader election Lease.", "kube-system"
     )
 
@@ -154,23 +162,23 @@ class Election:
             )
         for name in ("leader_elect_resource_name", "leader_elect_resource_namespace"):
             if not getattr(self, name):
-                raise ValueError(invalid_value(flag(name), "", "must not be empty"))
+                raise ValueError(invalid_value(flag_name(name), "", "must not be empty"))
 
 
-def add_election(group: argparse._ArgumentGroup, duration: Callable[[str], float]) -> None:
+def add_election_flags(group: argparse._ArgumentGroup, duration: Callable[[str], float]) -> None:
     """The options; duration: reads one."""
-    for option in fields(Election):
+    for option in fields(LeaderElectionOptions):
         text = f"{option.metadata['text']} (default: {option.metadata['shown']})"
-        add = partial(group.add_argument, flag(option.name), default=option.default, help=text)
+        add = partial(group.add_argument, flag_name(option.name), default=option.default, help=text)
         if option.default is None:
-            add(type=_truth, metavar="BOOL", nargs="?", const=True)
+            add(type=_parse_bool, metavar="BOOL", nargs="?", const=True)
         elif isinstance(option.default, float):
             add(type=duration, metavar="DURATION")
         else:
             add(metavar="NAME")
 
 
-def _truth(text: str) -> bool:
+def _parse_bool(text: str) -> bool:
     """As Go's flags have it."""
     if text.lower() in ("true", "t", "1"):
         return True
@@ -179,11 +187,11 @@ def _truth(text: str) -> bool:
     raise argparse.ArgumentTypeError("must be true or false")
 
 
-DEFAULT_ELECTION = Election()
+DEFAULT_ELECTION = LeaderElectionOptions()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class EtcdAccess:
+class EtcdTlsOptions:
     """Each field is an option of the same name; without any, etcd is spoken to without TLS.  Raises ValueError."""
 
     etcd_cafile: Path | None = field(
@@ -203,14 +211,14 @@ class EtcdAccess:
         return self.etcd_cafile is not None
 
 
-def add_etcd_access(group: argparse._ArgumentGroup) -> None:
-    for option in fields(EtcdAccess):
-        group.add_argument(flag(option.name), type=Path, metavar="FILE", help=option.metadata["text"])
+def add_etcd_flags(group: argparse._ArgumentGroup) -> None:
+    for option in fields(EtcdTlsOptions):
+        group.add_argument(flag_name(option.name), type=Path, metavar="FILE", help=option.metadata["text"])
 
 
-PLAIN = EtcdAccess()
+NO_ETCD_TLS = EtcdTlsOptions()
 
-LOOPS = (
+CONTROLLER_NAMES = (
     "scheduler",
     "node-lifecycle",
     "deployment",
@@ -234,9 +242,9 @@ LINUX = "linux"
 """The one that is no board but an ordinary node."""
 
 DEFAULT_BOARD = "esp32-s3"
-MOST_BOARDS = 32768
+MAX_BOARDS = 32768
 """Boards in the process that have addresses of their own; in a mix an equal share of them is each kind's."""
-MOST_LINUX = 16384
+MAX_LINUX_NODES = 16384
 """The same of ordinary nodes, in a mix or alone."""
 
 AUTHORIZATION_MODES = ("AlwaysAllow", "RBAC", "AlwaysDeny")
@@ -256,7 +264,7 @@ class OptionError(ValueError):
     """An option with a value that cannot be; the message names both."""
 
 
-def selected_loops(selection: str) -> frozenset[str]:
+def parse_controllers(selection: str) -> frozenset[str]:
     """The loops that a `--controllers` list switches on.
 
     As kube-controller-manager reads it: `*` is all, `a` switches one on, `-a` off; an explicit name wins over `*`.
@@ -266,14 +274,14 @@ def selected_loops(selection: str) -> frozenset[str]:
     if words == ["none"]:
         return frozenset()
     for word in words:
-        if word != "*" and word.removeprefix("-") not in LOOPS:
-            raise OptionError(invalid_value("--controllers", word, one_of(LOOPS)))
+        if word != "*" and word.removeprefix("-") not in CONTROLLER_NAMES:
+            raise OptionError(invalid_value("--controllers", word, one_of(CONTROLLER_NAMES)))
     off = {word[1:] for word in words if word.startswith("-")}
-    on = set(LOOPS) - off if "*" in words else set()
-    return frozenset(on | {word for word in words if word in LOOPS})
+    on = set(CONTROLLER_NAMES) - off if "*" in words else set()
+    return frozenset(on | {word for word in words if word in CONTROLLER_NAMES})
 
 
-def authorization_modes(selection: str) -> tuple[str, ...]:
+def parse_authorization_modes(selection: str) -> tuple[str, ...]:
     """The modes of an `--authorization-mode` list, in the order in which they are asked."""
     modes = [word.strip() for word in selection.split(",")]
     for mode in modes:
@@ -286,7 +294,7 @@ def authorization_modes(selection: str) -> tuple[str, ...]:
 
 
 @dataclass(frozen=True, slots=True)
-class StorePlace:
+class StoreConfig:
     """Where objects are kept.  kind: `memory`, `sqlite` or `etcd`."""
 
     kind: str
@@ -296,31 +304,31 @@ class StorePlace:
     """(host, port) of etcd's members."""
     prefix: str = ""
     """Of all keys in etcd, with a slash at its beginning and none at its end."""
-    access: EtcdAccess = PLAIN
+    access: EtcdTlsOptions = NO_ETCD_TLS
 
 
-def store_place(url: str) -> StorePlace:
+def parse_store_url(url: str) -> StoreConfig:
     """`memory`, `sqlite:PATH` or `etcd://HOST:PORT[,HOST:PORT…][/PREFIX]`."""
     if url == "memory":
-        return StorePlace("memory")
+        return StoreConfig("memory")
     scheme, colon, rest = url.partition(":")
     if scheme == "sqlite" and colon:
         if not rest or rest.endswith("/"):
             raise OptionError(invalid_value("--store", url, "must name a file, as in sqlite:PATH"))
         if rest == ":memory:":
             raise OptionError(invalid_value("--store", url, "use memory, or sqlite:./:memory: for a file of that name"))
-        return StorePlace("sqlite", path=Path(rest).expanduser())
+        return StoreConfig("sqlite", path=Path(rest).expanduser())
     if scheme == "etcd" and rest.startswith("//"):
         hosts, _, prefix = rest[2:].partition("/")
         prefix = "/".join(part for part in prefix.split("/") if part)
-        endpoints = tuple(_endpoint(url, host) for host in hosts.split(","))
-        return StorePlace("etcd", endpoints=endpoints, prefix=f"/{prefix or ETCD_PREFIX}")
+        endpoints = tuple(_parse_endpoint(url, host) for host in hosts.split(","))
+        return StoreConfig("etcd", endpoints=endpoints, prefix=f"/{prefix or ETCD_PREFIX}")
     raise OptionError(
         invalid_value("--store", url, "must be memory, sqlite:PATH or etcd://HOST:PORT[,HOST:PORT...][/PREFIX]")
     )
 
 
-def _endpoint(url: str, text: str) -> tuple[str, int]:
+def _parse_endpoint(url: str, text: str) -> tuple[str, int]:
     if "@" in text:  # not repeated: it may be a password
         raise OptionError(
             "invalid value for --store: etcd usernames and passwords are not supported; use etcd://HOST:PORT"
@@ -332,7 +340,7 @@ def _endpoint(url: str, text: str) -> tuple[str, int]:
     return host, int(port)
 
 
-def mixed_boards(text: str) -> dict[str, int]:
+def parse_board_counts(text: str) -> dict[str, int]:
     """How many boards of each kind, of a mix such as `esp32-s3=20,esp32-c3=5`."""
     mix: dict[str, int] = {}
     for word in text.split(","):
@@ -351,7 +359,7 @@ def mixed_boards(text: str) -> dict[str, int]:
     return mix
 
 
-def _count(nodes: int | str) -> int | str:
+def _parse_node_count(nodes: int | str) -> int | str:
     """Digits as a number, everything else as it is."""
     return int(nodes) if isinstance(nodes, str) and _is_number(nodes.strip().removeprefix("-")) else nodes
 
@@ -408,31 +416,31 @@ class ServeOptions:
     """A file with faults of the API, from the start on."""
     limits: Limits = DEFAULT_LIMITS
     """How much of anything the server takes; each of its fields is an option of the command line."""
-    election: Election = DEFAULT_ELECTION
+    election: LeaderElectionOptions = DEFAULT_ELECTION
     """How replicas elect who runs the loops; its fields are options too."""
-    etcd: EtcdAccess = PLAIN
+    etcd: EtcdTlsOptions = NO_ETCD_TLS
     """How an etcd is spoken to; its fields are options too."""
 
     def __post_init__(self) -> None:
         _check_numbers(self)
         _check_boards(self)
-        check_pace(self.node_lease_duration_seconds, self.node_status_update_frequency)
-        _check_words(self)
+        check_heartbeat_intervals(self.node_lease_duration_seconds, self.node_status_update_frequency)
+        _check_choices(self)
         _check_access(self)
         _check_replicas(self)
         _ = self.loops, self.service_network, self.node_ports, self.authorization_modes, self.store_place
 
     @property
     def loops(self) -> frozenset[str]:
-        return selected_loops(self.controllers)
+        return parse_controllers(self.controllers)
 
     @property
     def authorization_modes(self) -> tuple[str, ...]:
-        return authorization_modes(self.authorization_mode) if self.authorization_mode else ("RBAC",)
+        return parse_authorization_modes(self.authorization_mode) if self.authorization_mode else ("RBAC",)
 
     @property
-    def store_place(self) -> StorePlace:
-        return replace(store_place(self.store), access=self.etcd)
+    def store_place(self) -> StoreConfig:
+        return replace(parse_store_url(self.store), access=self.etcd)
 
     @property
     def elects(self) -> bool:
@@ -456,10 +464,12 @@ class ServeOptions:
         Of a number `esp32-0`, `esp32-1`, … (`linux-0`, … of that kind); of a mix each kind by its own name:
         `esp32-s3-0`, …, `esp32-c3-0`, ….
         """
-        if isinstance(count := _count(self.nodes), int):
+        if isinstance(count := _parse_node_count(self.nodes), int):
             family = LINUX if self.board == LINUX else "esp32"
             return [(f"{family}-{number}", self.board or DEFAULT_BOARD) for number in range(count)]
-        return [(f"{kind}-{number}", kind) for kind, many in mixed_boards(count).items() for number in range(many)]
+        return [
+            (f"{kind}-{number}", kind) for kind, many in parse_board_counts(count).items() for number in range(many)
+        ]
 
     @property
     def service_network(self) -> ipaddress.IPv4Network:
@@ -503,23 +513,23 @@ def _check_numbers(options: ServeOptions) -> None:
 def _check_boards(options: ServeOptions) -> None:
     if options.board is not None and options.board not in BOARDS:
         raise OptionError(invalid_value("--board", options.board, one_of(BOARDS)))
-    count = _count(options.nodes)
+    count = _parse_node_count(options.nodes)
     if isinstance(count, int):
-        most = MOST_LINUX if options.board == LINUX else MOST_BOARDS
-        if not 0 <= count <= most:
-            raise OptionError(invalid_value("--nodes", count, f"must be between 0 and {most}"))
+        maximum = MAX_LINUX_NODES if options.board == LINUX else MAX_BOARDS
+        if not 0 <= count <= maximum:
+            raise OptionError(invalid_value("--nodes", count, f"must be between 0 and {maximum}"))
         return
-    mix = mixed_boards(count)
+    mix = parse_board_counts(count)
     if options.board is not None:
         raise OptionError(f"--board cannot be used when --nodes lists node types ({options.nodes})")
-    share = MOST_BOARDS // sum(kind != LINUX for kind in BOARDS)
+    share = MAX_BOARDS // sum(kind != LINUX for kind in BOARDS)
     for kind, many in mix.items():
-        most = MOST_LINUX if kind == LINUX else share
-        if many > most:
-            raise OptionError(invalid_value("--nodes", count, f"the {kind} count must be at most {most}"))
+        maximum = MAX_LINUX_NODES if kind == LINUX else share
+        if many > maximum:
+            raise OptionError(invalid_value("--nodes", count, f"the {kind} count must be at most {maximum}"))
 
 
-def check_pace(lease: int, report: float) -> None:
+def check_heartbeat_intervals(lease: int, report: float) -> None:
     """What boards take for their leases' duration and the time between two reports (seconds)."""
     if lease < 1:
         raise OptionError(invalid_value("--node-lease-duration-seconds", lease, "must be at least 1"))
@@ -527,7 +537,7 @@ def check_pace(lease: int, report: float) -> None:
         raise OptionError(invalid_value("--node-status-update-frequency", f"{report:g}s", "must be at least 100ms"))
 
 
-def _check_words(options: ServeOptions) -> None:
+def _check_choices(options: ServeOptions) -> None:
     profile = options.scheduler_profile
     if profile not in SCHEDULER_PROFILES:
         raise OptionError(invalid_value("--scheduler-profile", profile, one_of(SCHEDULER_PROFILES)))
@@ -566,7 +576,7 @@ def _check_hosts(options: ServeOptions) -> None:
             invalid_value("--host", options.host, "must not be empty; use 0.0.0.0 or :: for all addresses")
         )
     for host in options.allowed_hosts:
-        if not spelled(host):
+        if not normalize_host(host):
             raise OptionError(
                 invalid_value("--allowed-host", host, "must be a hostname or IP address without scheme or port")
             )

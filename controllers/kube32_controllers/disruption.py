@@ -11,15 +11,15 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from kube32_controllers.util.pod_control import int_or_percent
-from kube32_sim.apimachinery.errors import qualified
+from kube32_sim.apimachinery.errors import qualified_resource
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.selectors import label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
-from kube32_sim.apis.autoscaling.scale import scale_of
-from kube32_sim.apis.core.pod.state import ready, terminating
+from kube32_sim.apis.autoscaling.scale import to_scale
+from kube32_sim.apis.core.pod.state import is_ready, is_terminating
 from kube32_sim.client import DEPLOYMENTS, PODS, Resource
-from kube32_sim.client.runtime.controller import Controller, Emit, Lister, ReconcileResult, Update, reference
+from kube32_sim.client.runtime.controller import Controller, Emit, Lister, ReconcileResult, Update, object_reference
 
 COMPONENT = "controllermanager"
 BUDGETS = Resource("policy", "v1", "poddisruptionbudgets")
@@ -28,26 +28,26 @@ STATEFUL_SETS = Resource("apps", "v1", "statefulsets")
 REPLICATION_CONTROLLERS = Resource("", "v1", "replicationcontrollers")
 DELETION_TIMEOUT = 120.0
 """Seconds after which an evicted pod that is still there counts again."""
-_SCALED = (DEPLOYMENTS, REPLICA_SETS, STATEFUL_SETS, REPLICATION_CONTROLLERS)
-_UNMANAGED = (
+_SCALABLE_RESOURCES = (DEPLOYMENTS, REPLICA_SETS, STATEFUL_SETS, REPLICATION_CONTROLLERS)
+_UNMANAGED_MESSAGE = (
     "Pods selected by this PodDisruptionBudget (selector: {}) were found to be unmanaged. As a result, the status of "
     "the PDB cannot be calculated correctly, which may result in undefined behavior. To account for these pods please "
     'set ".spec.minAvailable" field of the PDB to an integer value.'
 )
 
 
-class Scale(NamedTuple):
+class ControllerScale(NamedTuple):
     """What decides how many pods of a controller there should be: the controller itself, or its own controller."""
 
     uid: str
     replicas: int
 
 
-Scales = Mapping[str, Scale | str]
+ScaleByUid = Mapping[str, ControllerScale | str]
 """uid of a pod's controller -> its scale, or why it has none; it is missing where the controller is gone."""
 
 
-class Expected(NamedTuple):
+class ExpectedCounts(NamedTuple):
     """How many pods there should be, and how many of them healthy.  unmanaged: some have no controller to tell."""
 
     pods: int
@@ -59,38 +59,40 @@ class UnknownScaleError(Exception):
     """How many pods there should be cannot be told; the message says why."""
 
 
-def plan_budget(budget: JsonObject, pods: Sequence[JsonObject], scales: Scales, now: float) -> ReconcileResult:
+def reconcile_budget(budget: JsonObject, pods: Sequence[JsonObject], scales: ScaleByUid, now: float) -> ReconcileResult:
     """The status of a budget.  pods: those it selects."""
-    about = reference("policy/v1", "PodDisruptionBudget", budget)
+    about = object_reference("policy/v1", "PodDisruptionBudget", budget)
     old = budget.get("status") or {}
-    disrupted, again = still_disrupted(pods, old.get("disruptedPods") or {}, now)
+    disrupted, again = build_disrupted_pod_map(pods, old.get("disruptedPods") or {}, now)
     events = [] if pods else [Emit(about, "Normal", "NoPods", "No matching pods found", COMPONENT)]
     try:
-        expected = expectation(budget["spec"], pods, scales)
+        expected = expected_pod_count(budget["spec"], pods, scales)
     except UnknownScaleError as why:
         message = f"Failed to calculate the number of expected pods: {why}"
         events.append(Emit(about, "Warning", "CalculateExpectedPodCountFailed", message, COMPONENT))
-        status, again = _failed(old, str(why), now), None
+        status, again = _fail_safe_status(old, str(why), now), None
     else:
         if expected.unmanaged:
-            message = _UNMANAGED.format(label_selector(budget["spec"].get("selector")).text)
+            message = _UNMANAGED_MESSAGE.format(label_selector(budget["spec"].get("selector")).text)
             events.append(Emit(about, "Warning", "UnmanagedPods", message, COMPONENT))
-        healthy = sum(ready(pod) and not terminating(pod) and pod["metadata"]["name"] not in disrupted for pod in pods)
-        status = new_status(budget, expected, healthy, disrupted, now)
+        healthy = sum(
+            is_ready(pod) and not is_terminating(pod) and pod["metadata"]["name"] not in disrupted for pod in pods
+        )
+        status = calculate_status(budget, expected, healthy, disrupted, now)
     if status == old:
         return ReconcileResult((), again)
     update = Update(BUDGETS, about["namespace"], {**budget, "status": status}, "status")
     return ReconcileResult((update, *events), again)
 
 
-def still_disrupted(
+def build_disrupted_pod_map(
     pods: Iterable[JsonObject], noted: Mapping[str, str], now: float
 ) -> tuple[dict[str, str], float | None]:
     """Evicted pods whose deletion has not begun, and when the first of them is given up."""
     found, due = {}, []
     for pod in pods:
         name = pod["metadata"]["name"]
-        if name not in noted or terminating(pod):
+        if name not in noted or is_terminating(pod):
             continue
         until = parse_time(noted[name]) + DELETION_TIMEOUT
         if until > now:
@@ -102,24 +104,24 @@ def still_disrupted(
 # how many there should be
 
 
-def expectation(spec: JsonObject, pods: Sequence[JsonObject], scales: Scales) -> Expected:
+def expected_pod_count(spec: JsonObject, pods: Sequence[JsonObject], scales: ScaleByUid) -> ExpectedCounts:
     """A number that must be available is taken as it is; all else is counted from the scales of the controllers."""
     most, least = spec.get("maxUnavailable"), spec.get("minAvailable")
     if most is not None:
         count, unmanaged = expected_scale(pods, scales)
-        return Expected(count, max(0, count - int_or_percent(most, count, up=True)), unmanaged)
+        return ExpectedCounts(count, max(0, count - int_or_percent(most, count, up=True)), unmanaged)
     if isinstance(least, str):
         count, unmanaged = expected_scale(pods, scales)
-        return Expected(count, int_or_percent(least, count, up=True), unmanaged)
-    return Expected(0, 0) if least is None else Expected(len(pods), least)
+        return ExpectedCounts(count, int_or_percent(least, count, up=True), unmanaged)
+    return ExpectedCounts(0, 0) if least is None else ExpectedCounts(len(pods), least)
 
 
-def expected_scale(pods: Iterable[JsonObject], scales: Scales) -> tuple[int, bool]:
+def expected_scale(pods: Iterable[JsonObject], scales: ScaleByUid) -> tuple[int, bool]:
     """(replicas of all controllers of the pods, whether a pod has none).  Raises UnknownScaleError."""
     counted: dict[str, int] = {}
     unmanaged = False
     for pod in pods:
-        owner = controller(pod)
+        owner = get_controller_of(pod)
         if owner is None:
             unmanaged = True
             continue
@@ -132,7 +134,7 @@ def expected_scale(pods: Iterable[JsonObject], scales: Scales) -> tuple[int, boo
     return sum(counted.values()), unmanaged
 
 
-def controller(obj: JsonObject) -> JsonObject | None:
+def get_controller_of(obj: JsonObject) -> JsonObject | None:
     """The ownerReference that is marked as the controller's."""
     owners: Sequence[JsonObject] = obj["metadata"].get("ownerReferences") or ()
     return next((owner for owner in owners if owner.get("controller")), None)
@@ -141,8 +143,8 @@ def controller(obj: JsonObject) -> JsonObject | None:
 # status
 
 
-def new_status(
-    budget: JsonObject, expected: Expected, healthy: int, disrupted: Mapping[str, str], now: float
+def calculate_status(
+    budget: JsonObject, expected: ExpectedCounts, healthy: int, disrupted: Mapping[str, str], now: float
 ) -> JsonObject:
     """While nothing is selected nothing may be evicted: pods that come are safe before they are counted."""
     allowed = max(0, healthy - expected.healthy) if expected.pods > 0 else 0
@@ -153,7 +155,7 @@ def new_status(
         "desiredHealthy": expected.healthy,
         "expectedPods": expected.pods,
         "disruptionsAllowed": allowed,
-        "conditions": _conditions(budget.get("status") or {}, value, reason, "", generation, now),
+        "conditions": _update_conditions(budget.get("status") or {}, value, reason, "", generation, now),
     }
     if generation:
         status["observedGeneration"] = generation
@@ -162,13 +164,13 @@ def new_status(
     return status
 
 
-def _failed(old: JsonObject, why: str, now: float) -> JsonObject:
+def _fail_safe_status(old: JsonObject, reason: str, now: float) -> JsonObject:
     """Nothing may be evicted until it is known how many pods there should be."""
-    conditions = _conditions(old, "False", "SyncFailed", why, old.get("observedGeneration", 0), now)
+    conditions = _update_conditions(old, "False", "SyncFailed", reason, old.get("observedGeneration", 0), now)
     return {**old, "disruptionsAllowed": 0, "conditions": conditions}
 
 
-def _conditions(
+def _update_conditions(
     old: JsonObject, value: str, reason: str, message: str, generation: int, now: float
 ) -> list[JsonObject]:
     conditions: list[JsonObject] = old.get("conditions") or []
@@ -192,50 +194,50 @@ class DisruptionController(Controller):
     """It has no name in `--controllers`: it runs where any loop does, at once."""
 
     name = "disruption"
-    watches = (BUDGETS, PODS, *_SCALED)
+    watches = (BUDGETS, PODS, *_SCALABLE_RESOURCES)
 
     def __init__(self, table: ResourceTable) -> None:
         self._table = table
 
-    def keys(self, resource: Resource, obj: JsonObject, view: Lister) -> Iterable[str]:
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         metadata = obj["metadata"]
         if resource == BUDGETS:
             return (f"{metadata['namespace']}/{metadata['name']}",)
-        budgets = view.list(BUDGETS, metadata["namespace"])
+        budgets = lister.list(BUDGETS, metadata["namespace"])
         if not budgets:
             return ()
         carrier = metadata if resource == PODS else ((obj["spec"].get("template") or {}).get("metadata") or {})
         labels = carrier.get("labels") or {}
         return [_key(budget) for budget in budgets if _selector(budget).matches(labels)]
 
-    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
-        budget = view.get(BUDGETS, namespace, name)
+        budget = lister.get(BUDGETS, namespace, name)
         if budget is None:
             return ReconcileResult()
         selector = _selector(budget)
-        pods = [pod for pod in view.list(PODS, namespace) if selector.matches(pod["metadata"].get("labels") or {})]
-        return plan_budget(budget, pods, self._scales(pods, view), now)
+        pods = [pod for pod in lister.list(PODS, namespace) if selector.matches(pod["metadata"].get("labels") or {})]
+        return reconcile_budget(budget, pods, self._scales(pods, lister), now)
 
-    def _scales(self, pods: Iterable[JsonObject], view: Lister) -> Scales:
-        owners = {owner["uid"]: (owner, pod) for pod in pods if (owner := controller(pod)) is not None}
-        scales = {uid: self._scale(owner, pod["metadata"]["namespace"], view) for uid, (owner, pod) in owners.items()}
+    def _scales(self, pods: Iterable[JsonObject], lister: Lister) -> ScaleByUid:
+        owners = {owner["uid"]: (owner, pod) for pod in pods if (owner := get_controller_of(pod)) is not None}
+        scales = {uid: self._scale(owner, pod["metadata"]["namespace"], lister) for uid, (owner, pod) in owners.items()}
         return {uid: scale for uid, scale in scales.items() if scale is not None}
 
-    def _scale(self, owner: JsonObject, namespace: str, view: Lister) -> Scale | str | None:
+    def _scale(self, owner: JsonObject, namespace: str, lister: Lister) -> ControllerScale | str | None:
         group, _, version = owner["apiVersion"].rpartition("/")
-        row = self._table.by_kind(group, version, owner["kind"])
-        if row is None:
+        resource_type = self._table.by_kind(group, version, owner["kind"])
+        if resource_type is None:
             return f'no matches for kind "{owner["kind"]}" in version "{owner["apiVersion"]}"'
-        if row.subresource("scale") is None:
-            return f"{qualified(group, row.plural)} does not implement the scale subresource"
-        found = view.get(Resource(group, version, row.plural), namespace, owner["name"])
+        if resource_type.subresource("scale") is None:
+            return f"{qualified_resource(group, resource_type.plural)} does not implement the scale subresource"
+        found = lister.get(Resource(group, version, resource_type.plural), namespace, owner["name"])
         if found is None or found["metadata"]["uid"] != owner["uid"]:
             return None
-        above = controller(found) if row.kind == "ReplicaSet" else None
+        above = get_controller_of(found) if resource_type.kind == "ReplicaSet" else None
         if above is not None and above["kind"] == "Deployment":
-            return self._scale(above, namespace, view)
-        return Scale(owner["uid"], scale_of(row, found)["spec"].get("replicas", 0))
+            return self._scale(above, namespace, lister)
+        return ControllerScale(owner["uid"], to_scale(resource_type, found)["spec"].get("replicas", 0))
 
 
 def _selector(budget: JsonObject) -> Any:

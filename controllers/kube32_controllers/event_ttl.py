@@ -12,7 +12,7 @@ from kube32_sim.client.runtime.controller import Controller, Delete, Lister, Rec
 from kube32_sim.client.runtime.recorder import TTL
 
 
-def last_told(event: JsonObject) -> float:
+def last_observed_time(event: JsonObject) -> float:
     """The latest of the times that an event carries (seconds since 1970), as far as they are times."""
     times = (
         event.get("lastTimestamp"),
@@ -27,7 +27,7 @@ def last_told(event: JsonObject) -> float:
     return told
 
 
-class EventExpiry(Controller):
+class EventTTLController(Controller):
     """The loop that removes them.  ttl: seconds."""
 
     name = "event-ttl"
@@ -36,17 +36,17 @@ class EventExpiry(Controller):
     def __init__(self, ttl: float = TTL) -> None:
         self._ttl = ttl
 
-    def keys(self, resource: Resource, obj: JsonObject, view: Lister) -> Iterable[str]:
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         metadata = obj["metadata"]
         return (f"{metadata.get('namespace', '')}/{metadata['name']}",)
 
-    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
-        event = view.get(EVENTS, namespace, name)
+        event = lister.get(EVENTS, namespace, name)
         if event is None:
             return ReconcileResult()
         # A time in the future is the writer's clock, not a wish to be kept for longer.
-        due = min(last_told(event), now) + self._ttl
+        due = min(last_observed_time(event), now) + self._ttl
         if now < due:
             return ReconcileResult(requeue_at=due)
         return ReconcileResult((Delete(EVENTS, namespace, name, event["metadata"].get("uid", "")),))

@@ -19,10 +19,10 @@ from itertools import islice
 from typing import Any, Protocol
 
 from kube32_controllers.util.pod_control import BURST
-from kube32_controllers.util.source import AllTypes, resource_of
+from kube32_controllers.util.source import AllResourcesSource, resource_of
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, Ref
+from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
 from kube32_sim.client import Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -31,30 +31,30 @@ from kube32_sim.client.runtime.controller import (
     Lister,
     Patch,
     ReconcileResult,
-    SweepingLoop,
-    reference,
+    SweepingController,
+    object_reference,
 )
 from kube32_sim.client.runtime.lister import Store
-from kube32_sim.storage.interface import Stored
+from kube32_sim.storage.interface import ObjectRevision
 
 COMPONENT = "garbage-collector-controller"
 FOREGROUND, ORPHAN = "foregroundDeletion", "orphan"
-PAUSE = 1.0
+BATCH_DELAY = 1.0
 """Seconds until an owner of more dependents than one plan deals with is looked at again."""
-MANY = 500
+PRUNE_THRESHOLD = 500
 """Owners that have gone are remembered at least so many at a time, as many as by kube-controller-manager."""
 
 
-class Objects(Store, Protocol):
+class ObjectGraph(Store, Protocol):
     """What the collector reads of a store."""
 
     def by_uid(self, uid: str) -> Any | None: ...
 
-    def storages(self) -> Iterable[tuple[str, str]]: ...
+    def group_resources(self) -> Iterable[tuple[str, str]]: ...
 
 
 @dataclass(slots=True)
-class Owners:
+class ClassifiedOwners:
     """The ownerReferences of one object, by what has become of the owner."""
 
     solid: list[JsonObject] = field(default_factory=list)
@@ -62,7 +62,7 @@ class Owners:
     dangling: list[JsonObject] = field(default_factory=list)
     waiting: list[JsonObject] = field(default_factory=list)
     """The owner is being deleted and waits for its dependents."""
-    misplaced: list[JsonObject] = field(default_factory=list)
+    invalid_namespace: list[JsonObject] = field(default_factory=list)
     """A namespaced owner that is not in the object's namespace."""
 
 
@@ -71,71 +71,71 @@ def finalizers(obj: JsonObject) -> list[str]:
     return found
 
 
-def awaits_dependents(stored: Stored) -> bool:
+def is_deleting_dependents(stored: ObjectRevision) -> bool:
     return stored.deleting and FOREGROUND in finalizers(stored.object())
 
 
-class GarbageCollector(SweepingLoop):
+class GarbageCollector(SweepingController):
     """Run this loop with `source` as its view and without an interval."""
 
     name = "garbage-collector"
     watches: tuple[Resource, ...] = ()
 
-    def __init__(self, store: Objects, table: ResourceTable, computed: Iterable[tuple[str, str]] = ()) -> None:
+    def __init__(self, store: ObjectGraph, table: ResourceTable, computed: Iterable[tuple[str, str]] = ()) -> None:
         """computed: types whose objects come and go by themselves and cannot be written."""
         self._computed = frozenset(computed)
         self._store = store
         self._table = table
         self._gone: dict[str, tuple[str, str]] = {}
         """Group and name, by uid, of owners that went before their dependents: once their kind goes, who else knows?"""
-        self._most_gone = MANY
-        self.source = AllTypes(store, self.keys_of, self.initial_keys())
+        self._prune_threshold = PRUNE_THRESHOLD
+        self.source = AllResourcesSource(store, self.keys_for_event, self.initial_keys())
 
-    def sweep(self, view: Lister, now: float) -> Iterator[str | None]:
+    def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
         return self.source.take()
 
     # which objects to look at
 
     def initial_keys(self) -> Iterator[str]:
         """Everything stored that may need looking at, for the start on a store with content."""
-        for storage in self._store.storages():
-            for stored in self._store.list(storage):
-                yield from self._concerned(stored)
+        for group_resource in self._store.group_resources():
+            for stored in self._store.list(group_resource):
+                yield from self._affected_keys(stored)
 
-    def keys_of(self, event: Any) -> Iterator[str]:
+    def keys_for_event(self, event: Any) -> Iterator[str]:
         """uids to look at after an event (`type`, `stored`, `previous`) of the store; cheap where nothing is amiss."""
         stored, previous = event.stored, event.previous
         if event.type == "DELETED":
             dependents = [dependent.uid for dependent in self._store.by_owner(stored.uid)]
             if dependents:
-                self._remember(stored)
+                self._record_absent_owner(stored)
             yield from dependents
-            yield from self._leaving_owners(stored.owners)
+            yield from self._deleting_owners(stored.owners)
             return
-        yield from self._concerned(stored)
+        yield from self._affected_keys(stored)
         if previous is not None and previous.owners:
-            leaving = list(self._leaving_owners(previous.owners))
-            if leaving and _references(previous) != _references(stored):
+            leaving = list(self._deleting_owners(previous.owners))
+            if leaving and _owner_references(previous) != _owner_references(stored):
                 yield from leaving
 
-    def _remember(self, owner: Stored) -> None:
+    def _record_absent_owner(self, owner: ObjectRevision) -> None:
         """It has gone.  Those whose last dependent has gone too are forgotten when there are many."""
-        if len(self._gone) >= self._most_gone:
+        if len(self._gone) >= self._prune_threshold:
             self._gone = {uid: known for uid, known in self._gone.items() if self._store.by_owner(uid)}
-            self._most_gone = max(MANY, 2 * len(self._gone))
-        self._gone[owner.uid] = owner.storage[0], owner.name
+            self._prune_threshold = max(PRUNE_THRESHOLD, 2 * len(self._gone))
+        self._gone[owner.uid] = owner.group_resource[0], owner.name
 
-    def _concerned(self, stored: Stored) -> Iterator[str]:
-        if stored.storage in self._computed:
+    def _affected_keys(self, stored: ObjectRevision) -> Iterator[str]:
+        if stored.group_resource in self._computed:
             return
-        if stored.deleting or not all(self._sound(uid, stored.namespace) for uid in stored.owners):
+        if stored.deleting or not all(self._is_solid_owner(uid, stored.namespace) for uid in stored.owners):
             yield stored.uid
 
-    def _sound(self, uid: str, namespace: str) -> bool:
+    def _is_solid_owner(self, uid: str, namespace: str) -> bool:
         owner = self._store.by_uid(uid)
         return owner is not None and not owner.deleting and owner.namespace in ("", namespace)
 
-    def _leaving_owners(self, uids: Iterable[str]) -> Iterator[str]:
+    def _deleting_owners(self, uids: Iterable[str]) -> Iterator[str]:
         for uid in uids:
             owner = self._store.by_uid(uid)
             if owner is not None and owner.deleting:
@@ -143,61 +143,65 @@ class GarbageCollector(SweepingLoop):
 
     # what to do about one
 
-    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         """Decide about the object with this uid."""
         stored = self._store.by_uid(key)
-        row = self._row(stored) if stored is not None else None
-        if stored is None or row is None:
+        resource_type = self._resource_type(stored) if stored is not None else None
+        if stored is None or resource_type is None:
             return ReconcileResult()
         if not stored.deleting:
-            return ReconcileResult(tuple(self._plan_dependent(stored, row)))
+            return ReconcileResult(tuple(self._attempt_to_delete(stored, resource_type)))
         held = finalizers(stored.object())
         if ORPHAN in held:
-            return _some(self._plan_orphaning(stored, row), now)
+            return _limit_batch(self._orphan_dependents(stored, resource_type), now)
         if FOREGROUND in held:
-            return _some(self._plan_foreground(stored, row), now)
+            return _limit_batch(self._delete_dependents(stored, resource_type), now)
         return ReconcileResult()
 
-    def _row(self, stored: Stored) -> ResourceType | None:
-        if stored.storage in self._computed:
+    def _resource_type(self, stored: ObjectRevision) -> ResourceType | None:
+        if stored.group_resource in self._computed:
             return None
         try:
-            return self._table.by_storage(stored.storage)
+            return self._table.by_group_resource(stored.group_resource)
         except KeyError:
             return None  # its CustomResourceDefinition has just gone
 
-    def _plan_orphaning(self, stored: Stored, row: ResourceType) -> Iterator[Action]:
+    def _orphan_dependents(self, stored: ObjectRevision, resource_type: ResourceType) -> Iterator[Action]:
         """First every dependent lets go; a later pass, when none is left, lets the owner go."""
         dependents = list(self._store.by_owner(stored.uid))
         for dependent in dependents:
-            dependent_row = self._row(dependent)
+            dependent_row = self._resource_type(dependent)
             if dependent_row is not None:
-                yield _disowned(dependent, dependent_row, {stored.uid})
+                yield _remove_owners_patch(dependent, dependent_row, {stored.uid})
         if not dependents:
-            yield _without_finalizer(stored, row, ORPHAN)
+            yield _remove_finalizer_patch(stored, resource_type, ORPHAN)
 
-    def _plan_foreground(self, stored: Stored, row: ResourceType) -> Iterator[Action]:
+    def _delete_dependents(self, stored: ObjectRevision, resource_type: ResourceType) -> Iterator[Action]:
         blocking = False
         for dependent in self._store.by_owner(stored.uid):
-            dependent_row = self._row(dependent)
+            dependent_row = self._resource_type(dependent)
             if dependent_row is None:
                 continue
-            blocking = blocking or _blocks(dependent, stored.uid)
+            blocking = blocking or _blocks_owner_deletion(dependent, stored.uid)
             if not dependent.deleting:
-                yield from self._plan_dependent(dependent, dependent_row)
+                yield from self._attempt_to_delete(dependent, dependent_row)
         if not blocking:
-            yield _without_finalizer(stored, row, FOREGROUND)
-        elif stored.owners and self._in_circle(stored):
-            yield _unblocking(stored, row)
+            yield _remove_finalizer_patch(stored, resource_type, FOREGROUND)
+        elif stored.owners and self._has_cycle(stored):
+            yield _unblock_owners_patch(stored, resource_type)
 
-    def _in_circle(self, stored: Stored) -> bool:
+    def _has_cycle(self, stored: ObjectRevision) -> bool:
         """Whether what an object waits for waits for it in turn, itself included."""
         seen: set[str] = set()
         found = [stored]
         while found:
             owner = found.pop()
             for dependent in self._store.by_owner(owner.uid):
-                if dependent.uid in seen or not awaits_dependents(dependent) or not _blocks(dependent, owner.uid):
+                if (
+                    dependent.uid in seen
+                    or not is_deleting_dependents(dependent)
+                    or not _blocks_owner_deletion(dependent, owner.uid)
+                ):
                     continue
                 if dependent.uid == stored.uid:
                     return True
@@ -205,17 +209,17 @@ class GarbageCollector(SweepingLoop):
                 found.append(dependent)
         return False
 
-    def _plan_dependent(self, stored: Stored, row: ResourceType) -> Iterator[Action]:
-        owners = self._owners(stored, row)
-        yield from (_misplaced_event(stored, row, owner) for owner in owners.misplaced)
+    def _attempt_to_delete(self, stored: ObjectRevision, resource_type: ResourceType) -> Iterator[Action]:
+        owners = self._classify_references(stored, resource_type)
+        yield from (_invalid_namespace_event(stored, resource_type, owner) for owner in owners.invalid_namespace)
         if owners.solid:
             gone = {owner["uid"] for owner in owners.dangling + owners.waiting}
             if gone:
-                yield _disowned(stored, row, gone)
+                yield _remove_owners_patch(stored, resource_type, gone)
         elif owners.dangling or owners.waiting:
-            yield self._delete(stored, row, owners)
+            yield self._delete(stored, resource_type, owners)
 
-    def _delete(self, stored: Stored, row: ResourceType, owners: Owners) -> Delete:
+    def _delete(self, stored: ObjectRevision, resource_type: ResourceType, owners: ClassifiedOwners) -> Delete:
         awaited = bool(owners.waiting)
         held = finalizers(stored.object())
         policy = "Background"
@@ -225,16 +229,20 @@ class GarbageCollector(SweepingLoop):
             policy = "Orphan"
         elif FOREGROUND in held:
             policy = "Foreground"
-        cause = _why_deleted(stored, (owners.waiting or owners.dangling)[0], awaited=awaited)
-        return Delete(resource_of(row), stored.namespace, stored.name, stored.uid, propagation=policy, cause=cause)
+        cause = _delete_cause(stored, (owners.waiting or owners.dangling)[0], awaited=awaited)
+        return Delete(
+            resource_of(resource_type), stored.namespace, stored.name, stored.uid, propagation=policy, cause=cause
+        )
 
-    def _owners(self, stored: Stored, row: ResourceType) -> Owners:
-        owners = Owners()
-        for owner in _references(stored):
-            self._sort(stored, row, owner, owners)
+    def _classify_references(self, stored: ObjectRevision, resource_type: ResourceType) -> ClassifiedOwners:
+        owners = ClassifiedOwners()
+        for owner in _owner_references(stored):
+            self._classify_reference(stored, resource_type, owner, owners)
         return owners
 
-    def _sort(self, stored: Stored, row: ResourceType, owner: JsonObject, into: Owners) -> None:
+    def _classify_reference(
+        self, stored: ObjectRevision, resource_type: ResourceType, owner: JsonObject, into: ClassifiedOwners
+    ) -> None:
         """Put one reference where it belongs; it has to fit in kind, name and namespace as well as uid."""
         group, _, version = owner["apiVersion"].rpartition("/")
         kind = self._table.by_kind(group, version, owner["kind"])
@@ -243,66 +251,66 @@ class GarbageCollector(SweepingLoop):
             (into.dangling if seen_to_go else into.solid).append(owner)
             return
         found = self._store.by_uid(owner["uid"])
-        if kind.namespaced and not row.namespaced:
-            into.misplaced.append(owner)
+        if kind.namespaced and not resource_type.namespaced:
+            into.invalid_namespace.append(owner)
             into.solid.append(owner)
             return
-        if found is None or found.storage != kind.storage or found.name != owner["name"]:
+        if found is None or found.group_resource != kind.group_resource or found.name != owner["name"]:
             into.dangling.append(owner)
         elif kind.namespaced and found.namespace != stored.namespace:
-            into.misplaced.append(owner)
+            into.invalid_namespace.append(owner)
             into.dangling.append(owner)
-        elif awaits_dependents(found):
+        elif is_deleting_dependents(found):
             into.waiting.append(owner)
         else:
             into.solid.append(owner)
 
 
-def _why_deleted(stored: Stored, owner: JsonObject, *, awaited: bool) -> Cause:
+def _delete_cause(stored: ObjectRevision, owner: JsonObject, *, awaited: bool) -> Cause:
     what = f"{owner['kind']} {owner['name']}, which owns it,"
     message = f"{what} is being deleted and waits for it" if awaited else f"{what} has gone"
-    about = Ref(owner["kind"], stored.namespace, owner["name"], owner["uid"])
+    about = ObjectRef(owner["kind"], stored.namespace, owner["name"], owner["uid"])
     return Cause(COMPONENT, "OwnerGone", message, about)
 
 
-def _some(actions: Iterator[Action], now: float) -> ReconcileResult:
+def _limit_batch(actions: Iterator[Action], now: float) -> ReconcileResult:
     """As many actions as one plan may have; what is left over is the next one's."""
     some = tuple(islice(actions, BURST))
-    return ReconcileResult(some, now + PAUSE if len(some) == BURST else None)
+    return ReconcileResult(some, now + BATCH_DELAY if len(some) == BURST else None)
 
 
-def _references(stored: Stored) -> list[JsonObject]:
+def _owner_references(stored: ObjectRevision) -> list[JsonObject]:
     found: list[JsonObject] = stored.object()["metadata"].get("ownerReferences", [])
     return found
 
 
-def _blocks(dependent: Stored, uid: str) -> bool:
-    return any(owner["uid"] == uid and owner.get("blockOwnerDeletion") for owner in _references(dependent))
+def _blocks_owner_deletion(dependent: ObjectRevision, uid: str) -> bool:
+    return any(owner["uid"] == uid and owner.get("blockOwnerDeletion") for owner in _owner_references(dependent))
 
 
-def _unblocking(stored: Stored, row: ResourceType) -> Patch:
-    owners = [{**owner, "blockOwnerDeletion": False} for owner in _references(stored)]
-    return _metadata_patch(stored, row, {"ownerReferences": owners})
+def _unblock_owners_patch(stored: ObjectRevision, resource_type: ResourceType) -> Patch:
+    owners = [{**owner, "blockOwnerDeletion": False} for owner in _owner_references(stored)]
+    return _metadata_patch(stored, resource_type, {"ownerReferences": owners})
 
 
-def _metadata_patch(stored: Stored, row: ResourceType, changes: JsonObject) -> Patch:
+def _metadata_patch(stored: ObjectRevision, resource_type: ResourceType, changes: JsonObject) -> Patch:
     """A patch that only applies to the revision that was looked at."""
     metadata = {"uid": stored.uid, "resourceVersion": str(stored.revision), **changes}
-    return Patch(resource_of(row), stored.namespace, stored.name, {"metadata": metadata})
+    return Patch(resource_of(resource_type), stored.namespace, stored.name, {"metadata": metadata})
 
 
-def _disowned(stored: Stored, row: ResourceType, uids: set[str]) -> Patch:
-    left = [owner for owner in _references(stored) if owner["uid"] not in uids]
-    return _metadata_patch(stored, row, {"ownerReferences": left or None})
+def _remove_owners_patch(stored: ObjectRevision, resource_type: ResourceType, uids: set[str]) -> Patch:
+    left = [owner for owner in _owner_references(stored) if owner["uid"] not in uids]
+    return _metadata_patch(stored, resource_type, {"ownerReferences": left or None})
 
 
-def _without_finalizer(stored: Stored, row: ResourceType, finalizer: str) -> Patch:
+def _remove_finalizer_patch(stored: ObjectRevision, resource_type: ResourceType, finalizer: str) -> Patch:
     left = [held for held in finalizers(stored.object()) if held != finalizer]
-    return _metadata_patch(stored, row, {"finalizers": left or None})
+    return _metadata_patch(stored, resource_type, {"finalizers": left or None})
 
 
-def _misplaced_event(stored: Stored, row: ResourceType, owner: JsonObject) -> Emit:
-    about = reference(row.api_version, row.kind, stored.object())
+def _invalid_namespace_event(stored: ObjectRevision, resource_type: ResourceType, owner: JsonObject) -> Emit:
+    about = object_reference(resource_type.api_version, resource_type.kind, stored.object())
     where = f"{owner['apiVersion']}/{owner['kind']}, namespace: {stored.namespace}, name: {owner['name']}"
     message = f'ownerRef [{where}, uid: {owner["uid"]}] does not exist in namespace "{stored.namespace}"'
     return Emit(about, "Warning", "OwnerRefInvalidNamespace", message, COMPONENT)

@@ -9,50 +9,65 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from kube32_controllers.util.source import AllTypes, resource_of
+from kube32_controllers.util.source import AllResourcesSource, resource_of
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, ref
+from kube32_sim.apimachinery.util.causes import Cause, object_ref
 from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.client import NAMESPACES, Resource
-from kube32_sim.client.runtime.controller import Action, Delete, Lister, Patch, ReconcileResult, SweepingLoop, Update
+from kube32_sim.client.runtime.controller import (
+    Action,
+    Delete,
+    Lister,
+    Patch,
+    ReconcileResult,
+    SweepingController,
+    Update,
+)
 from kube32_sim.client.runtime.lister import Event, Store
 
 COMPONENT = "namespace-controller"
 FINALIZER = "kubernetes"
-NAMESPACE_STORAGE = ("", "namespaces")
-MOST_AT_ONCE = 1000
+NAMESPACE_RESOURCE = ("", "namespaces")
+DELETE_BATCH_SIZE = 1000
 """Objects of a type that one pass deletes: there may be a hundred thousand, and others are served between passes."""
 
 
 @dataclass(frozen=True, slots=True)
-class Content:
+class RemainingObjects:
     """The objects of one type in the namespace, or as many of them as are to be deleted next.
 
     more: how many there are besides.
     """
 
-    row: ResourceType
+    resource_type: ResourceType
     objects: Sequence[JsonObject]
     more: int = 0
 
     @property
     def title(self) -> str:
         """The type as the conditions name it: `pods.`, `deployments.apps`."""
-        return f"{self.row.plural}.{self.row.group}"
+        return f"{self.resource_type.plural}.{self.resource_type.group}"
 
 
-def plan_namespace(namespace: JsonObject, content: Sequence[Content], now: float) -> ReconcileResult:
+def reconcile_namespace(namespace: JsonObject, content: Sequence[RemainingObjects], now: float) -> ReconcileResult:
     """What to do for a namespace that is being deleted; content: its types of which there are objects."""
     if "deletionTimestamp" not in namespace["metadata"] or FINALIZER not in namespace["spec"].get("finalizers", []):
         return ReconcileResult()
     name = namespace["metadata"]["name"]
     if not content:
-        return ReconcileResult((_finalized(namespace),))
-    cause = Cause(COMPONENT, "NamespaceDeleted", f"namespace {name} is being deleted", ref("Namespace", namespace))
+        return ReconcileResult((_finalize(namespace),))
+    cause = Cause(
+        COMPONENT, "NamespaceDeleted", f"namespace {name} is being deleted", object_ref("Namespace", namespace)
+    )
     deletes: list[Action] = [
         Delete(
-            resource_of(kind.row), name, obj["metadata"]["name"], obj["metadata"]["uid"], others_go_on=True, cause=cause
+            resource_of(kind.resource_type),
+            name,
+            obj["metadata"]["name"],
+            obj["metadata"]["uid"],
+            continue_on_error=True,
+            cause=cause,
         )
         for kind in content
         for obj in kind.objects
@@ -60,26 +75,26 @@ def plan_namespace(namespace: JsonObject, content: Sequence[Content], now: float
     ]
     old = namespace.get("status", {}).get("conditions", [])
     if deletes:
-        told = {"status": {"conditions": new_conditions(old, content, now, refused=True)}}
+        told = {"status": {"conditions": calculate_conditions(old, content, now, refused=True)}}
         return ReconcileResult((*deletes, Patch(NAMESPACES, "", name, {}, "status", if_refused=told)))
-    conditions = new_conditions(old, content, now)
+    conditions = calculate_conditions(old, content, now)
     if conditions == old:
         return ReconcileResult()
     return ReconcileResult((Patch(NAMESPACES, "", name, {"status": {"conditions": conditions}}, "status"),))
 
 
-def _finalized(namespace: JsonObject) -> Update:
+def _finalize(namespace: JsonObject) -> Update:
     left = [held for held in namespace["spec"]["finalizers"] if held != FINALIZER]
     obj = {**namespace, "apiVersion": "v1", "kind": "Namespace", "spec": {**namespace["spec"], "finalizers": left}}
     return Update(NAMESPACES, "", obj, "finalize")
 
 
-def _remaining(content: Sequence[Content]) -> tuple[str, str, str]:
+def _content_remaining(content: Sequence[RemainingObjects]) -> tuple[str, str, str]:
     parts = (f"{kind.title} has {len(kind.objects) + kind.more} resource instances" for kind in content)
     return "True", "SomeResourcesRemain", f"Some resources are remaining: {', '.join(parts)}"
 
 
-def _held(content: Sequence[Content]) -> tuple[str, str, str]:
+def _finalizers_remaining(content: Sequence[RemainingObjects]) -> tuple[str, str, str]:
     counts: dict[str, int] = {}
     for kind in content:
         for obj in kind.objects:
@@ -91,16 +106,16 @@ def _held(content: Sequence[Content]) -> tuple[str, str, str]:
     return "True", "SomeFinalizersRemain", f"Some content in the namespace has finalizers remaining: {parts}"
 
 
-_DELETED = ("False", "ContentDeleted", "All content successfully deleted, may be waiting on finalization")
+_CONTENT_DELETED = ("False", "ContentDeleted", "All content successfully deleted, may be waiting on finalization")
 
 
-def _refused(content: Sequence[Content]) -> tuple[str, str, str]:
+def _deletion_failure(content: Sequence[RemainingObjects]) -> tuple[str, str, str]:
     """Where something may not be deleted; `{error}`: why (see `Patch`)."""
     return "True", "ContentDeletionFailed", f"Failed to delete all resource types, {len(content)} remaining: {{error}}"
 
 
-def new_conditions(
-    old: Sequence[JsonObject], content: Sequence[Content], now: float, *, refused: bool = False
+def calculate_conditions(
+    old: Sequence[JsonObject], content: Sequence[RemainingObjects], now: float, *, refused: bool = False
 ) -> list[JsonObject]:
     wanted = {
         "NamespaceDeletionDiscoveryFailure": ("False", "ResourcesDiscovered", "All resources successfully discovered"),
@@ -109,23 +124,25 @@ def new_conditions(
             "ParsedGroupVersions",
             "All legacy kube types successfully parsed",
         ),
-        "NamespaceDeletionContentFailure": _refused(content) if refused else _DELETED,
-        "NamespaceContentRemaining": _remaining(content),
-        "NamespaceFinalizersRemaining": _held(content),
+        "NamespaceDeletionContentFailure": _deletion_failure(content) if refused else _CONTENT_DELETED,
+        "NamespaceContentRemaining": _content_remaining(content),
+        "NamespaceFinalizersRemaining": _finalizers_remaining(content),
     }
     before = {condition["type"]: condition for condition in old}
     kept = [condition for condition in old if condition["type"] not in wanted]
-    return kept + [_condition(before.get(kind), kind, *state, now) for kind, state in wanted.items()]
+    return kept + [_build_condition(before.get(kind), kind, *state, now) for kind, state in wanted.items()]
 
 
-def _condition(old: JsonObject | None, kind: str, status: str, reason: str, message: str, now: float) -> JsonObject:
+def _build_condition(
+    old: JsonObject | None, kind: str, status: str, reason: str, message: str, now: float
+) -> JsonObject:
     since = rfc3339(now)
     if old is not None and old["status"] == status:
         since = old.get("lastTransitionTime", since)
     return {"lastTransitionTime": since, "message": message, "reason": reason, "status": status, "type": kind}
 
 
-class NamespaceController(SweepingLoop):
+class NamespaceController(SweepingController):
     """Run this loop with `source` as its view and without an interval."""
 
     name = "namespace"
@@ -136,43 +153,45 @@ class NamespaceController(SweepingLoop):
         self._computed = frozenset(computed)
         self._store = store
         self._table = table
-        self.source = AllTypes(store, self.keys_of, self.initial_keys())
+        self.source = AllResourcesSource(store, self.keys_for_event, self.initial_keys())
 
     def initial_keys(self) -> Iterator[str]:
-        for stored in self._store.list(NAMESPACE_STORAGE):
+        for stored in self._store.list(NAMESPACE_RESOURCE):
             if stored.deleting:
                 yield stored.name
 
-    def keys_of(self, event: Event) -> Iterable[str]:
+    def keys_for_event(self, event: Event) -> Iterable[str]:
         """A namespace whose deletion begins, or from which an object has gone (or moved on) since."""
         stored = event.stored
-        if stored.storage == NAMESPACE_STORAGE:
+        if stored.group_resource == NAMESPACE_RESOURCE:
             return (stored.name,) if stored.deleting and event.type != "DELETED" else ()
         if not stored.namespace or not (stored.deleting or event.type == "DELETED"):
             return ()
-        namespace = self._store.get(NAMESPACE_STORAGE, stored.namespace)
+        namespace = self._store.get(NAMESPACE_RESOURCE, stored.namespace)
         return (stored.namespace,) if namespace is not None and namespace.deleting else ()
 
-    def sweep(self, view: Lister, now: float) -> Iterator[str | None]:
+    def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
         return self.source.take()
 
-    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
-        namespace = view.get(NAMESPACES, "", key)
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        namespace = lister.get(NAMESPACES, "", key)
         if namespace is None:
             return ReconcileResult()
-        return plan_namespace(namespace, self._content(key), now)
+        return reconcile_namespace(namespace, self._content(key), now)
 
-    def _content(self, namespace: str) -> list[Content]:
-        storages = (storage for storage in self._table.storages() if storage not in self._computed)
-        rows = (self._table.by_storage(storage) for storage in storages)
-        kinds = (self._content_of(row, namespace) for row in rows if row.namespaced)
+    def _content(self, namespace: str) -> list[RemainingObjects]:
+        storages = (
+            group_resource for group_resource in self._table.group_resources() if group_resource not in self._computed
+        )
+        rows = (self._table.by_group_resource(group_resource) for group_resource in storages)
+        kinds = (self._content_of(resource_type, namespace) for resource_type in rows if resource_type.namespaced)
         return [kind for kind in kinds if kind.objects]
 
-    def _content_of(self, row: ResourceType, namespace: str) -> Content:
+    def _content_of(self, resource_type: ResourceType, namespace: str) -> RemainingObjects:
         """Only what is told of is decoded."""
-        every = self._store.list(row.storage, namespace)
-        if len(every) > MOST_AT_ONCE:
-            chosen = [stored for stored in every if not stored.deleting][:MOST_AT_ONCE] or every
+        every = self._store.list(resource_type.group_resource, namespace)
+        if len(every) > DELETE_BATCH_SIZE:
+            chosen = [stored for stored in every if not stored.deleting][:DELETE_BATCH_SIZE] or every
         else:
             chosen = every
-        return Content(row, [stored.object() for stored in chosen], len(every) - len(chosen))
+        return RemainingObjects(resource_type, [stored.object() for stored in chosen], len(every) - len(chosen))

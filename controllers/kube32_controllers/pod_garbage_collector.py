@@ -12,26 +12,26 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from kube32_controllers.util.pod_conditions import disruption_target, with_condition
-from kube32_controllers.util.pod_control import created
+from kube32_controllers.util.pod_control import creation_time
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, Ref
+from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
 from kube32_sim.apimachinery.util.clock import rfc3339
-from kube32_sim.apis.core.pod.state import finished, terminating
+from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import Action, Controller, Delete, Lister, Patch, ReconcileResult
 
 COMPONENT = "pod-garbage-collector"
 CHECK_PERIOD = 20.0
 """The interval its runner is to have, in seconds."""
-QUARANTINE = 40.0
+QUARANTINE_SECONDS = 40.0
 """How long a node has to be gone (seconds): it may come back under its name."""
-MOST_FINISHED = 12_500
+TERMINATED_POD_THRESHOLD = 12_500
 REASON, MESSAGE = "DeletionByPodGC", "PodGC: node no longer exists"
 
 
-def plan_orphans(pods: Iterable[JsonObject], gone_since: float, now: float) -> ReconcileResult:
+def gc_orphaned(pods: Iterable[JsonObject], gone_since: float, now: float) -> ReconcileResult:
     """Pods bound to a node that has been gone since a moment (seconds since 1970)."""
-    due = gone_since + QUARANTINE
+    due = gone_since + QUARANTINE_SECONDS
     bound = list(pods)
     if not bound:
         return ReconcileResult()
@@ -39,20 +39,22 @@ def plan_orphans(pods: Iterable[JsonObject], gone_since: float, now: float) -> R
         return ReconcileResult((), due)
     actions: list[Action] = []
     for pod in bound:
-        if not finished(pod):
-            actions.append(_failed(pod, now))
-        if not _removed(pod):
+        if not is_finished(pod):
+            actions.append(_mark_failed(pod, now))
+        if not _is_force_deleted(pod):
             node = pod["spec"]["nodeName"]
-            actions.append(_remove(pod, "NodeGone", f"its node {node} does not exist any more", Ref("Node", "", node)))
+            actions.append(
+                _force_delete(pod, "NodeGone", f"its node {node} does not exist any more", ObjectRef("Node", "", node))
+            )
     return ReconcileResult(tuple(actions))
 
 
-def _removed(pod: JsonObject) -> bool:
+def _is_force_deleted(pod: JsonObject) -> bool:
     """Whether it is only there for its finalizers still."""
-    return terminating(pod) and pod["metadata"].get("deletionGracePeriodSeconds") == 0
+    return is_terminating(pod) and pod["metadata"].get("deletionGracePeriodSeconds") == 0
 
 
-def _failed(pod: JsonObject, now: float) -> Patch:
+def _mark_failed(pod: JsonObject, now: float) -> Patch:
     metadata = pod["metadata"]
     target = disruption_target(REASON, MESSAGE, rfc3339(now))
     conditions = with_condition(pod.get("status") or {}, target)["conditions"]
@@ -61,49 +63,51 @@ def _failed(pod: JsonObject, now: float) -> Patch:
     return Patch(PODS, metadata["namespace"], metadata["name"], patch, "status")
 
 
-def _remove(pod: JsonObject, reason: str, message: str, about: Ref | None = None) -> Delete:
+def _force_delete(pod: JsonObject, reason: str, message: str, about: ObjectRef | None = None) -> Delete:
     metadata, cause = pod["metadata"], Cause(COMPONENT, reason, message, about)
     return Delete(PODS, metadata["namespace"], metadata["name"], metadata["uid"], grace_period_seconds=0, cause=cause)
 
 
-def plan_unscheduled(pod: JsonObject | None) -> ReconcileResult:
+def gc_unscheduled_terminating(pod: JsonObject | None) -> ReconcileResult:
     """A pod that is being deleted and that no kubelet has."""
-    if pod is None or not terminating(pod) or _removed(pod) or pod["spec"].get("nodeName"):
+    if pod is None or not is_terminating(pod) or _is_force_deleted(pod) or pod["spec"].get("nodeName"):
         return ReconcileResult()
-    return ReconcileResult((_remove(pod, "NeverBound", "it was being deleted, and no kubelet has it"),))
+    return ReconcileResult((_force_delete(pod, "NeverBound", "it was being deleted, and no kubelet has it"),))
 
 
-def plan_finished(pods: Sequence[JsonObject], most: int = MOST_FINISHED) -> ReconcileResult:
+def gc_terminated(pods: Sequence[JsonObject], most: int = TERMINATED_POD_THRESHOLD) -> ReconcileResult:
     """Finished pods beyond a number; evicted ones go first, then the oldest."""
-    done = [pod for pod in pods if finished(pod) and not terminating(pod)]
-    done.sort(key=lambda pod: (pod["status"].get("reason") != "Evicted", created(pod), pod["metadata"]["name"]))
-    why = f"it has ended, and there are more than {most} ended pods"
-    return ReconcileResult(tuple(_remove(pod, "TooManyEnded", why) for pod in done[: max(0, len(done) - most)]))
+    done = [pod for pod in pods if is_finished(pod) and not is_terminating(pod)]
+    done.sort(key=lambda pod: (pod["status"].get("reason") != "Evicted", creation_time(pod), pod["metadata"]["name"]))
+    reason = f"it has ended, and there are more than {most} ended pods"
+    return ReconcileResult(
+        tuple(_force_delete(pod, "TooManyEnded", reason) for pod in done[: max(0, len(done) - most)])
+    )
 
 
 class PodGarbageCollector(Controller):
     name = "pod-garbage-collector"
     watches = (PODS, NODES)
 
-    def __init__(self, most_finished: int = MOST_FINISHED) -> None:
-        self._most = most_finished
+    def __init__(self, most_finished: int = TERMINATED_POD_THRESHOLD) -> None:
+        self._terminated_threshold = most_finished
         self._gone: dict[str, float] = {}
         """Nodes that pods name and that are not there, since when."""
         self._finished: set[tuple[str, str]] = set()
 
-    def keys(self, resource: Resource, obj: JsonObject, view: Lister) -> Iterable[str]:
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         metadata = obj["metadata"]
         if resource == NODES:
             return (f"node/{metadata['name']}",)
-        return self._pod_keys(obj, view.get(PODS, metadata["namespace"], metadata["name"]), view)
+        return self._pod_keys(obj, lister.get(PODS, metadata["namespace"], metadata["name"]), lister)
 
-    def _pod_keys(self, obj: JsonObject, current: JsonObject | None, view: Lister) -> Iterable[str]:
+    def _pod_keys(self, obj: JsonObject, current: JsonObject | None, lister: Lister) -> Iterable[str]:
         namespace, name = obj["metadata"]["namespace"], obj["metadata"]["name"]
-        if current is None or not finished(current):
+        if current is None or not is_finished(current):
             self._finished.discard((namespace, name))
         else:
             self._finished.add((namespace, name))
-            if len(self._finished) > self._most:
+            if len(self._finished) > self._terminated_threshold:
                 yield "finished"
         if current is None:
             node = (obj.get("spec") or {}).get("nodeName")
@@ -111,23 +115,23 @@ class PodGarbageCollector(Controller):
                 yield f"node/{node}"
             return
         node = current["spec"].get("nodeName")
-        if node and view.get(NODES, "", node) is None:
+        if node and lister.get(NODES, "", node) is None:
             yield f"node/{node}"
-        elif not node and terminating(current):
+        elif not node and is_terminating(current):
             yield f"pod/{namespace}/{name}"
 
-    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         kind, _, rest = key.partition("/")
         if kind == "finished":
-            return plan_finished(view.list(PODS), self._most)
+            return gc_terminated(lister.list(PODS), self._terminated_threshold)
         if kind == "pod":
             namespace, _, name = rest.partition("/")
-            return plan_unscheduled(view.get(PODS, namespace, name))
-        if view.get(NODES, "", rest) is not None:
+            return gc_unscheduled_terminating(lister.get(PODS, namespace, name))
+        if lister.get(NODES, "", rest) is not None:
             self._gone.pop(rest, None)
             return ReconcileResult()
         since = self._gone[rest] = min(now, self._gone.get(rest, now))  # the clock may have been set back
-        plan = plan_orphans(view.by_field(PODS, "spec.nodeName", rest), since, now)
+        plan = gc_orphaned(lister.by_field(PODS, "spec.nodeName", rest), since, now)
         if plan == ReconcileResult():
             self._gone.pop(rest, None)
         return plan

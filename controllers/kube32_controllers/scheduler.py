@@ -11,9 +11,9 @@ from typing import Any, Protocol
 
 from kube32_controllers.util.pod_conditions import disruption_target, with_condition
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, Placement, placed, ref
+from kube32_sim.apimachinery.util.causes import Cause, Placement, object_ref, record_placement
 from kube32_sim.apimachinery.util.clock import rfc3339
-from kube32_sim.apis.core.pod.state import finished, terminating
+from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -23,9 +23,9 @@ from kube32_sim.client.runtime.controller import (
     Lister,
     Patch,
     ReconcileResult,
-    SweepingLoop,
+    SweepingController,
     Update,
-    reference,
+    object_reference,
 )
 from kube32_sim.scheduler.cache import PodInfo, needs_scheduling, pod_key, scheduled_condition
 from kube32_sim.scheduler.framework import Decision, Framework, PluginSet
@@ -46,17 +46,17 @@ Attempt = tuple[str, int | None]
 
 
 class Store(Protocol):
-    def list(self, storage: tuple[str, str], namespace: str = "") -> Sequence[Any]: ...
+    def list(self, group_resource: tuple[str, str], namespace: str = "") -> Sequence[Any]: ...
 
 
 def scheduled_event(pod: JsonObject, node: str) -> Emit:
     metadata = pod["metadata"]
     message = f"Successfully assigned {metadata.get('namespace', '')}/{metadata['name']} to {node}"
-    return Emit(reference("v1", "Pod", pod), "Normal", "Scheduled", message, COMPONENT)
+    return Emit(object_reference("v1", "Pod", pod), "Normal", "Scheduled", message, COMPONENT)
 
 
 def failed_event(pod: JsonObject, message: str) -> Emit:
-    return Emit(reference("v1", "Pod", pod), "Warning", "FailedScheduling", message, COMPONENT)
+    return Emit(object_reference("v1", "Pod", pod), "Warning", "FailedScheduling", message, COMPONENT)
 
 
 def creation_events(pod: JsonObject) -> list[Emit]:
@@ -125,7 +125,7 @@ def retry_period(tries: int, waiting: int, interval: float) -> float:
     return max(period, waiting / RETRIES_PER_SECOND)
 
 
-class Scheduler(SweepingLoop):
+class Scheduler(SweepingController):
     """interval: of the retry loop (seconds); the runner is started with the same."""
 
     name = "scheduler"
@@ -161,30 +161,30 @@ class Scheduler(SweepingLoop):
         else:
             condition = scheduled(now)
             pod["spec"]["nodeName"] = decision.node
-        placed(pod, decision.placement(self.framework.runner_up() if decision.node is not None else None))
+        record_placement(pod, decision.placement(self.framework.runner_up() if decision.node is not None else None))
         pod["status"] = with_condition(pod.get("status") or {}, condition)
         if decision.nominated:
             pod["status"]["nominatedNodeName"] = decision.nominated
         return creation_events(pod)
 
-    def misfit(self, pod: JsonObject, node: str) -> str:
+    def check_fit(self, pod: JsonObject, node: str) -> str:
         """Return the reason why a pod does not fit on a node, or ""."""
         if node not in self.cache.table.nodes:
             return "there is no such node"
         return self.framework.explain(self.cache.read_pod(pod), [self.cache.table.nodes[node]])[node]
 
-    def verdicts(self, pod: JsonObject) -> dict[str, str]:
+    def node_results(self, pod: JsonObject) -> dict[str, str]:
         """Return each node's reason for rejecting a pod, or "" if it fits, sorted by node name."""
         info = self.cache.waiting.get(pod_key(pod)) or self.cache.read_pod(pod)
         return dict(sorted(self.framework.explain(info, self.cache.table.nodes.values()).items()))
 
     # the retry loop
 
-    def heeds(self, event: Any) -> bool:
+    def handle_heartbeat(self, event: Any) -> bool:
         """A heartbeat matters where it makes the report of a node newer than its pods, and somebody waits."""
         return bool(self.cache.waiting) and self.cache.position != self._swept
 
-    def sweep(self, view: Lister, now: float) -> Iterator[str | None]:
+    def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
         """The unbound pods about which there is something new, those that now fit in the order of their creation.
 
         Computed as the pass goes on, so that each sees the bindings before it; None wherever others may run.
@@ -220,10 +220,10 @@ class Scheduler(SweepingLoop):
             self._last_reported = rejected[-1].order
         return [pod.key for pod in rejected]
 
-    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         record = self.cache.waiting.get(key)
         namespace, _, name = key.partition("/")
-        pod = view.get(PODS, namespace, name)
+        pod = lister.get(PODS, namespace, name)
         if record is None or pod is None or pod["metadata"].get("uid", "") != record.uid:
             return ReconcileResult()
         decision = self.framework.schedule(record)
@@ -233,17 +233,17 @@ class Scheduler(SweepingLoop):
         again = now + retry_period(tries, len(self.cache.waiting), self._interval)
         if self._has_backlog and record.order == self._last_reported:
             again = now + self._interval
-        return ReconcileResult(self._handle_failure(pod, decision, view, rfc3339(now)), again)
+        return ReconcileResult(self._handle_failure(pod, decision, lister, rfc3339(now)), again)
 
-    def _handle_failure(self, pod: JsonObject, decision: Decision, view: Lister, now: str) -> tuple[Action, ...]:
+    def _handle_failure(self, pod: JsonObject, decision: Decision, lister: Lister, now: str) -> tuple[Action, ...]:
         """Mark a pod as unschedulable, update its nomination and evict its victims."""
         if not self.framework.plugins.post_filters:
             return unschedulable_actions(pod, decision.message, now)
         actions = list(_nominate(pod, decision, now))
         for key in decision.victims:
             namespace, _, name = key.partition("/")
-            victim = view.get(PODS, namespace, name)
-            if victim is not None and not terminating(victim) and not finished(victim):
+            victim = lister.get(PODS, namespace, name)
+            if victim is not None and not is_terminating(victim) and not is_finished(victim):
                 actions += _evict(victim, pod, decision.nominated, now)
         return tuple(actions)
 
@@ -267,11 +267,11 @@ def _evict(victim: JsonObject, preemptor: JsonObject, node: str, now: str) -> tu
     message = f"Preempted by pod {preemptor['metadata']['uid']} on node {node}"
     whom = f"{preemptor['metadata']['namespace']}/{preemptor['metadata']['name']}"
     text = f"it made room on {node} for pod {whom}, which has a higher priority"
-    cause = Cause(COMPONENT, "Preempted", text, about=ref("Pod", preemptor))
+    cause = Cause(COMPONENT, "Preempted", text, about=object_ref("Pod", preemptor))
     return (
         replace(_update(victim, with_condition(status, target)), cause=cause),
         Delete(PODS, metadata["namespace"], metadata["name"], metadata["uid"], cause=cause),
-        Emit(reference("v1", "Pod", victim), "Normal", "Preempted", message, COMPONENT),
+        Emit(object_reference("v1", "Pod", victim), "Normal", "Preempted", message, COMPONENT),
     )
 
 

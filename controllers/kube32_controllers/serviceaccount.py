@@ -6,20 +6,20 @@ import base64
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.service_account_tokens import OF_THIS_PROCESS, SigningKey, legacy_claims, signed
+from kube32_sim.apis.core.service_account_tokens import PROCESS_SIGNING_KEY, SigningKey, legacy_claims, sign_token
 from kube32_sim.client import NAMESPACES, Resource
 from kube32_sim.client.runtime.controller import Controller, Create, Delete, Lister, Patch, ReconcileResult
 
 SERVICE_ACCOUNTS = Resource("", "v1", "serviceaccounts")
-DEFAULT = "default"
+DEFAULT_ACCOUNT = "default"
 
 
-def plan_service_account(namespace: JsonObject | None, account: JsonObject | None) -> ReconcileResult:
+def reconcile_service_account(namespace: JsonObject | None, account: JsonObject | None) -> ReconcileResult:
     """namespace and its `default` ServiceAccount, None where they are not there."""
     if namespace is None or account is not None or "deletionTimestamp" in namespace["metadata"]:
         return ReconcileResult()
     name = namespace["metadata"]["name"]
-    obj = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": DEFAULT, "namespace": name}}
+    obj = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": DEFAULT_ACCOUNT, "namespace": name}}
     return ReconcileResult((Create(SERVICE_ACCOUNTS, name, obj),))
 
 
@@ -27,42 +27,44 @@ class ServiceAccountController(Controller):
     name = "serviceaccount"
     watches = (NAMESPACES, SERVICE_ACCOUNTS)
 
-    def keys(self, resource: Resource, obj: JsonObject, view: Lister) -> Iterable[str]:
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         metadata = obj["metadata"]
         if resource == NAMESPACES:
             return (metadata["name"],)
-        return (metadata["namespace"],) if metadata["name"] == DEFAULT else ()
+        return (metadata["namespace"],) if metadata["name"] == DEFAULT_ACCOUNT else ()
 
-    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
-        return plan_service_account(view.get(NAMESPACES, "", key), view.get(SERVICE_ACCOUNTS, key, DEFAULT))
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        return reconcile_service_account(
+            lister.get(NAMESPACES, "", key), lister.get(SERVICE_ACCOUNTS, key, DEFAULT_ACCOUNT)
+        )
 
 
 # The tokens controller: a Secret of type kubernetes.io/service-account-token gets the token of its ServiceAccount. It
 # goes with the account. Such tokens do not expire; they end with the Secret (`apiserver/registry/tokens`).
 
 SECRETS = Resource("", "v1", "secrets")
-TYPE = "kubernetes.io/service-account-token"
-NAME, UID = "kubernetes.io/service-account.name", "kubernetes.io/service-account.uid"
+TOKEN_SECRET_TYPE = "kubernetes.io/service-account-token"
+NAME_ANNOTATION, UID_ANNOTATION = "kubernetes.io/service-account.name", "kubernetes.io/service-account.uid"
 
 
-def plan_token(
-    secret: JsonObject | None, account: JsonObject | None, ca: str, key: SigningKey = OF_THIS_PROCESS
+def reconcile_token(
+    secret: JsonObject | None, account: JsonObject | None, ca: str, key: SigningKey = PROCESS_SIGNING_KEY
 ) -> ReconcileResult:
     """secret and the ServiceAccount that it names, None where they are not there.  ca: of the server, PEM or ""."""
-    if secret is None or secret.get("type") != TYPE or "deletionTimestamp" in secret["metadata"]:
+    if secret is None or secret.get("type") != TOKEN_SECRET_TYPE or "deletionTimestamp" in secret["metadata"]:
         return ReconcileResult()
     metadata = secret["metadata"]
-    known = metadata["annotations"].get(UID, "")
+    known = metadata["annotations"].get(UID_ANNOTATION, "")
     if account is None or known not in ("", account["metadata"]["uid"]):
         return ReconcileResult((Delete(SECRETS, metadata["namespace"], metadata["name"], metadata["uid"]),))
     wanted = {"namespace": _base64(metadata["namespace"]), **({"ca.crt": _base64(ca)} if ca else {})}
     has = secret.get("data") or {}
     data = {key: value for key, value in wanted.items() if has.get(key) != value}
     if not has.get("token"):
-        data["token"] = _base64(signed(legacy_claims(account["metadata"], metadata["name"]), key))
+        data["token"] = _base64(sign_token(legacy_claims(account["metadata"], metadata["name"]), key))
     if not data and known:
         return ReconcileResult()
-    patch = {"metadata": {"annotations": {UID: account["metadata"]["uid"]}}, "data": data}
+    patch = {"metadata": {"annotations": {UID_ANNOTATION: account["metadata"]["uid"]}}, "data": data}
     return ReconcileResult((Patch(SECRETS, metadata["namespace"], metadata["name"], patch),))
 
 
@@ -70,8 +72,8 @@ def _base64(text: str) -> str:
     return base64.b64encode(text.encode()).decode()
 
 
-def _account_of(secret: JsonObject) -> str:
-    name: str = (secret["metadata"].get("annotations") or {}).get(NAME, "")
+def _account_name(secret: JsonObject) -> str:
+    name: str = (secret["metadata"].get("annotations") or {}).get(NAME_ANNOTATION, "")
     return name
 
 
@@ -86,23 +88,23 @@ class ServiceAccountTokenController(Controller):
     name = "serviceaccount-token"
     watches = (SECRETS, SERVICE_ACCOUNTS)
 
-    def __init__(self, ca: str = "", key: SigningKey = OF_THIS_PROCESS) -> None:
+    def __init__(self, ca: str = "", key: SigningKey = PROCESS_SIGNING_KEY) -> None:
         self._ca = ca
         self._key = key
 
-    def keys(self, resource: Resource, obj: JsonObject, view: Lister) -> Iterable[str]:
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         metadata = obj["metadata"]
         if resource == SECRETS:
-            return (f"{metadata['namespace']}/{metadata['name']}",) if obj.get("type") == TYPE else ()
-        secrets = view.list(SECRETS, metadata["namespace"])
+            return (f"{metadata['namespace']}/{metadata['name']}",) if obj.get("type") == TOKEN_SECRET_TYPE else ()
+        secrets = lister.list(SECRETS, metadata["namespace"])
         return [
             f"{metadata['namespace']}/{secret['metadata']['name']}"
             for secret in secrets
-            if secret.get("type") == TYPE and _account_of(secret) == metadata["name"]
+            if secret.get("type") == TOKEN_SECRET_TYPE and _account_name(secret) == metadata["name"]
         ]
 
-    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
-        secret = view.get(SECRETS, namespace, name)
-        account = view.get(SERVICE_ACCOUNTS, namespace, _account_of(secret)) if secret is not None else None
-        return plan_token(secret, account, self._ca, self._key)
+        secret = lister.get(SECRETS, namespace, name)
+        account = lister.get(SERVICE_ACCOUNTS, namespace, _account_name(secret)) if secret is not None else None
+        return reconcile_token(secret, account, self._ca, self._key)

@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.state import terminating
+from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import PODS, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, Patch, ReconcileResult
 
@@ -29,19 +29,19 @@ _FINALIZERS = {
 }
 
 
-def _held(resource: Resource, obj: JsonObject | None) -> bool:
+def _is_deletion_candidate(resource: Resource, obj: JsonObject | None) -> bool:
     """Whether it is being deleted and its protection is what keeps it, or is among what does."""
-    return obj is not None and terminating(obj) and _FINALIZERS[resource] in obj["metadata"].get("finalizers", ())
+    return obj is not None and is_terminating(obj) and _FINALIZERS[resource] in obj["metadata"].get("finalizers", ())
 
 
-def _release(resource: Resource, obj: JsonObject) -> ReconcileResult:
+def _remove_finalizer(resource: Resource, obj: JsonObject) -> ReconcileResult:
     metadata = obj["metadata"]
     others = [each for each in metadata["finalizers"] if each != _FINALIZERS[resource]]
     told = {"uid": metadata["uid"], "resourceVersion": metadata["resourceVersion"], "finalizers": others}
     return ReconcileResult((Patch(resource, metadata.get("namespace", ""), metadata["name"], {"metadata": told}),))
 
 
-def claims_of(pod: JsonObject) -> Iterable[str]:
+def pod_claim_names(pod: JsonObject) -> Iterable[str]:
     """Names of the claims that a pod mounts, those made for its ephemeral volumes too."""
     for volume in (pod.get("spec") or {}).get("volumes") or ():
         if "persistentVolumeClaim" in volume:
@@ -50,45 +50,53 @@ def claims_of(pod: JsonObject) -> Iterable[str]:
             yield f"{pod['metadata']['name']}-{volume['name']}"
 
 
-def plan_claim(claim: JsonObject | None, pods: Iterable[JsonObject]) -> ReconcileResult:
+def reconcile_claim(claim: JsonObject | None, pods: Iterable[JsonObject]) -> ReconcileResult:
     """claim; pods of its namespace.  A pod without a node does not count: no kubelet starts it with such a claim."""
-    if claim is None or not _held(CLAIMS, claim):
+    if claim is None or not _is_deletion_candidate(CLAIMS, claim):
         return ReconcileResult()
     name = claim["metadata"]["name"]
-    used = any(pod["spec"].get("nodeName") and name in claims_of(pod) for pod in pods)
-    return ReconcileResult() if used else _release(CLAIMS, claim)
+    used = any(pod["spec"].get("nodeName") and name in pod_claim_names(pod) for pod in pods)
+    return ReconcileResult() if used else _remove_finalizer(CLAIMS, claim)
 
 
-def plan_volume(volume: JsonObject | None) -> ReconcileResult:
+def reconcile_volume(volume: JsonObject | None) -> ReconcileResult:
     """A PersistentVolume."""
-    if volume is None or not _held(VOLUMES, volume) or (volume.get("status") or {}).get("phase") == "Bound":
+    if (
+        volume is None
+        or not _is_deletion_candidate(VOLUMES, volume)
+        or (volume.get("status") or {}).get("phase") == "Bound"
+    ):
         return ReconcileResult()
-    return _release(VOLUMES, volume)
+    return _remove_finalizer(VOLUMES, volume)
 
 
-def class_named(obj: JsonObject) -> str:
+def attributes_class_name(obj: JsonObject) -> str:
     """The VolumeAttributesClass of a claim (the one it has, or is to get) or of a volume; "" where it names none."""
     status = obj.get("status") or {}
     return obj["spec"].get("volumeAttributesClassName") or status.get("currentVolumeAttributesClassName") or ""
 
 
-def plan_class(found: JsonObject | None, users: Iterable[JsonObject]) -> ReconcileResult:
+def reconcile_attributes_class(found: JsonObject | None, users: Iterable[JsonObject]) -> ReconcileResult:
     """A VolumeAttributesClass; all claims and volumes."""
-    if found is None or not _held(CLASSES, found):
+    if found is None or not _is_deletion_candidate(CLASSES, found):
         return ReconcileResult()
     name = found["metadata"]["name"]
-    return ReconcileResult() if any(class_named(each) == name for each in users) else _release(CLASSES, found)
+    return (
+        ReconcileResult()
+        if any(attributes_class_name(each) == name for each in users)
+        else _remove_finalizer(CLASSES, found)
+    )
 
 
-class VolumeProtection(Controller):
+class VolumeProtectionController(Controller):
     name = "volume-protection"
     watches = (CLAIMS, VOLUMES, CLASSES, PODS)
 
-    def keys(self, resource: Resource, obj: JsonObject, view: Lister) -> Iterable[str]:
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         metadata = obj["metadata"]
         if resource == PODS:
-            names = list(claims_of(obj))
-            if names and view.get(PODS, metadata["namespace"], metadata["name"]) is None:
+            names = list(pod_claim_names(obj))
+            if names and lister.get(PODS, metadata["namespace"], metadata["name"]) is None:
                 yield from (f"claim/{metadata['namespace']}/{name}" for name in names)
         elif resource == CLASSES:
             yield f"class/{metadata['name']}"
@@ -98,16 +106,18 @@ class VolumeProtection(Controller):
                 if resource == CLAIMS
                 else f"volume/{metadata['name']}"
             )
-            if class_named(obj):
-                yield f"class/{class_named(obj)}"
+            if attributes_class_name(obj):
+                yield f"class/{attributes_class_name(obj)}"
 
-    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         kind, _, rest = key.partition("/")
         if kind == "claim":
             namespace, _, name = rest.partition("/")
-            claim = view.get(CLAIMS, namespace, name)
-            return plan_claim(claim, view.list(PODS, namespace) if _held(CLAIMS, claim) else ())
+            claim = lister.get(CLAIMS, namespace, name)
+            return reconcile_claim(claim, lister.list(PODS, namespace) if _is_deletion_candidate(CLAIMS, claim) else ())
         if kind == "volume":
-            return plan_volume(view.get(VOLUMES, "", rest))
-        found = view.get(CLASSES, "", rest)
-        return plan_class(found, (*view.list(CLAIMS), *view.list(VOLUMES)) if _held(CLASSES, found) else ())
+            return reconcile_volume(lister.get(VOLUMES, "", rest))
+        found = lister.get(CLASSES, "", rest)
+        return reconcile_attributes_class(
+            found, (*lister.list(CLAIMS), *lister.list(VOLUMES)) if _is_deletion_candidate(CLASSES, found) else ()
+        )

@@ -12,10 +12,10 @@ from kube32_sim.apimachinery.errors import aggregate, go_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 
-MASTERS = "system:masters"
+MASTERS_GROUP = "system:masters"
 """The group whose members may do everything, whatever the mode."""
-UNAUTHENTICATED = "system:unauthenticated"
-OPEN_PATHS = frozenset(("/healthz", "/livez", "/readyz", "/version", "/version/"))
+UNAUTHENTICATED_GROUP = "system:unauthenticated"
+PUBLIC_PATHS = frozenset(("/healthz", "/livez", "/readyz", "/version", "/version/"))
 """What anybody may read, as upstream's system:public-info-viewer."""
 
 
@@ -45,7 +45,7 @@ class Decision(NamedTuple):
 NO_OPINION = Decision(False)
 
 
-class Rules(NamedTuple):
+class SubjectRules(NamedTuple):
     """What somebody may do, as SelfSubjectRulesReview tells it.  incomplete: `error` says why."""
 
     resource: Sequence[JsonObject]
@@ -69,7 +69,7 @@ class ResolvedRules(NamedTuple):
 class RuleResolver(Protocol):
     """Who holds what by roles."""
 
-    def held(self, user: User, namespace: str) -> Iterator[ResolvedRules]:
+    def rules_for(self, user: User, namespace: str) -> Iterator[ResolvedRules]:
         """By each binding that applies, in order: ClusterRoleBindings by name, then RoleBindings of the namespace."""
 
     def role_rules(self, kind: str, namespace: str, name: str) -> tuple[Sequence[JsonObject], str]:
@@ -80,97 +80,97 @@ class Authorizer(Protocol):
     """Decides, and can tell of everything that somebody may do."""
 
     @property
-    def holdings(self) -> RuleResolver:
+    def rule_resolver(self) -> RuleResolver:
         """By what it is decided who may hand out which permissions."""
 
     def decide(self, user: User, attributes: Attributes) -> Decision: ...
 
-    def rules(self, user: User, namespace: str) -> Rules: ...
+    def rules(self, user: User, namespace: str) -> SubjectRules: ...
 
 
 class EmptyRuleResolver:
     """Where roles decide nothing."""
 
-    def held(self, user: User, namespace: str) -> Iterator[ResolvedRules]:
+    def rules_for(self, user: User, namespace: str) -> Iterator[ResolvedRules]:
         return iter(())
 
     def role_rules(self, kind: str, namespace: str, name: str) -> tuple[Sequence[JsonObject], str]:
         return (), ""
 
 
-NO_HOLDINGS = EmptyRuleResolver()
+EMPTY_RULE_RESOLVER = EmptyRuleResolver()
 
 
-EVERYTHING = Rules(
+ALLOW_ALL_RULES = SubjectRules(
     [{"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"]}],
     [{"verbs": ["*"], "nonResourceURLs": ["*"]}],
 )
 
 
-class AlwaysAllow:
+class AlwaysAllowAuthorizer:
     """Everybody who is known may do everything; who is anonymous may look at health and version."""
 
-    holdings = NO_HOLDINGS
+    rule_resolver = EMPTY_RULE_RESOLVER
 
     def decide(self, user: User, attributes: Attributes) -> Decision:
-        if user.anonymous or UNAUTHENTICATED in user.groups:
-            return Decision(attributes.path in OPEN_PATHS and attributes.verb in ("get", "head"))
+        if user.anonymous or UNAUTHENTICATED_GROUP in user.groups:
+            return Decision(attributes.path in PUBLIC_PATHS and attributes.verb in ("get", "head"))
         return Decision(True, "kube32-sim: every known user is an administrator")
 
-    def rules(self, user: User, namespace: str) -> Rules:
-        return EVERYTHING if self.decide(user, Attributes("*")).allowed else Rules((), ())
+    def rules(self, user: User, namespace: str) -> SubjectRules:
+        return ALLOW_ALL_RULES if self.decide(user, Attributes("*")).allowed else SubjectRules((), ())
 
 
-ALWAYS_ALLOW = AlwaysAllow()
+ALWAYS_ALLOW = AlwaysAllowAuthorizer()
 
 
-class Administrators:
+class AdminAuthorizer:
     """Some users may do everything; of the others nothing is said.
 
     names: theirs.  certified: whether those may, too, who show certificates.
     """
 
-    holdings = NO_HOLDINGS
+    rule_resolver = EMPTY_RULE_RESOLVER
 
     def __init__(self, names: Iterable[str], *, certified: bool = False) -> None:
         self._names = frozenset(names)
         self._certified = certified
 
     def decide(self, user: User, attributes: Attributes) -> Decision:
-        if self._is_one(user):
+        if self._is_admin(user):
             known_by = "certificate" if user.certified else "token of the token file"
             return Decision(True, f"kube32-sim: every user with a {known_by} is an administrator")
         return NO_OPINION
 
-    def rules(self, user: User, namespace: str) -> Rules:
-        return EVERYTHING if self._is_one(user) else Rules((), ())
+    def rules(self, user: User, namespace: str) -> SubjectRules:
+        return ALLOW_ALL_RULES if self._is_admin(user) else SubjectRules((), ())
 
-    def _is_one(self, user: User) -> bool:
+    def _is_admin(self, user: User) -> bool:
         return user.name in self._names or (self._certified and user.certified)
 
 
-class AlwaysDeny:
-    """Nobody may do anything, but for the group system:masters (see `Chain`)."""
+class AlwaysDenyAuthorizer:
+    """Nobody may do anything, but for the group system:masters (see `UnionAuthorizer`)."""
 
-    holdings = NO_HOLDINGS
+    rule_resolver = EMPTY_RULE_RESOLVER
 
     def decide(self, user: User, attributes: Attributes) -> Decision:
         return Decision(False, "Everything is forbidden.")
 
-    def rules(self, user: User, namespace: str) -> Rules:
-        return Rules((), ())
+    def rules(self, user: User, namespace: str) -> SubjectRules:
+        return SubjectRules((), ())
 
 
-class Chain:
+class UnionAuthorizer:
     """Several authorizers, asked in order until one allows; before them all the group system:masters is let through."""
 
     def __init__(self, authorizers: Sequence[Authorizer]) -> None:
         self._authorizers = tuple(authorizers)
-        found = [each.holdings for each in authorizers if each.holdings is not NO_HOLDINGS]
-        self.holdings: RuleResolver = found[0] if found else NO_HOLDINGS
+        found = [each.rule_resolver for each in authorizers if each.rule_resolver is not EMPTY_RULE_RESOLVER]
+        self.rule_resolver: RuleResolver = found[0] if found else EMPTY_RULE_RESOLVER
 
     def decide(self, user: User, attributes: Attributes) -> Decision:
-        if MASTERS in user.groups:
+        if MASTERS_GROUP in user.groups:
             return Decision(True)
         reasons = []
         for authorizer in self._authorizers:
@@ -181,9 +181,9 @@ class Chain:
                 reasons.append(decision.reason)
         return Decision(False, "\n".join(reasons)) if reasons else NO_OPINION
 
-    def rules(self, user: User, namespace: str) -> Rules:
+    def rules(self, user: User, namespace: str) -> SubjectRules:
         found = [authorizer.rules(user, namespace) for authorizer in self._authorizers]
-        return Rules(
+        return SubjectRules(
             [rule for rules in found for rule in rules.resource],
             [rule for rules in found for rule in rules.path],
             any(rules.incomplete for rules in found),
@@ -191,7 +191,7 @@ class Chain:
         )
 
 
-def refusal_text(user: User, attributes: Attributes, reason: str = "") -> str:
+def forbidden_message(user: User, attributes: Attributes, reason: str = "") -> str:
     """Why a request is refused, in upstream's words, without what goes before `is forbidden`."""
     if attributes.path:
         text = f"User {go_value(user.name)} cannot {attributes.verb} path {go_value(attributes.path)}"

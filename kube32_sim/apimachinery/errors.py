@@ -15,9 +15,9 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 
-MOST_FAILURES = 1000
+MAX_FIELD_ERRORS = 1000
 """Of one object: validation goes no further, or a body of empty items would hold the server and fill its memory."""
-MOST_FAILURE_TEXT = 1 << 20
+MAX_ERROR_TEXT_LENGTH = 1 << 20
 """Characters of all failures together, for those that show a whole list each."""
 
 
@@ -33,7 +33,7 @@ class FieldError:
     message: str
 
     def __post_init__(self) -> None:
-        noticed = _noticed.get()
+        noticed = _error_collector.get()
         if noticed is not None:
             noticed.add(self)
 
@@ -45,34 +45,34 @@ class _TooManyCausesError(Exception):
     """More failures than anybody reads."""
 
 
-class _Noticed:
+class _ErrorCollector:
     """The failures that a validation has made so far."""
 
     def __init__(self) -> None:
-        self.failures: list[FieldError] = []
+        self.errors: list[FieldError] = []
         self.text = 0
 
     def add(self, failure: FieldError) -> None:
-        self.failures.append(failure)
+        self.errors.append(failure)
         self.text += len(failure.field) + len(failure.message)
-        if len(self.failures) >= MOST_FAILURES or self.text >= MOST_FAILURE_TEXT:
+        if len(self.errors) >= MAX_FIELD_ERRORS or self.text >= MAX_ERROR_TEXT_LENGTH:
             raise _TooManyCausesError
 
 
-_noticed: ContextVar[_Noticed | None] = ContextVar("noticed", default=None)
+_error_collector: ContextVar[_ErrorCollector | None] = ContextVar("noticed", default=None)
 
 
-def failures_of(validate: Callable[[], list[FieldError]]) -> list[FieldError]:
+def collect_field_errors(validate: Callable[[], list[FieldError]]) -> list[FieldError]:
     """What a validation finds; where that is a great deal, what it found until it was stopped, and that it was."""
-    noticed = _Noticed()
-    token = _noticed.set(noticed)
+    noticed = _ErrorCollector()
+    token = _error_collector.set(noticed)
     try:
         return validate()
     except _TooManyCausesError:
         pass
     finally:
-        _noticed.reset(token)
-    return [*noticed.failures, FieldError("FieldValueTooMany", "", "Too many failures: the rest was not looked at")]
+        _error_collector.reset(token)
+    return [*noticed.errors, FieldError("FieldValueTooMany", "", "Too many failures: the rest was not looked at")]
 
 
 def go_value(value: Any) -> str:
@@ -87,7 +87,7 @@ def go_list(values: Iterable[str]) -> str:
     return f"[{' '.join(map(go_value, values))}]"
 
 
-def _joined(kind: str, value: Any, detail: str) -> str:
+def _format_message(kind: str, value: Any, detail: str) -> str:
     head = f"{kind}: {go_value(value)}"
     return f"{head}: {detail}" if detail else head
 
@@ -97,18 +97,18 @@ def required(field: str, detail: str = "") -> FieldError:
 
 
 def invalid_value(field: str, value: Any, detail: str) -> FieldError:
-    return FieldError("FieldValueInvalid", field, _joined("Invalid value", value, detail))
+    return FieldError("FieldValueInvalid", field, _format_message("Invalid value", value, detail))
 
 
 def not_supported(field: str, value: Any, supported: Iterable[str]) -> FieldError:
     """`supported` is quoted and joined in the order given (upstream sorts it: pass it sorted)."""
     values = ", ".join(json.dumps(item, ensure_ascii=False) for item in supported)
-    message = _joined("Unsupported value", value, f"supported values: {values}")
+    message = _format_message("Unsupported value", value, f"supported values: {values}")
     return FieldError("FieldValueNotSupported", field, message)
 
 
 def duplicate(field: str, value: Any) -> FieldError:
-    return FieldError("FieldValueDuplicate", field, _joined("Duplicate value", value, ""))
+    return FieldError("FieldValueDuplicate", field, _format_message("Duplicate value", value, ""))
 
 
 def forbidden_field(field: str, detail: str) -> FieldError:
@@ -116,7 +116,7 @@ def forbidden_field(field: str, detail: str) -> FieldError:
 
 
 def not_found_field(field: str, value: Any) -> FieldError:
-    return FieldError("FieldValueNotFound", field, _joined("Not found", value, ""))
+    return FieldError("FieldValueNotFound", field, _format_message("Not found", value, ""))
 
 
 def too_many(field: str, actual: int, maximum: int) -> FieldError:
@@ -133,11 +133,11 @@ class ApiError(Exception):
 
     code: the HTTP status.  reason: a Kubernetes StatusReason ("" for none).  details: Status.details or None
     (None leaves the key out, `{}` keeps it).  headers: extra answer headers, such as Retry-After.  warnings: texts for
-    the client beside it.  bound: the option of the bound that was met, "" for what is none's.
+    the client beside it.  limit: the option of the bound that was met, "" for what is none's.
     """
 
     warnings: Sequence[str] = ()
-    bound = ""
+    limit = ""
 
     def __init__(
         self,
@@ -167,12 +167,12 @@ class ApiError(Exception):
         return body
 
 
-def qualified(group: str, plural: str) -> str:
+def qualified_resource(group: str, plural: str) -> str:
     """Resource (or kind) with its group, as messages name it: `pods`, `deployments.apps`."""
     return f"{plural}.{group}" if group else plural
 
 
-def _details(group: str, kind: str, name: str) -> JsonObject:
+def _status_details(group: str, kind: str, name: str) -> JsonObject:
     details: JsonObject = {}
     if name:
         details["name"] = name
@@ -184,7 +184,9 @@ def _details(group: str, kind: str, name: str) -> JsonObject:
 
 
 def not_found(group: str, plural: str, name: str) -> ApiError:
-    return ApiError(404, "NotFound", f'{qualified(group, plural)} "{name}" not found', _details(group, plural, name))
+    return ApiError(
+        404, "NotFound", f'{qualified_resource(group, plural)} "{name}" not found', _status_details(group, plural, name)
+    )
 
 
 def path_not_found() -> ApiError:
@@ -192,18 +194,18 @@ def path_not_found() -> ApiError:
 
 
 def already_exists(group: str, plural: str, name: str) -> ApiError:
-    message = f'{qualified(group, plural)} "{name}" already exists'
-    return ApiError(409, "AlreadyExists", message, _details(group, plural, name))
+    message = f'{qualified_resource(group, plural)} "{name}" already exists'
+    return ApiError(409, "AlreadyExists", message, _status_details(group, plural, name))
 
 
-def conflict(group: str, plural: str, name: str, why: str) -> ApiError:
-    message = f'Operation cannot be fulfilled on {qualified(group, plural)} "{name}": {why}'
-    return ApiError(409, "Conflict", message, _details(group, plural, name))
+def conflict(group: str, plural: str, name: str, reason: str) -> ApiError:
+    message = f'Operation cannot be fulfilled on {qualified_resource(group, plural)} "{name}": {reason}'
+    return ApiError(409, "Conflict", message, _status_details(group, plural, name))
 
 
-MODIFIED = "the object has been modified; please apply your changes to the latest version and try again"
+OPTIMISTIC_LOCK_MSG = "the object has been modified; please apply your changes to the latest version and try again"
 
-NOT_NEGATIVE = "must be greater than or equal to 0"
+NON_NEGATIVE_MSG = "must be greater than or equal to 0"
 
 
 def aggregate(errors: Iterable[object]) -> str:
@@ -214,9 +216,11 @@ def aggregate(errors: Iterable[object]) -> str:
 
 def invalid(group: str, kind: str, name: str, errors: Sequence[FieldError]) -> ApiError:
     """422 Invalid.  `kind` is the Kind, not the plural; errors must not be empty."""
-    details = _details(group, kind, name)
+    details = _status_details(group, kind, name)
     details["causes"] = [{"reason": e.reason, "message": e.message, "field": e.field} for e in errors]
-    return ApiError(422, "Invalid", f'{qualified(group, kind)} "{name}" is invalid: {aggregate(errors)}', details)
+    return ApiError(
+        422, "Invalid", f'{qualified_resource(group, kind)} "{name}" is invalid: {aggregate(errors)}', details
+    )
 
 
 def bad_request(message: str) -> ApiError:
@@ -229,30 +233,32 @@ def unauthorized() -> ApiError:
 
 def forbidden(group: str, plural: str, name: str, message: str) -> ApiError:
     """403.  `message` is the whole text after `PLURAL "NAME" is forbidden: `."""
-    subject = f'{qualified(group, plural)} "{name}"' if name else qualified(group, plural)
+    subject = f'{qualified_resource(group, plural)} "{name}"' if name else qualified_resource(group, plural)
     text = f"{subject} is forbidden: {message}" if plural else message
-    return ApiError(403, "Forbidden", text, _details(group, plural, name))
+    return ApiError(403, "Forbidden", text, _status_details(group, plural, name))
 
 
 def method_not_allowed() -> ApiError:
     return ApiError(405, "MethodNotAllowed", "the server does not allow this method on the requested resource", {})
 
 
-def method_not_supported(group: str, plural: str, verb: str, why: str = "") -> ApiError:
-    """Return a 405 for a verb that a resource does not support, appending `why` to upstream's message."""
-    message = f'{verb} is not supported on resources of kind "{qualified(group, plural)}"'
-    return ApiError(405, "MethodNotAllowed", f"{message}: {why}" if why else message, _details(group, plural, ""))
+def method_not_supported(group: str, plural: str, verb: str, reason: str = "") -> ApiError:
+    """Return a 405 for a verb that a resource does not support, appending `reason` to upstream's message."""
+    message = f'{verb} is not supported on resources of kind "{qualified_resource(group, plural)}"'
+    return ApiError(
+        405, "MethodNotAllowed", f"{message}: {reason}" if reason else message, _status_details(group, plural, "")
+    )
 
 
-def terminating_definition(group: str, plural: str, why: str) -> ApiError:
+def crd_terminating(group: str, plural: str, reason: str) -> ApiError:
     """405 for a custom object that is to be created while its definition goes."""
-    return ApiError(405, "MethodNotAllowed", why, _details(group, plural, ""))
+    return ApiError(405, "MethodNotAllowed", reason, _status_details(group, plural, ""))
 
 
 def scale_missing(group: str, plural: str, name: str, path: str) -> ApiError:
     """404 for the Scale of a custom object that does not say how many replicas it wants.  (A 500 upstream.)"""
     message = f'the spec replicas field "{path}" does not exist'
-    return ApiError(404, "NotFound", message, _details(group, plural, name))
+    return ApiError(404, "NotFound", message, _status_details(group, plural, name))
 
 
 def not_acceptable(message: str, details: JsonObject | None = None) -> ApiError:
@@ -268,14 +274,14 @@ def expired(message: str, continue_token: str = "") -> ApiError:
     return ApiError(410, "Expired", message, metadata={"continue": continue_token} if continue_token else None)
 
 
-def too_old(requested: int, oldest: int) -> ApiError:
+def resource_version_too_old(requested: int, oldest: int) -> ApiError:
     """410 for a watch that wants to start before the kept history."""
     return expired(f"too old resource version: {requested} ({oldest})")
 
 
 def too_large(message: str, bound: str = "") -> ApiError:
     error = ApiError(413, "RequestEntityTooLarge", message)
-    error.bound = bound
+    error.limit = bound
     return error
 
 
@@ -283,7 +289,7 @@ def too_many_requests(message: str, retry_after: int = 1, bound: str = "") -> Ap
     """429: of what there may be only so much there is that much now; retry_after: seconds.  bound: its option."""
     headers = [("Retry-After", str(retry_after))]
     error = ApiError(429, "TooManyRequests", message, {"retryAfterSeconds": retry_after}, headers)
-    error.bound = bound
+    error.limit = bound
     return error
 
 
@@ -292,7 +298,7 @@ def timeout() -> ApiError:
     return ApiError(504, "Timeout", "Timeout: request did not complete within the allotted timeout", {})
 
 
-def name_taken(group: str, plural: str, name: str) -> ApiError:
+def generate_name_conflict(group: str, plural: str, name: str) -> ApiError:
     """409 where even the last of several generated names is taken."""
     error = already_exists(group, plural, name)
     error.message += ", the server was not able to generate a unique name for the object"
@@ -306,10 +312,10 @@ def not_implemented(message: str) -> ApiError:
     return ApiError(501, "NotImplemented", message)
 
 
-def internal_error(why: str) -> ApiError:
+def internal_error(reason: str) -> ApiError:
     """500, where a webhook or policy outside failed that must not: upstream's answer (see `docs/differences.md`)."""
-    details: JsonObject = {"causes": [{"message": why}]}
-    return ApiError(500, "InternalError", f"Internal error occurred: {why}", details)
+    details: JsonObject = {"causes": [{"message": reason}]}
+    return ApiError(500, "InternalError", f"Internal error occurred: {reason}", details)
 
 
 def unavailable(message: str, retry_after: int | None = None) -> ApiError:

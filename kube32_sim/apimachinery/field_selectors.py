@@ -26,13 +26,13 @@ class FieldRequirement(NamedTuple):
 class FieldSelector:
     """matches(fields): fields maps each path to its value; an absent path counts as ""."""
 
-    __slots__ = ("everything", "matches", "requirements", "text")
+    __slots__ = ("matches", "matches_all", "requirements", "text")
 
     matches: Callable[[Mapping[str, str]], bool]
 
     def __init__(self, requirements: Iterable[FieldRequirement]) -> None:
         self.requirements = tuple(requirements)
-        self.everything = not self.requirements
+        self.matches_all = not self.requirements
         self.text = ",".join(f"{path}{op}{value}" for path, op, value in self.requirements)
         self.matches = all_of([_field_predicate(requirement) for requirement in self.requirements])
 
@@ -63,7 +63,7 @@ _TERM = re.compile(r"(.*?)(!=|==|=)(.*)", re.DOTALL).fullmatch
 _ESCAPED = frozenset("\\,=")
 
 
-def _terms(text: str) -> list[str]:
+def _split_terms(text: str) -> list[str]:
     """Parted at commas, but for those behind a backslash."""
     found, start, position = [], 0, 0
     while position < len(text):
@@ -76,7 +76,7 @@ def _terms(text: str) -> list[str]:
     return [*found, text[start:]]
 
 
-def _unescaped(value: str) -> str:
+def _unescape_value(value: str) -> str:
     """A value with its escapes read; raises ApiError 400."""
     if not any(special in value for special in "\\,="):
         return value
@@ -84,28 +84,28 @@ def _unescaped(value: str) -> str:
     for character in characters:
         if character in ",=":
             raise bad_request(f"invalid field selector: unescaped character in value: {ord(character)}")
-        found.append(_escaped(next(characters, "")) if character == "\\" else character)
+        found.append(_check_escape(next(characters, "")) if character == "\\" else character)
     return "".join(found)
 
 
-def _escaped(character: str) -> str:
+def _check_escape(character: str) -> str:
     if character not in _ESCAPED:
         raise bad_request(f"invalid field selector: invalid escape sequence: \\{character}")
     return character
 
 
 @lru_cache(maxsize=1024)
-def parse_fields(text: str) -> FieldSelector:
+def parse_field_selector(text: str) -> FieldSelector:
     """The string form, as in `?fieldSelector=`, whatever the type; raises ApiError 400."""
     requirements = []
-    for term in sorted(_terms(text)):
+    for term in sorted(_split_terms(text)):
         if not term:
             continue
         match = _TERM(term)
         if match is None:
             raise bad_request(f"invalid selector: '{text}'; can't understand '{term}'")
         path, op, value = match.groups()
-        requirements.append(FieldRequirement(path, "!=" if op == "!=" else "=", _unescaped(value)))
+        requirements.append(FieldRequirement(path, "!=" if op == "!=" else "=", _unescape_value(value)))
     return FieldSelector(requirements) if requirements else ALL_FIELDS
 
 
@@ -122,30 +122,39 @@ _ALIASES = {
 """Labels of one version -> the path that values are kept under."""
 
 
-def select_fields(text: str, row: ResourceType) -> FieldSelector:
-    """`parse_fields` for one type: paths as its objects' values are kept; a path it does not have is a 400."""
-    selector = parse_fields(text)
-    aliases = _ALIASES.get((row.group, row.version, row.kind), {})
+def field_selector_for(text: str, resource_type: ResourceType) -> FieldSelector:
+    """`parse_field_selector` for one type: paths as its objects' values are kept; a path it does not have is a 400."""
+    selector = parse_field_selector(text)
+    aliases = _ALIASES.get((resource_type.group, resource_type.version, resource_type.kind), {})
     for requirement in selector.requirements:
         path = requirement.path
-        if path != "metadata.name" and path not in row.fields and path not in aliases and not _is_namespace(path, row):
-            raise _unknown_field(path, row)
+        if (
+            path != "metadata.name"
+            and path not in resource_type.fields
+            and path not in aliases
+            and not _is_namespace_field(path, resource_type)
+        ):
+            raise _unknown_field_error(path, resource_type)
     if not aliases:
         return selector
     return FieldSelector(r._replace(path=aliases.get(r.path, r.path)) for r in selector.requirements)
 
 
-def _is_namespace(path: str, row: ResourceType) -> bool:
+def _is_namespace_field(path: str, resource_type: ResourceType) -> bool:
     """metadata.namespace is known to all but the cluster-scoped types that list their fields."""
-    return path == "metadata.namespace" and (row.namespaced or not (row.fields or row.names_in_list))
+    return path == "metadata.namespace" and (
+        resource_type.namespaced or not (resource_type.fields or resource_type.names_in_list)
+    )
 
 
-def _unknown_field(path: str, row: ResourceType) -> ApiError:
-    if row.kind == "Job" and row.group == "batch":
+def _unknown_field_error(path: str, resource_type: ResourceType) -> ApiError:
+    if resource_type.kind == "Job" and resource_type.group == "batch":
         return bad_request(f"field label {go_value(path)} not supported for Job")
-    if row.kind == "ResourceSlice" and row.group == "resource.k8s.io":
-        return bad_request(f"field label not supported for {row.api_version}, Kind={row.kind}: {path}")
-    if row.fields or row.names_in_list:
+    if resource_type.kind == "ResourceSlice" and resource_type.group == "resource.k8s.io":
+        return bad_request(
+            f"field label not supported for {resource_type.api_version}, Kind={resource_type.kind}: {path}"
+        )
+    if resource_type.fields or resource_type.names_in_list:
         return bad_request(f"field label not supported: {path}")
     known = '"metadata.name", "metadata.namespace"'
     return bad_request(f"{go_value(path)} is not a known field selector: only {known}")

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.errors import ApiError, bad_request
 _SCHEME = "pkg/api/legacyscheme/scheme.go:30"
 
 #: Versions that are known by name but no longer in the OpenAPI document: group/version -> kinds.
-_FORMER = {
+_REMOVED_KINDS = {
     "admissionregistration.k8s.io/v1beta1": "MutatingWebhookConfiguration ValidatingWebhookConfiguration",
     "apiextensions.k8s.io/v1beta1": "CustomResourceDefinition",
     "apiregistration.k8s.io/v1beta1": "APIService",
@@ -35,7 +35,7 @@ _FORMER = {
 }
 
 #: Where upstream keeps the internal form of a kind that several groups have.
-_HOMES = {
+_INTERNAL_PACKAGES = {
     "DaemonSet": "apps",
     "Deployment": "apps",
     "Event": "core",
@@ -55,31 +55,31 @@ def split_version(api_version: str) -> tuple[str, str]:
 
 def is_registered(group: str, version: str, kind: str) -> bool:
     known = schema.is_registered(group, version, kind)
-    return known or kind in _FORMER.get(f"{group}/{version}", "").split()
+    return known or kind in _REMOVED_KINDS.get(f"{group}/{version}", "").split()
 
 
 def internal_name(group: str, kind: str) -> str:
     """The Go type that every version of a kind is converted to: `core.ConfigMap`."""
-    home = _HOMES.get(kind) or group.partition(".")[0] or "core"
+    home = _INTERNAL_PACKAGES.get(kind) or group.partition(".")[0] or "core"
     return f"{home}.{kind}"
 
 
-def mismatch(api_version: str, kind: str, group: str, expected_kind: str) -> str | None:
+def kind_mismatch_message(api_version: str, kind: str, group: str, expected_kind: str) -> str | None:
     """Why a body of this kind cannot become the expected one; None where upstream would convert it."""
     body_group, version = split_version(api_version)
     if not is_registered(body_group, version, kind):
-        return not_registered(api_version, kind)
+        return not_registered_message(api_version, kind)
     internal = internal_name(group, expected_kind)
     if internal_name(body_group, kind) == internal:
         return None
     return f"converting ({version}.{kind}) to ({internal}): unknown conversion"
 
 
-def not_registered(api_version: str, kind: str) -> str:
+def not_registered_message(api_version: str, kind: str) -> str:
     return f'no kind "{kind}" is registered for version "{api_version}" in scheme "{_SCHEME}"'
 
 
-def other_version(api_version: str, expected: str) -> ApiError:
+def version_mismatch_error(api_version: str, expected: str) -> ApiError:
     """400 for a body in another version than the path's."""
     return bad_request(
         f"the API version in the data ({api_version}) does not match the expected API version ({expected})"

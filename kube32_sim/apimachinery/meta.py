@@ -9,9 +9,9 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 
 
-def object_key(row: ResourceType, namespace: str, name: str) -> str:
+def object_key(resource_type: ResourceType, namespace: str, name: str) -> str:
     """Where an object is kept: `namespace/name`, or the name alone for cluster-scoped types."""
-    return f"{namespace}/{name}" if row.namespaced else name
+    return f"{namespace}/{name}" if resource_type.namespaced else name
 
 
 def parse_revision(resource_version: str) -> int | None:
@@ -22,7 +22,7 @@ def parse_revision(resource_version: str) -> int | None:
     return None
 
 
-def at(obj: Any, path: str) -> Any:
+def get_nested(obj: Any, path: str) -> Any:
     """The value at a dotted path of field names, None where there is none."""
     for part in path.split("."):
         if not isinstance(obj, dict):
@@ -31,14 +31,19 @@ def at(obj: Any, path: str) -> Any:
     return obj
 
 
-_ZERO = {"spec.hostNetwork": "false", "spec.unschedulable": "false", "status.replicas": "0", "status.successful": "0"}
+_ZERO_VALUES = {
+    "spec.hostNetwork": "false",
+    "spec.unschedulable": "false",
+    "status.replicas": "0",
+    "status.successful": "0",
+}
 """Selectable fields that are no strings in Go show their zero value where they are absent."""
 
-_ELSEWHERE = {"status.successful": "status.succeeded"}
+_FIELD_ALIASES = {"status.successful": "status.succeeded"}
 """Selectable fields whose label is not their path."""
 
 
-def field_text(value: Any) -> str:
+def format_field_value(value: Any) -> str:
     """A value as field selectors compare it; lists and objects have none."""
     if isinstance(value, str):
         return value
@@ -47,28 +52,32 @@ def field_text(value: Any) -> str:
     return str(value) if isinstance(value, int) else ""
 
 
-def field_reader(row: ResourceType) -> Callable[[JsonObject], tuple[str, ...]]:
+def field_reader(resource_type: ResourceType) -> Callable[[JsonObject], tuple[str, ...]]:
     """How to read the values of a row's selectable fields, in their order, off an object in the stored form.
 
     The kind's strategy has the first word (`Strategy.fields`); otherwise a value is at its path.
     """
-    if not row.fields:
+    if not resource_type.fields:
         return lambda _: ()
-    own = row.strategy.fields
-    paths = [(_ELSEWHERE.get(path, path).split("."), _ZERO.get(path, "")) for path in row.fields]
+    own = resource_type.strategy.fields
+    paths = [(_FIELD_ALIASES.get(path, path).split("."), _ZERO_VALUES.get(path, "")) for path in resource_type.fields]
     readers = [(parts[0], parts[1:], zero) for parts, zero in paths]
-    source = row.fields.index("source") if row.kind == "Event" and "source" in row.fields else None
+    source = (
+        resource_type.fields.index("source")
+        if resource_type.kind == "Event" and "source" in resource_type.fields
+        else None
+    )
 
     def read(obj: JsonObject) -> tuple[str, ...]:
         special = own(obj)
         if special is not None:
-            return tuple(special.get(path, "") for path in row.fields)
+            return tuple(special.get(path, "") for path in resource_type.fields)
         values = []
         for first, inner, zero in readers:
             value = obj.get(first)
             for part in inner:
                 value = value.get(part) if isinstance(value, dict) else None
-            values.append(value if value.__class__ is str else zero if value is None else field_text(value))
+            values.append(value if value.__class__ is str else zero if value is None else format_field_value(value))
         if source is not None:
             values[source] = _event_source(obj)
         return tuple(values)
@@ -77,7 +86,9 @@ def field_reader(row: ResourceType) -> Callable[[JsonObject], tuple[str, ...]]:
 
 
 def _event_source(event: JsonObject) -> str:
-    return field_text(at(event, "source.component")) or field_text(event.get("reportingComponent"))
+    return format_field_value(get_nested(event, "source.component")) or format_field_value(
+        event.get("reportingComponent")
+    )
 
 
 def conditions_of(obj: JsonObject) -> list[JsonObject]:

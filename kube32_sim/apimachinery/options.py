@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from kube32_sim.apimachinery.errors import (
-    NOT_NEGATIVE,
+    NON_NEGATIVE_MSG,
     ApiError,
     FieldError,
     bad_request,
@@ -24,17 +24,17 @@ from kube32_sim.apimachinery.errors import (
     required,
     too_long,
 )
-from kube32_sim.apimachinery.field_selectors import ALL_FIELDS, FieldRequirement, FieldSelector, select_fields
-from kube32_sim.apimachinery.gotime import TimeError, canonical
+from kube32_sim.apimachinery.field_selectors import ALL_FIELDS, FieldRequirement, FieldSelector, field_selector_for
+from kube32_sim.apimachinery.gotime import TimeError, canonicalize
 from kube32_sim.apimachinery.paths import Query, is_true
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.selectors import EVERYTHING, LabelSelector, parse_labels
+from kube32_sim.apimachinery.selectors import EVERYTHING, LabelSelector, parse_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 
 _INT = re.compile(r"[+-]?[0-9]+", re.ASCII).fullmatch
 _UINT = re.compile(r"[0-9]+", re.ASCII).fullmatch
-_MAX_MANAGER = 128
+_MAX_MANAGER_LENGTH = 128
 _EXACT = "Exact"
 _NOT_OLDER = "NotOlderThan"
 _VALIDATIONS = ("", "Ignore", "Strict", "Warn")
@@ -99,17 +99,17 @@ class LogOptions:
     since_time: float | None = None
 
 
-PLAIN_LIST = ListOptions(EVERYTHING, ALL_FIELDS)
-PLAIN_WRITE = WriteOptions()
-PLAIN_DELETE = DeleteOptions()
+DEFAULT_LIST_OPTIONS = ListOptions(EVERYTHING, ALL_FIELDS)
+DEFAULT_WRITE_OPTIONS = WriteOptions()
+DEFAULT_DELETE_OPTIONS = DeleteOptions()
 
 
-def _first(query: Query, key: str) -> str:
+def _first_param(query: Query, key: str) -> str:
     values = query.get(key)
     return values[0] if values else ""
 
 
-def _int(query: Query, key: str) -> int | None:
+def _int_param(query: Query, key: str) -> int | None:
     """An int64 parameter, None where absent; raises 400 as Go's ParseInt words it."""
     values = query.get(key)
     if not values:
@@ -123,7 +123,7 @@ def _int(query: Query, key: str) -> int | None:
     return value
 
 
-def _bool(query: Query, key: str) -> bool | None:
+def _bool_param(query: Query, key: str) -> bool | None:
     return is_true(query[key]) if key in query else None
 
 
@@ -139,35 +139,39 @@ def parse_resource_version(text: str) -> int | None:
     return value
 
 
-def _bad_version(text: str, why: str) -> ApiError:
+def _bad_version(text: str, reason: str) -> ApiError:
     quoted = go_value(text)
-    detail = f"resourceVersion: Invalid value: {quoted}: strconv.ParseUint: parsing {quoted}: {why}"
+    detail = f"resourceVersion: Invalid value: {quoted}: strconv.ParseUint: parsing {quoted}: {reason}"
     return bad_request(f"invalid resource version: {detail}")
 
 
-def _refuse(kind: str, errors: Sequence[FieldError]) -> None:
+def _raise_if_invalid(kind: str, errors: Sequence[FieldError]) -> None:
     if errors:
         raise invalid("meta.k8s.io", kind, "", errors)
 
 
-def get_options(query: Query) -> int | None:
+def parse_get_options(query: Query) -> int | None:
     """The resourceVersion a get asks for (at least that new; 0 means any)."""
-    return parse_resource_version(_first(query, "resourceVersion")) if query else None
+    return parse_resource_version(_first_param(query, "resourceVersion")) if query else None
 
 
-def list_options(query: Query, row: ResourceType, *, watch: bool = False, name: str = "") -> ListOptions:
+def parse_list_options(
+    query: Query, resource_type: ResourceType, *, watch: bool = False, name: str = ""
+) -> ListOptions:
     """Options of a list, or with `watch` of a watch; `name` restricts to one object (the old watch paths)."""
     if not query and not name and not watch:
-        return PLAIN_LIST
-    limit, timeout = _int(query, "limit"), _int(query, "timeoutSeconds")
-    labels = parse_labels(_first(query, "labelSelector"))
-    version, match, continue_ = (_first(query, key) for key in ("resourceVersion", "resourceVersionMatch", "continue"))
-    initial = _bool(query, "sendInitialEvents")
-    errors = (_watch_errors if watch else _list_errors)(match, version, continue_, initial)
-    _refuse("ListOptions", errors)
-    fields = select_fields(_first(query, "fieldSelector"), row)
+        return DEFAULT_LIST_OPTIONS
+    limit, timeout = _int_param(query, "limit"), _int_param(query, "timeoutSeconds")
+    labels = parse_label_selector(_first_param(query, "labelSelector"))
+    version, match, continue_ = (
+        _first_param(query, key) for key in ("resourceVersion", "resourceVersionMatch", "continue")
+    )
+    initial = _bool_param(query, "sendInitialEvents")
+    errors = (_validate_watch_options if watch else _validate_list_options)(match, version, continue_, initial)
+    _raise_if_invalid("ListOptions", errors)
+    fields = field_selector_for(_first_param(query, "fieldSelector"), resource_type)
     if name:
-        fields = _of_one(fields, name)
+        fields = _restrict_to_name(fields, name)
     if continue_ and not watch and version not in ("", "0"):
         raise bad_request("specifying resource version is not allowed when using continue")
     return ListOptions(
@@ -184,14 +188,14 @@ def list_options(query: Query, row: ResourceType, *, watch: bool = False, name: 
     )
 
 
-def _of_one(fields: FieldSelector, name: str) -> FieldSelector:
+def _restrict_to_name(fields: FieldSelector, name: str) -> FieldSelector:
     """The selection of the one object that a path names; raises ApiError 400 where the selector asks for another."""
-    if not fields.everything and fields.exact("metadata.name") != name:
+    if not fields.matches_all and fields.exact("metadata.name") != name:
         raise bad_request("fieldSelector metadata.name doesn't match requested name")
-    return fields if not fields.everything else FieldSelector([FieldRequirement("metadata.name", "=", name)])
+    return fields if not fields.matches_all else FieldSelector([FieldRequirement("metadata.name", "=", name)])
 
 
-def _list_errors(match: str, version: str, continue_: str, initial: bool | None) -> list[FieldError]:
+def _validate_list_options(match: str, version: str, continue_: str, initial: bool | None) -> list[FieldError]:
     errors = []
     field = "resourceVersionMatch"
     if match:
@@ -208,7 +212,7 @@ def _list_errors(match: str, version: str, continue_: str, initial: bool | None)
     return errors
 
 
-def _watch_errors(match: str, version: str, continue_: str, initial: bool | None) -> list[FieldError]:
+def _validate_watch_options(match: str, version: str, continue_: str, initial: bool | None) -> list[FieldError]:
     if initial is None and not match and version in ("", "0"):
         initial, match = True, _NOT_OLDER  # Upstream applies these defaults before validation.
     errors = []
@@ -227,84 +231,84 @@ def _watch_errors(match: str, version: str, continue_: str, initial: bool | None
     return errors
 
 
-def create_options(query: Query) -> WriteOptions:
-    return _write_options("CreateOptions", query, []) if query else PLAIN_WRITE
+def parse_create_options(query: Query) -> WriteOptions:
+    return _parse_write_options("CreateOptions", query, []) if query else DEFAULT_WRITE_OPTIONS
 
 
-def update_options(query: Query) -> WriteOptions:
-    return _write_options("UpdateOptions", query, []) if query else PLAIN_WRITE
+def parse_update_options(query: Query) -> WriteOptions:
+    return _parse_write_options("UpdateOptions", query, []) if query else DEFAULT_WRITE_OPTIONS
 
 
-def patch_options(query: Query, *, apply: bool = False) -> WriteOptions:
+def parse_patch_options(query: Query, *, apply: bool = False) -> WriteOptions:
     """Options of a patch; `apply`: it is a server-side apply."""
     if not query and not apply:
-        return PLAIN_WRITE
+        return DEFAULT_WRITE_OPTIONS
     errors = []
-    if apply and not _first(query, "fieldManager"):
+    if apply and not _first_param(query, "fieldManager"):
         errors.append(required("fieldManager", "is required for apply patch"))
     if not apply and "force" in query:
         errors.append(forbidden_field("force", "may not be specified for non-apply patch"))
-    return _write_options("PatchOptions", query, errors)
+    return _parse_write_options("PatchOptions", query, errors)
 
 
-def _write_options(kind: str, query: Query, errors: list[FieldError]) -> WriteOptions:
-    manager = _first(query, "fieldManager")
-    if len(manager.encode("utf-8", "surrogatepass")) > _MAX_MANAGER:
-        errors.append(too_long("fieldManager", _MAX_MANAGER))
-    errors.extend(_unprintable(manager))
+def _parse_write_options(kind: str, query: Query, errors: list[FieldError]) -> WriteOptions:
+    manager = _first_param(query, "fieldManager")
+    if len(manager.encode("utf-8", "surrogatepass")) > _MAX_MANAGER_LENGTH:
+        errors.append(too_long("fieldManager", _MAX_MANAGER_LENGTH))
+    errors.extend(_validate_printable(manager))
     dry_run = query.get("dryRun", ())
-    errors.extend(_dry_run_errors(dry_run))
-    validation = _first(query, "fieldValidation")
+    errors.extend(_validate_dry_run(dry_run))
+    validation = _first_param(query, "fieldValidation")
     if validation not in _VALIDATIONS:
         errors.append(not_supported("fieldValidation", validation, _VALIDATIONS))
-    _refuse(kind, errors)
+    _raise_if_invalid(kind, errors)
     return WriteOptions(bool(dry_run), manager, validation or "Warn", is_true(query.get("force")))
 
 
-def _unprintable(manager: str) -> list[FieldError]:
+def _validate_printable(manager: str) -> list[FieldError]:
     """What Go's unicode.IsPrint takes for no printable character; places are counted in bytes."""
     if manager.isprintable():
         return []
     errors, place = [], 0
     for character in manager:
         if not character.isprintable():
-            why = f"invalid character U+{ord(character):04X} (at position {place})"
-            errors.append(invalid_value("fieldManager", manager, why))
+            reason = f"invalid character U+{ord(character):04X} (at position {place})"
+            errors.append(invalid_value("fieldManager", manager, reason))
         place += len(character.encode("utf-8", "surrogatepass"))
     return errors
 
 
-def _dry_run_errors(values: Sequence[str]) -> list[FieldError]:
+def _validate_dry_run(values: Sequence[str]) -> list[FieldError]:
     if all(value == "All" for value in values):
         return []
     return [not_supported("dryRun", list(values), ("All",))]
 
 
-def delete_options(query: Query, body: JsonObject | None = None) -> DeleteOptions:
+def parse_delete_options(query: Query, body: JsonObject | None = None) -> DeleteOptions:
     """Options of a delete or deletecollection: the decoded body where there is one, else the query parameters.
 
     `body` may be any JSON object; raises ApiError 400 for what is no DeleteOptions, 422 for bad values.
     """
     if body is not None:
-        return _checked(*_from_body(body))
+        return _build_delete_options(*_parse_delete_body(body))
     if not query:
-        return PLAIN_DELETE
-    return _checked(
+        return DEFAULT_DELETE_OPTIONS
+    return _build_delete_options(
         list(query.get("dryRun", ())),
-        _int(query, "gracePeriodSeconds"),
+        _int_param(query, "gracePeriodSeconds"),
         query["propagationPolicy"][0] if query.get("propagationPolicy") else None,
-        _bool(query, "orphanDependents"),
+        _bool_param(query, "orphanDependents"),
         {},
     )
 
 
-def log_options(query: Query, name: str) -> LogOptions:
+def parse_log_options(query: Query, name: str) -> LogOptions:
     """Options of the log of the pod `name`."""
-    tail, limit, since = (_int(query, key) for key in ("tailLines", "limitBytes", "sinceSeconds"))
-    since_time = _time(_first(query, "sinceTime"))
+    tail, limit, since = (_int_param(query, key) for key in ("tailLines", "limitBytes", "sinceSeconds"))
+    since_time = _time_param(_first_param(query, "sinceTime"))
     errors = []
     if tail is not None and tail < 0:
-        errors.append(invalid_value("tailLines", tail, NOT_NEGATIVE))
+        errors.append(invalid_value("tailLines", tail, NON_NEGATIVE_MSG))
     if limit is not None and limit < 1:
         errors.append(invalid_value("limitBytes", limit, "must be greater than 0"))
     if since is not None and since_time is not None:
@@ -314,13 +318,13 @@ def log_options(query: Query, name: str) -> LogOptions:
     if errors:
         raise invalid("", "PodLogOptions", name, errors)
     previous, follow, timestamps = (is_true(query.get(key)) for key in ("previous", "follow", "timestamps"))
-    return LogOptions(_first(query, "container"), previous, follow, timestamps, tail, limit, since, since_time)
+    return LogOptions(_first_param(query, "container"), previous, follow, timestamps, tail, limit, since, since_time)
 
 
-def _time(text: str) -> float | None:
+def _time_param(text: str) -> float | None:
     """A time parameter in seconds since 1970; None where it is empty or Go's zero time."""
     try:
-        moment = canonical(text) if text not in ("", "null") else None
+        moment = canonicalize(text) if text not in ("", "null") else None
     except TimeError as error:
         raise bad_request(str(error)) from None
     return parse_time(moment) if moment is not None else None
@@ -335,17 +339,17 @@ _BODY_TYPES: tuple[tuple[str, type, str], ...] = (
 )
 
 
-def _from_body(body: JsonObject) -> tuple[list[str], int | None, str | None, bool | None, JsonObject]:
+def _parse_delete_body(body: JsonObject) -> tuple[list[str], int | None, str | None, bool | None, JsonObject]:
     _check_kind(body)
     for field, wanted, shown in _BODY_TYPES:
         _check_type(body, field, wanted, f"DeleteOptions.{field}", shown)
     grace = body.get("gracePeriodSeconds")
     if grace is not None and not -(2**63) <= grace < 2**63:
-        raise _mismatch(f"number {grace}", "DeleteOptions.gracePeriodSeconds", "int64")
+        raise _unmarshal_error(f"number {grace}", "DeleteOptions.gracePeriodSeconds", "int64")
     dry_run = body.get("dryRun") or []
     for value in dry_run:
         if not isinstance(value, str):
-            raise _mismatch(_json_kind(value), "DeleteOptions.dryRun", "string")
+            raise _unmarshal_error(_json_kind(value), "DeleteOptions.dryRun", "string")
     preconditions = body.get("preconditions") or {}
     _check_type(preconditions, "uid", str, "Preconditions.preconditions.uid", "types.UID")
     _check_type(preconditions, "resourceVersion", str, "Preconditions.preconditions.resourceVersion", "string")
@@ -365,7 +369,7 @@ def _check_kind(body: JsonObject) -> None:
 def _check_type(holder: JsonObject, field: str, wanted: type, path: str, shown: str) -> None:
     value = holder.get(field)
     if value is not None and (not isinstance(value, wanted) or (wanted is int and isinstance(value, bool))):
-        raise _mismatch(_json_kind(value), path, shown)
+        raise _unmarshal_error(_json_kind(value), path, shown)
 
 
 def _json_kind(value: Any) -> str:
@@ -376,11 +380,11 @@ def _json_kind(value: Any) -> str:
     return {str: "string", int: "number", list: "array", dict: "object"}.get(type(value), "null")
 
 
-def _mismatch(found: str, path: str, wanted: str) -> ApiError:
+def _unmarshal_error(found: str, path: str, wanted: str) -> ApiError:
     return bad_request(f"json: cannot unmarshal {found} into Go struct field {path} of type {wanted}")
 
 
-def _checked(
+def _build_delete_options(
     dry_run: list[str], grace: int | None, policy: str | None, orphan: bool | None, preconditions: JsonObject
 ) -> DeleteOptions:
     errors = []
@@ -389,8 +393,8 @@ def _checked(
         errors.append(invalid_value("propagationPolicy", policy, detail))
     if policy is not None and policy not in _POLICIES:
         errors.append(not_supported("propagationPolicy", policy, (*_POLICIES, "nil")))
-    errors.extend(_dry_run_errors(dry_run))
-    _refuse("DeleteOptions", errors)
+    errors.extend(_validate_dry_run(dry_run))
+    _raise_if_invalid("DeleteOptions", errors)
     if orphan is not None:
         policy = "Orphan" if orphan else "Background"
     uid, version = preconditions.get("uid"), preconditions.get("resourceVersion")

@@ -30,7 +30,7 @@ NO_QUERY: Query = {}
 _VERBS = {"GET": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
 _HEALTH = frozenset(("healthz", "livez", "readyz"))
 _FALSE = frozenset(("0", "false"))
-_WRONG_ESCAPE = re.compile("%(?![0-9a-fA-F]{2})").search
+_INVALID_ESCAPE = re.compile("%(?![0-9a-fA-F]{2})").search
 
 
 class RequestInfo(NamedTuple):
@@ -58,10 +58,10 @@ class RequestInfo(NamedTuple):
     old_watch: bool = False
 
 
-class Target(NamedTuple):
+class RequestTarget(NamedTuple):
     """The row a request is about, and the subresource if it names one."""
 
-    row: ResourceType
+    resource_type: ResourceType
     subresource: Subresource | None
 
 
@@ -77,7 +77,7 @@ def parse_query(raw: str) -> Query:
         if pair and ";" not in pair:
             key, _, value = pair.partition("=")
             if "%" in pair or "+" in pair:
-                if _WRONG_ESCAPE(pair):
+                if _INVALID_ESCAPE(pair):
                     continue
                 key, value = unquote_plus(key), unquote_plus(value)
             found.setdefault(key, []).append(value)
@@ -98,16 +98,16 @@ def parse(method: str, path: str, query: Query = NO_QUERY) -> RequestInfo:
         parts.pop()
     first = parts[1] if len(parts) > 1 else ""
     if first == "api":
-        return _api(method, path, query, "", parts[2:], "api")
+        return _parse_api_path(method, path, query, "", parts[2:], "api")
     if first == "apis":
         if len(parts) == 2:
             return RequestInfo("discovery", method.lower(), path, "apis")
         if parts[2]:
-            return _api(method, path, query, parts[2], parts[3:], "apis")
-    return _other(method, path, first, parts[2:])
+            return _parse_api_path(method, path, query, parts[2], parts[3:], "apis")
+    return _parse_non_resource(method, path, first, parts[2:])
 
 
-def _other(method: str, path: str, first: str, rest: list[str]) -> RequestInfo:
+def _parse_non_resource(method: str, path: str, first: str, rest: list[str]) -> RequestInfo:
     verb = method.lower()
     if first == "openapi":
         return RequestInfo("openapi", verb, path, rest="/".join(rest))
@@ -120,7 +120,7 @@ def _other(method: str, path: str, first: str, rest: list[str]) -> RequestInfo:
     return RequestInfo("other", verb, path)
 
 
-def _api(method: str, path: str, query: Query, group: str, parts: list[str], prefix: str) -> RequestInfo:
+def _parse_api_path(method: str, path: str, query: Query, group: str, parts: list[str], prefix: str) -> RequestInfo:
     """`parts` starts with the version."""
     if len(parts) < 2:
         version = parts[0] if parts else ""
@@ -158,71 +158,75 @@ def _collection_verb(method: str, query: Query) -> str:
     return _VERBS.get(method) or method.lower()
 
 
-_ON_COLLECTIONS = frozenset(("create", "list", "watch", "deletecollection"))
-_EVERYWHERE = frozenset(("list", "watch"))
-_ON_OBJECTS = frozenset(("get", "update", "patch", "delete"))
+_COLLECTION_VERBS = frozenset(("create", "list", "watch", "deletecollection"))
+_ALL_NAMESPACES_VERBS = frozenset(("list", "watch"))
+_OBJECT_VERBS = frozenset(("get", "update", "patch", "delete"))
 
 
-def resolve(table: ResourceTable, info: RequestInfo) -> Target:
+def resolve(table: ResourceTable, info: RequestInfo) -> RequestTarget:
     """The row a resource request is about; raises ApiError 404 (no such path), 405, 400 (a bad name)."""
-    row = table.by_path(info.group, info.version, info.plural)
-    if row is None or (info.namespace and not row.namespaced):
+    resource_type = table.by_path(info.group, info.version, info.plural)
+    if resource_type is None or (info.namespace and not resource_type.namespaced):
         raise path_not_found()
-    everywhere = row.namespaced and not info.namespace
+    everywhere = resource_type.namespaced and not info.namespace
     if everywhere and info.name and "/namespaces//" in info.path:
         raise bad_request("Namespace parameter required.")
-    if not info.old_watch and not _served(row, info, everywhere):
+    if not info.old_watch and not _is_served(resource_type, info, everywhere):
         raise path_not_found()
     if info.subresource:
-        target = Target(row, _subresource(row, info))
-    elif not _allowed(row, info, everywhere):
+        target = RequestTarget(resource_type, _resolve_subresource(resource_type, info))
+    elif not _is_verb_allowed(resource_type, info, everywhere):
         raise method_not_allowed()
     else:
-        target = Target(row, None)
+        target = RequestTarget(resource_type, None)
     _check_name(info)
     return target
 
 
 def _check_name(info: RequestInfo) -> None:
     """What no name of an object can be, as the storage of a real server refuses it (two slashes are an empty name)."""
-    why = ""
+    reason = ""
     if info.subresource and not info.name:
         raise bad_request("name must be provided")
     if info.name in (".", ".."):
-        why = f"may not be '{info.name}'"
+        reason = f"may not be '{info.name}'"
     elif "%" in info.name:
-        why = "may not contain '%'"
-    if why:
-        raise bad_request(f"Name parameter invalid: {go_value(info.name)}: {why}")
+        reason = "may not contain '%'"
+    if reason:
+        raise bad_request(f"Name parameter invalid: {go_value(info.name)}: {reason}")
 
 
-def _served(row: ResourceType, info: RequestInfo, everywhere: bool) -> bool:
+def _is_served(resource_type: ResourceType, info: RequestInfo, everywhere: bool) -> bool:
     """Whether the path exists at all: objects of namespaced types have a namespace, create-only types no objects."""
     if everywhere:
-        return not info.name and not info.subresource and "list" in row.verbs
-    return not info.name or bool(info.subresource) or "get" in row.verbs
+        return not info.name and not info.subresource and "list" in resource_type.verbs
+    return not info.name or bool(info.subresource) or "get" in resource_type.verbs
 
 
-def _subresource(row: ResourceType, info: RequestInfo) -> Subresource:
-    found = row.subresource(info.subresource)
-    if found is None and row.custom is not None:
-        raise not_found(row.group, row.plural, info.name)
+def _resolve_subresource(resource_type: ResourceType, info: RequestInfo) -> Subresource:
+    found = resource_type.subresource(info.subresource)
+    if found is None and resource_type.custom is not None:
+        raise not_found(resource_type.group, resource_type.plural, info.name)
     if found is None or info.old_watch or (info.rest and info.subresource != "proxy"):
         raise path_not_found()
     if info.verb not in found.verbs:
-        raise method_not_allowed() if row.custom is None else method_not_supported(row.group, row.plural, info.verb)
+        raise (
+            method_not_allowed()
+            if resource_type.custom is None
+            else method_not_supported(resource_type.group, resource_type.plural, info.verb)
+        )
     return found
 
 
-def _allowed(row: ResourceType, info: RequestInfo, everywhere: bool) -> bool:
+def _is_verb_allowed(resource_type: ResourceType, info: RequestInfo, everywhere: bool) -> bool:
     verb = info.verb
-    if verb not in row.verbs:
+    if verb not in resource_type.verbs:
         return False
     if info.old_watch:
         return verb == "watch"
     if info.name:
-        return verb in _ON_OBJECTS
-    return verb in (_EVERYWHERE if everywhere else _ON_COLLECTIONS)
+        return verb in _OBJECT_VERBS
+    return verb in (_ALL_NAMESPACES_VERBS if everywhere else _COLLECTION_VERBS)
 
 
 def not_found_is_plain(table: ResourceTable, info: RequestInfo) -> bool:
@@ -232,25 +236,33 @@ def not_found_is_plain(table: ResourceTable, info: RequestInfo) -> bool:
     """
     if info.prefix != "apis":
         return info.prefix != "api"
-    row = table.by_path(info.group, info.version, info.plural)
-    if row is None:
-        if info.kind == "discovery" and table.rows(info.group or None, info.version or None):
+    resource_type = table.by_path(info.group, info.version, info.plural)
+    if resource_type is None:
+        if info.kind == "discovery" and table.resource_types(info.group or None, info.version or None):
             return False
-        return all(other.custom is not None for other in table.rows(info.group))
-    if row.custom is None:
+        return all(other.custom is not None for other in table.resource_types(info.group))
+    if resource_type.custom is None:
         return False
-    return not row.namespaced if info.namespace else row.namespaced and info.verb not in _EVERYWHERE
+    return (
+        not resource_type.namespaced
+        if info.namespace
+        else resource_type.namespaced and info.verb not in _ALL_NAMESPACES_VERBS
+    )
 
 
-PLAIN_NOT_FOUND = "404 page not found\n"
+PLAIN_NOT_FOUND_MSG = "404 page not found\n"
 
 
-def path_of(row: ResourceType, namespace: str = "", name: str = "", subresource: str = "") -> str:
+def build_path(resource_type: ResourceType, namespace: str = "", name: str = "", subresource: str = "") -> str:
     """The path of a collection, an object or its subresource; the inverse of `parse`.  Names need no escaping."""
-    path = f"/apis/{row.group}/{row.version}" if row.group else f"/api/{row.version}"
+    path = (
+        f"/apis/{resource_type.group}/{resource_type.version}"
+        if resource_type.group
+        else f"/api/{resource_type.version}"
+    )
     if namespace:
         path = f"{path}/namespaces/{namespace}"
-    path = f"{path}/{row.plural}"
+    path = f"{path}/{resource_type.plural}"
     if name:
         path = f"{path}/{name}"
     return f"{path}/{subresource}" if subresource else path

@@ -24,9 +24,9 @@ _BINARY_SUFFIX = ("", *_BINARY)
 _MAX_DIGITS = 1000
 _MAX_EXPONENT = 1000
 
-FORMAT_WRONG = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
-SUFFIX_WRONG = "unable to parse quantity's suffix"
-NUMERIC_WRONG = "unable to parse numeric part of quantity"
+INVALID_FORMAT_MSG = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
+INVALID_SUFFIX_MSG = "unable to parse quantity's suffix"
+INVALID_NUMBER_MSG = "unable to parse numeric part of quantity"
 
 BINARY_SI = "BinarySI"
 DECIMAL_SI = "DecimalSI"
@@ -69,7 +69,7 @@ def is_quantity(text: str) -> bool:
     return True
 
 
-def canonical(text: str) -> str:
+def canonicalize(text: str) -> str:
     """The text Go writes for a quantity read from `text`; raises QuantityError."""
     return parse(text).text
 
@@ -79,14 +79,14 @@ def value(text: str) -> int:
     return parse(text).value
 
 
-def parse_all(amounts: Mapping[str, str] | None) -> dict[str, Quantity]:
+def parse_resource_list(amounts: Mapping[str, str] | None) -> dict[str, Quantity]:
     """Amounts by resource, sorted; raises QuantityError."""
     return {name: parse(amounts[name]) for name in sorted(amounts)} if amounts else {}
 
 
 def from_nanos(nanos: int, form: str = DECIMAL_SI) -> Quantity:
     """A quantity of a value, for sums and differences."""
-    return Quantity(nanos, form, _canonical_text(nanos, form))
+    return Quantity(nanos, form, _format_canonical(nanos, form))
 
 
 def add(left: Quantity, right: Quantity) -> Quantity:
@@ -101,29 +101,29 @@ def sub(left: Quantity, right: Quantity) -> Quantity:
 
 def _parse(text: str) -> Quantity:
     if not text:
-        raise QuantityError(FORMAT_WRONG)
+        raise QuantityError(INVALID_FORMAT_MSG)
     found = _SYNTAX.fullmatch(text)
     if found is None:
-        raise QuantityError(FORMAT_WRONG)
+        raise QuantityError(INVALID_FORMAT_MSG)
     sign, whole, _, fraction, suffix = found.groups()
     whole, fraction = whole or "0", fraction or ""
-    base, exponent, form = _interpret(suffix)
+    base, exponent, form = _parse_suffix(suffix)
     if len(whole) + len(fraction) > _MAX_DIGITS or abs(exponent) > _MAX_EXPONENT:
-        raise QuantityError(NUMERIC_WRONG)
+        raise QuantityError(INVALID_NUMBER_MSG)
     mantissa = int(whole + fraction)
-    nanos = _nanos(mantissa, len(fraction), base, exponent)
+    nanos = _to_nanos(mantissa, len(fraction), base, exponent)
     if form == BINARY_SI and nanos > _MAX_INT64 * NANO:
         nanos = _MAX_INT64 * NANO
     if sign == "-":
         nanos = -nanos
-    written = text if _kept_as_written(whole, fraction, exponent, form) else _canonical_text(nanos, form)
+    written = text if _looks_canonical(whole, fraction, exponent, form) else _format_canonical(nanos, form)
     return Quantity(nanos, form, written)
 
 
 _parse_cached = lru_cache(maxsize=8192)(_parse)
 
 
-def _interpret(suffix: str) -> tuple[int, int, str]:
+def _parse_suffix(suffix: str) -> tuple[int, int, str]:
     """A suffix as (base, exponent, format)."""
     if suffix in _DECIMAL:
         return 10, _DECIMAL[suffix], DECIMAL_SI
@@ -131,18 +131,18 @@ def _interpret(suffix: str) -> tuple[int, int, str]:
         return 2, _BINARY[suffix], BINARY_SI
     found = _EXPONENT.fullmatch(suffix)
     if found is None or len(suffix) > 12:
-        raise QuantityError(SUFFIX_WRONG)
+        raise QuantityError(INVALID_SUFFIX_MSG)
     return 10, int(found[1]), DECIMAL_EXPONENT
 
 
-def _nanos(mantissa: int, places: int, base: int, exponent: int) -> int:
+def _to_nanos(mantissa: int, places: int, base: int, exponent: int) -> int:
     if base == 2:
         return _round_up(mantissa * 2**exponent * NANO, 10**places)
     scale = exponent - places + 9
     return mantissa * 10**scale if scale >= 0 else _round_up(mantissa, 10**-scale)
 
 
-def _kept_as_written(whole: str, fraction: str, exponent: int, form: str) -> bool:
+def _looks_canonical(whole: str, fraction: str, exponent: int, form: str) -> bool:
     """Upstream's short cut: a text that looks canonical is written back unchanged, `1.500` and `+5` among them."""
     if form == BINARY_SI:
         precision = 15 - len(whole) - exponent * 3 // 10 - 1
@@ -154,15 +154,15 @@ def _kept_as_written(whole: str, fraction: str, exponent: int, form: str) -> boo
     return scale % 3 == 0 and not digits.endswith("000") and digits[0] != "0"
 
 
-def _canonical_text(nanos: int, form: str) -> str:
+def _format_canonical(nanos: int, form: str) -> str:
     if nanos == 0:
         return "0"
     if form == BINARY_SI and nanos % NANO == 0 and abs(nanos) >= 1024 * NANO:
-        return _binary_text(nanos // NANO)
-    return _decimal_text(nanos, form)
+        return _format_binary(nanos // NANO)
+    return _format_decimal(nanos, form)
 
 
-def _binary_text(units: int) -> str:
+def _format_binary(units: int) -> str:
     power = 0
     while units % 1024 == 0 and power < len(_BINARY):
         units //= 1024
@@ -170,7 +170,7 @@ def _binary_text(units: int) -> str:
     return f"{units}{_BINARY_SUFFIX[power]}"
 
 
-def _decimal_text(nanos: int, form: str) -> str:
+def _format_decimal(nanos: int, form: str) -> str:
     exponent = -9
     while nanos % 1000 == 0:
         nanos //= 1000

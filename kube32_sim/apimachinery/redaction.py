@@ -14,32 +14,32 @@ from kube32_sim.apimachinery.errors import ApiError
 
 REDACTED = "<secret contents redacted>"
 """In upstream's words, who says so of the types of Secrets whose content he looks into."""
-KINDS = frozenset(("Secret", "TokenRequest", "TokenReview"))
-_ABOUT = re.compile(r"/(?:secrets|tokenreviews)(?:/|$)|/serviceaccounts/[^/]*/token(?:/|$)")
+SENSITIVE_KINDS = frozenset(("Secret", "TokenRequest", "TokenReview"))
+_SENSITIVE_PATH_RE = re.compile(r"/(?:secrets|tokenreviews)(?:/|$)|/serviceaccounts/[^/]*/token(?:/|$)")
 _QUOTED = re.compile(r"(unknown anchor) '.*'|(, got) .*", re.DOTALL)
 
 
-def is_confidential(row: Any) -> bool:
+def is_sensitive(row: Any) -> bool:
     """Of a row of the table of resources (or of a body's kind).  Kinds of custom types may have any name."""
-    return row.kind in KINDS and row.custom is None
+    return row.kind in SENSITIVE_KINDS and row.custom is None
 
 
-def is_about_secrets(path: str) -> bool:
+def is_sensitive_path(path: str) -> bool:
     """Of the path of a request, decoded."""
-    return _ABOUT.search(path) is not None
+    return _SENSITIVE_PATH_RE.search(path) is not None
 
 
-def without_values(why: str) -> str:
+def redact_message(reason: str) -> str:
     """A complaint about a text or a value, without what it quotes."""
-    return _QUOTED.sub(lambda found: f"{found[1]}" if found[1] else f"{found[2]} another value", why)
+    return _QUOTED.sub(lambda found: f"{found[1]}" if found[1] else f"{found[2]} another value", reason)
 
 
-def cleaned(error: ApiError) -> ApiError:
+def redact_patch_error(error: ApiError) -> ApiError:
     """A refusal of a patch that may quote the patch."""
     return errors.bad_request(f"the patch cannot be applied: {REDACTED}") if error.code == 400 else error
 
 
-def unquoted(error: ApiError) -> ApiError:
+def redact_error_values(error: ApiError) -> ApiError:
     """A refusal that may quote stored values which a patch has put elsewhere: which fields it is about, and no more."""
     if error.code not in (400, 409, 422):
         return error

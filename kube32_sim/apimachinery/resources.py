@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from kube32_sim.apimachinery.tables import Columns
 
 
-MOST_GONE = 256
+MAX_REMOVED_TYPES = 256
 """Of how many types that have gone the names are remembered, for requests that began before."""
 ALL_VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "update", "watch")
 _VERSION = re.compile(r"v([0-9]+)(?:(alpha|beta)([0-9]+))?").fullmatch
@@ -58,7 +58,7 @@ class CustomSchema(Protocol):
     deprecation: str | None
 
     @property
-    def declared(self) -> JsonObject:
+    def openapi_schema(self) -> JsonObject:
         """The version's `openAPIV3Schema`. Do not modify it."""
 
     @property
@@ -71,16 +71,16 @@ class CustomSchema(Protocol):
     def sibling(self, api_version: str) -> CustomSchema | None:
         """Return another version of the same definition, if it exists."""
 
-    def pruned(self, obj: JsonObject) -> tuple[JsonObject, list[str]]:
+    def prune(self, obj: JsonObject) -> tuple[JsonObject, list[str]]:
         """Return the object without unknown fields, and the paths of those fields."""
 
-    def shown(self, stored: JsonObject) -> JsonObject:
+    def from_storage(self, stored: JsonObject) -> JsonObject:
         """Convert an object from the storage version to this version."""
 
-    def to_store(self, obj: JsonObject) -> JsonObject:
+    def to_storage(self, obj: JsonObject) -> JsonObject:
         """Convert an object from this version to the storage version."""
 
-    def reformed(self, obj: JsonObject) -> JsonObject:
+    def migrate(self, obj: JsonObject) -> JsonObject:
         """Prune and default an object that was stored under an earlier schema."""
 
 
@@ -88,9 +88,9 @@ class CustomSchema(Protocol):
 class ResourceType:
     """One served type: a resource in one version of one group.
 
-    storage: (group, plural) under which objects are kept; two rows with the same storage are two views of the same
-    objects (events in core and events.k8s.io, autoscaling/v1 and v2); `view` converts then.  Empty for virtual types
-    that store nothing (SubjectAccessReview, …).
+    group_resource: (group, plural) under which objects are kept; two rows with the same storage are two views of the
+    same objects (events in core and events.k8s.io, autoscaling/v1 and v2); `view` converts then.  Empty for virtual
+    types that store nothing (SubjectAccessReview, …).
     fields: selectable field paths besides metadata.name and metadata.namespace; `indexed`: those the store indexes.
     schema: the definition's key in the OpenAPI document, such as `io.k8s.api.core.v1.Pod`; "" of custom types.
     list_kind: the kind of its lists; left out, the kind and `List`.  custom: what a custom type's version knows.
@@ -107,7 +107,7 @@ class ResourceType:
     categories: tuple[str, ...] = ()
     verbs: tuple[str, ...] = ALL_VERBS
     subresources: tuple[Subresource, ...] = ()
-    storage: tuple[str, str] = ("", "")
+    group_resource: tuple[str, str] = ("", "")
     fields: tuple[str, ...] = ()
     indexed: tuple[str, ...] = ()
     generation: bool = False
@@ -125,19 +125,19 @@ class ResourceType:
 
     @property
     def stored(self) -> bool:
-        return bool(self.storage[1])
+        return bool(self.group_resource[1])
 
     def subresource(self, name: str) -> Subresource | None:
         return next((sub for sub in self.subresources if sub.name == name), None)
 
 
-def _bare(row: ResourceType) -> ResourceType:
+def _strip_schema(resource_type: ResourceType) -> ResourceType:
     """What is remembered of a type that has gone: no schema, and nothing that is made of one."""
-    if row.custom is None and row.strategy is not None:
-        return row
+    if resource_type.custom is None and resource_type.strategy is not None:
+        return resource_type
     from kube32_sim.apimachinery.strategy import Strategy
 
-    return replace(row, custom=None, columns=None, strategy=Strategy())
+    return replace(resource_type, custom=None, columns=None, strategy=Strategy())
 
 
 class ResourceTable:
@@ -149,27 +149,27 @@ class ResourceTable:
         self._by_storage: dict[tuple[str, str], ResourceType] = {}
         self._gone: dict[tuple[str, str], ResourceType] = {}
         self.changed = 0
-        for row in rows:
-            self.add(row)
+        for resource_type in rows:
+            self.add(resource_type)
 
-    def add(self, row: ResourceType) -> None:
+    def add(self, resource_type: ResourceType) -> None:
         """A row without verbs is the form that objects are stored in, and not served."""
-        if row.verbs:
-            self._by_path[row.group, row.version, row.plural] = row
-            self._by_kind[row.group, row.version, row.kind] = row
-        if row.stored:
-            self._by_storage.setdefault(row.storage, row)
+        if resource_type.verbs:
+            self._by_path[resource_type.group, resource_type.version, resource_type.plural] = resource_type
+            self._by_kind[resource_type.group, resource_type.version, resource_type.kind] = resource_type
+        if resource_type.stored:
+            self._by_storage.setdefault(resource_type.group_resource, resource_type)
         self.changed += 1
 
-    def remove(self, row: ResourceType) -> None:
-        if row.verbs:
-            del self._by_path[row.group, row.version, row.plural]
-            del self._by_kind[row.group, row.version, row.kind]
-        if self._by_storage.get(row.storage) is row:
-            del self._by_storage[row.storage]
-            self._gone.pop(row.storage, None)
-            self._gone[row.storage] = _bare(row)
-            if len(self._gone) > MOST_GONE:
+    def remove(self, resource_type: ResourceType) -> None:
+        if resource_type.verbs:
+            del self._by_path[resource_type.group, resource_type.version, resource_type.plural]
+            del self._by_kind[resource_type.group, resource_type.version, resource_type.kind]
+        if self._by_storage.get(resource_type.group_resource) is resource_type:
+            del self._by_storage[resource_type.group_resource]
+            self._gone.pop(resource_type.group_resource, None)
+            self._gone[resource_type.group_resource] = _strip_schema(resource_type)
+            if len(self._gone) > MAX_REMOVED_TYPES:
                 del self._gone[next(iter(self._gone))]
         self.changed += 1
 
@@ -179,30 +179,39 @@ class ResourceTable:
     def by_kind(self, group: str, version: str, kind: str) -> ResourceType | None:
         return self._by_kind.get((group, version, kind))
 
-    def by_storage(self, storage: tuple[str, str]) -> ResourceType:
+    def by_group_resource(self, group_resource: tuple[str, str]) -> ResourceType:
         """The row whose form objects are stored in (the first one added for that storage).
 
         Of a type that has gone, the one it had: requests that began before may not be done.
         """
-        row = self._by_storage.get(storage)
-        return self._gone[storage] if row is None else row
+        resource_type = self._by_storage.get(group_resource)
+        return self._gone[group_resource] if resource_type is None else resource_type
 
-    def serves(self, storage: tuple[str, str]) -> bool:
+    def serves(self, group_resource: tuple[str, str]) -> bool:
         """Whether there is a row of that type now."""
-        return storage in self._by_storage
+        return group_resource in self._by_storage
 
-    def storages(self) -> Sequence[tuple[str, str]]:
+    def group_resources(self) -> Sequence[tuple[str, str]]:
         return tuple(self._by_storage)
 
-    def expect(self, storage: tuple[str, str]) -> bool:
+    def expect(self, group_resource: tuple[str, str]) -> bool:
         """Whether there is a row of a type now; where there never was one, it is as if there had been.
 
         Of a custom type something may be stored already while its definition is still to be read.
         """
-        if storage not in self._by_storage and storage not in self._gone:
-            row = ResourceType(storage[0], "", "", storage[1], "", namespaced=True, schema="", storage=storage)
-            self._gone[storage] = _bare(row)
-        return storage in self._by_storage
+        if group_resource not in self._by_storage and group_resource not in self._gone:
+            resource_type = ResourceType(
+                group_resource[0],
+                "",
+                "",
+                group_resource[1],
+                "",
+                namespaced=True,
+                schema="",
+                group_resource=group_resource,
+            )
+            self._gone[group_resource] = _strip_schema(resource_type)
+        return group_resource in self._by_storage
 
     def groups(self) -> dict[str, list[str]]:
         """Group -> its versions, in the order rows were added."""
@@ -213,7 +222,7 @@ class ResourceTable:
                 versions.append(version)
         return found
 
-    def rows(self, group: str | None = None, version: str | None = None) -> list[ResourceType]:
+    def resource_types(self, group: str | None = None, version: str | None = None) -> list[ResourceType]:
         return [r for r in self if (group is None or r.group == group) and (version is None or r.version == version)]
 
     def __iter__(self) -> Iterator[ResourceType]:

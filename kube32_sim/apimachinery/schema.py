@@ -19,8 +19,8 @@ from kube32_sim.apimachinery.types import JsonObject
 OBJECT_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 
 _FILE = "kubernetes-json-schema/v1.36.0-local/_definitions.json"
-_REFERENCE = len("#/$defs/")
-_KINDS = "x-kubernetes-group-version-kind"
+_REF_PREFIX_LENGTH = len("#/$defs/")
+_GVK_EXTENSION = "x-kubernetes-group-version-kind"
 _providers: list[Callable[[], Mapping[str, JsonObject]]] = []
 
 
@@ -53,7 +53,7 @@ def definition(key: str) -> JsonObject:
 def _keys_by_kind() -> dict[tuple[str, str, str], str]:
     found = {}
     for key, entry in all_definitions().items():
-        for kind in entry.get(_KINDS, ()):
+        for kind in entry.get(_GVK_EXTENSION, ()):
             found[kind["group"], kind["version"], kind["kind"]] = key
     return found
 
@@ -72,15 +72,15 @@ def is_registered(group: str, version: str, kind: str) -> bool:
     return (group, version, kind) in _keys_by_kind()
 
 
-def reference(schema: JsonObject) -> str | None:
+def ref_key(schema: JsonObject) -> str | None:
     """The key that a schema's `$ref` points to."""
     ref: str | None = schema.get("$ref")
-    return None if ref is None else ref[_REFERENCE:]
+    return None if ref is None else ref[_REF_PREFIX_LENGTH:]
 
 
-def resolved(schema: JsonObject) -> JsonObject:
+def resolve_ref(schema: JsonObject) -> JsonObject:
     """The schema itself, or the definition it refers to."""
-    key = reference(schema)
+    key = ref_key(schema)
     return schema if key is None else definition(key)
 
 
@@ -119,6 +119,6 @@ def patch_merge_key(schema: JsonObject) -> str | None:
     return key
 
 
-def short_name(key: str) -> str:
+def go_type_name(key: str) -> str:
     """The kind of a definition as Go prints its type: `v1.Container`, `intstr.IntOrString`."""
     return ".".join(key.rsplit(".", 2)[-2:])

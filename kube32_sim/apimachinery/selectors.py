@@ -13,11 +13,11 @@ from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.errors import FieldError, aggregate, bad_request, go_value
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.validation.names import label_value, qualified_name
+from kube32_sim.apimachinery.validation.names import validate_label_value, validate_qualified_name
 
 Labels = Mapping[str, str]
 
-_BINARY = "in, notin, =, ==, !=, gt, lt"
+_BINARY_OPERATORS = "in, notin, =, ==, !=, gt, lt"
 _TOKEN = re.compile(r"[ \t\r\n]*(==|!=|[=!(),<>]|[^ \t\r\n=!(),<>]+|$)")
 _INT = re.compile(r"[+-]?[0-9]+").fullmatch
 _SPECIAL = frozenset(("==", "!=", "=", "!", "(", ")", ",", "<", ">", ""))
@@ -41,7 +41,7 @@ class Requirement(NamedTuple):
         return f"{self.key}{self.operator}{self.values[0]}"
 
 
-def _integer(text: str) -> int | None:
+def _parse_int(text: str) -> int | None:
     """What Go's ParseInt(text, 10, 64) reads."""
     if not _INT(text):
         return None
@@ -52,7 +52,7 @@ def _integer(text: str) -> int | None:
 def _compare(key: str, operator: str, bound: int) -> Callable[[Labels], bool]:
     def matches(labels: Labels) -> bool:
         text = labels.get(key)
-        value = None if text is None else _integer(text)
+        value = None if text is None else _parse_int(text)
         return value is not None and (value > bound if operator == ">" else value < bound)
 
     return matches
@@ -90,13 +90,13 @@ def all_of(predicates: Sequence[Callable[[Any], bool]]) -> Callable[[Any], bool]
 class LabelSelector:
     """matches(labels): whether labels meet all requirements.  everything: there are none.  text: canonical form."""
 
-    __slots__ = ("everything", "matches", "requirements", "text")
+    __slots__ = ("matches", "matches_all", "requirements", "text")
 
     matches: Callable[[Labels], bool]
 
     def __init__(self, requirements: Iterable[Requirement]) -> None:
         self.requirements = tuple(sorted(requirements, key=lambda requirement: requirement.key))
-        self.everything = not self.requirements
+        self.matches_all = not self.requirements
         self.text = ",".join(str(requirement) for requirement in self.requirements)
         self.matches = all_of([_predicate(requirement) for requirement in self.requirements])
 
@@ -107,24 +107,24 @@ class LabelSelector:
 EVERYTHING = LabelSelector(())
 
 
-class _Nothing(LabelSelector):
+class _NothingSelector(LabelSelector):
     __slots__ = ()
 
     def __init__(self) -> None:
         super().__init__(())
-        self.everything = False
+        self.matches_all = False
         self.matches = lambda _: False
 
 
-NOTHING: LabelSelector = _Nothing()
+NOTHING: LabelSelector = _NothingSelector()
 """What an absent LabelSelector object selects."""
 
 
-class _RefusedError(Exception):
+class _ParseError(Exception):
     """Why a requirement does not parse."""
 
 
-def _tokens(text: str) -> list[str]:
+def _tokenize(text: str) -> list[str]:
     found = []
     position = 0
     while True:
@@ -140,11 +140,11 @@ def _check_values(key: str, operator: str, values: Sequence[str], path: str = "v
     errors = []
     if operator in (">", "<"):
         for index, value in enumerate(values):
-            if _integer(value) is None:
+            if _parse_int(value) is None:
                 detail = "for 'Gt', 'Lt' operators, the value must be an integer"
                 errors.append(FieldError("", f"{path}[{index}]", f"Invalid value: {go_value(value)}: {detail}"))
     for index, value in enumerate(values):
-        why = label_value(value)
+        why = validate_label_value(value)
         if why:
             text = f"Invalid value: {go_value(value)}: {'; '.join(why)}"
             errors.append(FieldError("", f"{path}[{index}][{key}]", text))
@@ -155,7 +155,7 @@ class _Parser:
     """Recursive descent over the tokens; a token "" is the end, and words `in` and `notin` may be keys or values."""
 
     def __init__(self, text: str) -> None:
-        self.tokens = _tokens(text)
+        self.tokens = _tokenize(text)
         self.position = 0
 
     def look(self) -> str:
@@ -173,7 +173,7 @@ class _Parser:
                 raise bad_request(f"found '{self.look()}', expected: !, identifier, or 'end of string'")
             try:
                 found.append(self._requirement())
-            except _RefusedError as refused:
+            except _ParseError as refused:
                 raise bad_request(f"unable to parse requirement: {refused}") from None
             self._separator()
         return found
@@ -193,21 +193,21 @@ class _Parser:
         if negated:
             key = self.take()
         if key in _SPECIAL:
-            raise _RefusedError(f"found '{key}', expected: identifier")
-        why = qualified_name(key)
+            raise _ParseError(f"found '{key}', expected: identifier")
+        why = validate_qualified_name(key)
         if why:
-            raise _RefusedError(f"<nil>: Invalid value: {go_value(key)}: {'; '.join(why)}")
+            raise _ParseError(f"<nil>: Invalid value: {go_value(key)}: {'; '.join(why)}")
         if negated:  # whatever follows is for the caller to refuse
             return Requirement(key, "!")
         if self.look() in ("", ","):
             return Requirement(key, "exists")
         operator = self.take()
         if operator not in ("in", "notin", "=", "==", "!=", ">", "<"):
-            raise _RefusedError(f"found '{operator}', expected: {_BINARY}")
+            raise _ParseError(f"found '{operator}', expected: {_BINARY_OPERATORS}")
         values = self._values() if operator in ("in", "notin") else self._exact_value()
         errors = _check_values(key, operator, values)
         if errors:
-            raise _RefusedError(aggregate(errors))
+            raise _ParseError(aggregate(errors))
         return Requirement(key, operator, tuple(values))
 
     def _exact_value(self) -> list[str]:
@@ -215,19 +215,19 @@ class _Parser:
             return [""]
         token = self.take()
         if token in _SPECIAL:
-            raise _RefusedError(f"found '{token}', expected: identifier")
+            raise _ParseError(f"found '{token}', expected: identifier")
         return [token]
 
     def _values(self) -> list[str]:
         token = self.take()
         if token != "(":
-            raise _RefusedError(f"found '{token}' expected: '('")
+            raise _ParseError(f"found '{token}' expected: '('")
         token = self.look()
         if token == ")":
             self.take()
             return [""]
         if token in _SPECIAL and token != ",":
-            raise _RefusedError(f"found '{token}', expected: ',', ')' or identifier")
+            raise _ParseError(f"found '{token}', expected: ',', ')' or identifier")
         values = self._identifiers()
         self.take()
         return sorted(values)
@@ -246,17 +246,17 @@ class _Parser:
                     self.take()
                     values.add("")
             elif token in _SPECIAL:
-                raise _RefusedError(f"found '{token}', expected: ',', or identifier")
+                raise _ParseError(f"found '{token}', expected: ',', or identifier")
             else:
                 values.add(token)
                 if self.look() == ")":
                     return values
                 if self.look() != ",":
-                    raise _RefusedError(f"found '{self.look()}', expected: ',' or ')'")
+                    raise _ParseError(f"found '{self.look()}', expected: ',' or ')'")
 
 
 @lru_cache(maxsize=1024)
-def parse_labels(text: str) -> LabelSelector:
+def parse_label_selector(text: str) -> LabelSelector:
     """The string form, as in `?labelSelector=`; raises ApiError 400 in upstream's words."""
     if not text:
         return EVERYTHING
@@ -284,6 +284,6 @@ def label_selector(selector: JsonObject | None) -> LabelSelector:
     return LabelSelector(requirements) if requirements else EVERYTHING
 
 
-def label_set(labels: Labels | None) -> LabelSelector:
+def selector_from_set(labels: Labels | None) -> LabelSelector:
     """The map form (Service, ReplicationController): all of these; none or empty selects everything, as upstream."""
     return LabelSelector(Requirement(key, "=", (value,)) for key, value in (labels or {}).items())

@@ -7,7 +7,7 @@ The registry calls these in one fixed order, written once there:
     update   decode -> default -> admission -> prepare_update -> validate_update -> store
 
 A strategy sees plain JSON objects (dicts), may change the object it is handed in place, never the old one, and does no
-I/O: what it needs of the cluster it reads through `Context.cluster`.  A kind without a strategy of its own gets
+I/O: what it needs of the cluster it reads through `WriteContext.cluster`.  A kind without a strategy of its own gets
 `Strategy()` itself, which treats metadata, spec and status the way most kinds do.
 """
 
@@ -18,17 +18,17 @@ from typing import NamedTuple, Protocol
 
 from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Authorizer
 from kube32_sim.apimachinery.errors import FieldError
-from kube32_sim.apimachinery.types import JsonObject, Storage
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
-from kube32_sim.apimachinery.validation.names import dns1123_subdomain
+from kube32_sim.apimachinery.validation.names import validate_dns1123_subdomain
 
 
-class Lookup(Protocol):
+class ObjectReader(Protocol):
     """Read access to what is stored, for admission and strategies.  Answers are shared: never change them."""
 
-    def get(self, storage: Storage, namespace: str, name: str) -> JsonObject | None: ...
+    def get(self, group_resource: GroupResource, namespace: str, name: str) -> JsonObject | None: ...
 
-    def list(self, storage: Storage, namespace: str = "") -> Sequence[JsonObject]:
+    def list(self, group_resource: GroupResource, namespace: str = "") -> Sequence[JsonObject]:
         """All objects of a type, in one namespace or ("") everywhere, in name order."""
 
 
@@ -42,7 +42,7 @@ class ResourceInfo(Protocol):
     @property
     def plural(self) -> str: ...
     @property
-    def storage(self) -> Storage: ...
+    def group_resource(self) -> GroupResource: ...
     @property
     def namespaced(self) -> bool: ...
     @property
@@ -52,17 +52,17 @@ class ResourceInfo(Protocol):
     def subresource(self, name: str) -> object | None: ...
 
 
-class Context(NamedTuple):
+class WriteContext(NamedTuple):
     """The circumstances of one write.  now: RFC 3339 with seconds.  user: who asks.
 
     authorizer: who decides what the user may do.
     """
 
-    row: ResourceInfo
+    resource_type: ResourceInfo
     namespace: str
     name: str
     now: str
-    cluster: Lookup
+    cluster: ObjectReader
     dry_run: bool = False
     user: User = ADMIN
     subresource: str = ""
@@ -94,23 +94,23 @@ class Strategy:
     def default(self, obj: JsonObject) -> None:
         """Fill in the defaults of the kind's schema version (idempotent; runs after every decode)."""
 
-    def check_served(self, context: Context) -> None:
+    def check_served(self, context: WriteContext) -> None:
         """Whether there is still the type in the moment in which a new object is stored; raises ApiError."""
 
-    def prepare_create(self, obj: JsonObject, context: Context) -> None:
+    def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         """Clear what a client may not set.  Generic: no status where the row has a status subresource; generation 1."""
-        if context.row.subresource("status") is not None:
+        if context.resource_type.subresource("status") is not None:
             self.reset_status(obj)
-        if context.row.generation:
+        if context.resource_type.generation:
             obj["metadata"]["generation"] = 1
 
     def reset_status(self, obj: JsonObject) -> None:
         """What status a new object gets: none, or the kind's initial one."""
         obj["status"] = {}
 
-    def prepare_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+    def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         """Keep status and count the generation.  Generic: one up when anything outside metadata and status changed."""
-        if context.row.subresource("status") is not None:
+        if context.resource_type.subresource("status") is not None:
             if "status" in old:
                 obj["status"] = old["status"]
             else:
@@ -118,14 +118,14 @@ class Strategy:
         metadata = obj["metadata"]
         if "generation" in old["metadata"]:
             metadata["generation"] = old["metadata"]["generation"]
-            if context.row.generation and self.spec_of(obj) != self.spec_of(old):
+            if context.resource_type.generation and self.spec_of(obj) != self.spec_of(old):
                 metadata["generation"] += 1
 
     def spec_of(self, obj: JsonObject) -> JsonObject:
         """The part whose change makes a new generation."""
         return {key: value for key, value in obj.items() if key not in ("metadata", "status", "apiVersion", "kind")}
 
-    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         """A write to the status subresource: everything but status and metadata stays."""
         for key in [key for key in obj if key not in ("status", "metadata") and key not in old]:
             del obj[key]
@@ -140,29 +140,29 @@ class Strategy:
     def mark_deleting(self, obj: JsonObject) -> None:
         """What else shows that a delete was accepted (obj is new, its metadata too; copy what is deeper)."""
 
-    def releasable(self, obj: JsonObject) -> bool:
+    def can_delete(self, obj: JsonObject) -> bool:
         """Whether an object that is being deleted and has no finalizers left may go."""
         return True
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
         """Why `name` (or, with prefix, a generateName) is not valid; generic: a DNS-1123 subdomain."""
-        return dns1123_subdomain(name, prefix=prefix)
+        return validate_dns1123_subdomain(name, prefix=prefix)
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         """Failures of a new object, apart from those of metadata."""
         return []
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         """Failures of a changed object: those of `validate`, and changes of immutable fields."""
         return self.validate(obj, context)
 
-    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return []
 
     def canonicalize(self, obj: JsonObject) -> None:
         """Normalize a validated object before it is stored, as upstream does when it reads the object back."""
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         """Texts for `Warning` headers; old is None on create."""
         return []
 

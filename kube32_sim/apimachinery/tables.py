@@ -1,8 +1,8 @@
 """Tables: answers in the form that `kubectl get` prints, and metadata-only answers.
 
 A kind's `Columns` (made in `apis/printers/`) turn an object into cells.  Printing a row is dear and ages move on every
-second, so a row is kept as a `Template`: the encoded row with holes where ages belong.  The caller keeps one template
-per stored revision; answering then is joining bytes.  Nothing here knows the store or HTTP.
+second, so a row is kept as a `RowTemplate`: the encoded row with holes where ages belong.  The caller keeps one
+template per stored revision; answering then is joining bytes.  Nothing here knows the store or HTTP.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from kube32_sim.apimachinery.errors import ApiError, bad_request
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 
-Include = Literal["None", "Metadata", "Object"]
+IncludePolicy = Literal["None", "Metadata", "Object"]
 
-Template = tuple[Any, ...]
+RowTemplate = tuple[Any, ...]
 """Encoded pieces (bytes) of a row up to and including `"object":`; at odd places a time (float, seconds since 1970)
 whose age goes there.  Opaque to callers."""
 
@@ -88,38 +88,38 @@ def human_duration(seconds: float) -> str:
         return f"{max(whole, 0)}s"
     minutes, hours, days = whole // 60, whole // 3600, whole // 86400
     if minutes < 10:
-        return _two(minutes, "m", whole % 60, "s")
+        return _format_two_units(minutes, "m", whole % 60, "s")
     if minutes < 180:
         return f"{minutes}m"
     if hours < 8:
-        return _two(hours, "h", minutes % 60, "m")
+        return _format_two_units(hours, "h", minutes % 60, "m")
     if hours < 48:
         return f"{hours}h"
     if days < 8:
-        return _two(days, "d", hours % 24, "h")
+        return _format_two_units(days, "d", hours % 24, "h")
     if days < 730:
         return f"{days}d"
     if days < 2920:
-        return _two(days // 365, "y", days % 365, "d")
+        return _format_two_units(days // 365, "y", days % 365, "d")
     return f"{days // 365}y"
 
 
-def _two(large: int, large_unit: str, small: int, small_unit: str) -> str:
+def _format_two_units(large: int, large_unit: str, small: int, small_unit: str) -> str:
     return f"{large}{large_unit}{small}{small_unit}" if small else f"{large}{large_unit}"
 
 
-_ages: dict[int, bytes] = {}
+_age_cache: dict[int, bytes] = {}
 """Encoded durations by whole seconds: the objects of a list share few ages."""
-_AGES_KEPT = 50_000
+_AGE_CACHE_SIZE = 50_000
 
 
-def _age(seconds: float) -> bytes:
+def _format_age(seconds: float) -> bytes:
     whole = int(seconds)
-    text = _ages.get(whole)
+    text = _age_cache.get(whole)
     if text is None:
-        if len(_ages) >= _AGES_KEPT:
-            _ages.clear()
-        text = _ages[whole] = human_duration(whole).encode()
+        if len(_age_cache) >= _AGE_CACHE_SIZE:
+            _age_cache.clear()
+        text = _age_cache[whole] = human_duration(whole).encode()
     return text
 
 
@@ -132,7 +132,7 @@ def epoch_seconds(time: str) -> float | None:
     return seconds if seconds > -62_135_596_800 else None
 
 
-def row_template(columns: Columns, obj: JsonObject) -> Template:
+def row_template(columns: Columns, obj: JsonObject) -> RowTemplate:
     """The row of an object, to be kept with the object's revision and handed to the functions below."""
     pieces: list[Any] = []
     text = b'{"cells":['
@@ -153,15 +153,15 @@ def row_template(columns: Columns, obj: JsonObject) -> Template:
     return (*pieces, text)
 
 
-def render(template: Template, now: float) -> bytes:
+def render(template: RowTemplate, now: float) -> bytes:
     """A row up to and including `"object":`, with ages as of `now`."""
     pieces = list(template)
     for index in range(1, len(pieces), 2):
-        pieces[index] = _age(now - pieces[index])
+        pieces[index] = _format_age(now - pieces[index])
     return b"".join(pieces)
 
 
-def parse_include(value: str) -> Include:
+def parse_include(value: str) -> IncludePolicy:
     """The query parameter includeObject; empty means Metadata."""
     if value == "" or value == "Metadata":
         return "Metadata"
@@ -169,10 +169,10 @@ def parse_include(value: str) -> Include:
         return "None"
     if value == "Object":
         return "Object"
-    raise bad_include(value)
+    raise invalid_include_error(value)
 
 
-def bad_include(value: str) -> ApiError:
+def invalid_include_error(value: str) -> ApiError:
     shown = orjson.dumps(value).decode()
     return bad_request(
         f"Unable to convert to Table as requested: includeObject: Invalid value: {shown}: "
@@ -213,7 +213,7 @@ def partial_list(
     return head + b",".join([partial_object(metadata, version) for metadata in metadatas]) + b"]}"
 
 
-def _head(columns: bytes, meta: bytes, version: str) -> bytes:
+def _encode_header(columns: bytes, meta: bytes, version: str) -> bytes:
     return b'{"kind":"Table","apiVersion":"meta.k8s.io/%b","metadata":%b,"columnDefinitions":%b,"rows":[' % (
         version.encode(),
         meta,
@@ -222,10 +222,10 @@ def _head(columns: bytes, meta: bytes, version: str) -> bytes:
 
 
 def table_list(
-    rows: Iterable[tuple[Template, bytes]],
+    rows: Iterable[tuple[RowTemplate, bytes]],
     columns: Columns,
     resource_version: str,
-    include: Include,
+    include: IncludePolicy,
     now: float,
     *,
     continue_: str = "",
@@ -237,8 +237,8 @@ def table_list(
     rows: each object's template and its encoded part: the metadata for include "Metadata", the whole object with
     apiVersion and kind for "Object", anything for "None".  version: of the group meta.k8s.io.
     """
-    before, after = _around(include, version)
-    pieces: list[bytes] = [_head(columns.encoded, list_meta(resource_version, continue_, remaining), version)]
+    before, after = _row_affixes(include, version)
+    pieces: list[bytes] = [_encode_header(columns.encoded, list_meta(resource_version, continue_, remaining), version)]
     add = pieces.append
     between, comma = before, after + b","
     if include == "None":
@@ -258,7 +258,7 @@ def table_list(
     return b"".join(pieces)
 
 
-def _around(include: Include, version: str) -> tuple[bytes, bytes]:
+def _row_affixes(include: IncludePolicy, version: str) -> tuple[bytes, bytes]:
     """What stands before and after the encoded part in a row."""
     if include == "None":
         return b"null", b"}"
@@ -267,18 +267,18 @@ def _around(include: Include, version: str) -> tuple[bytes, bytes]:
     return b'{"kind":"PartialObjectMetadata","apiVersion":"meta.k8s.io/%b","metadata":' % version.encode(), b"}}"
 
 
-def table_row(template: Template, part: bytes, include: Include, now: float, version: str = "v1") -> bytes:
+def table_row(template: RowTemplate, part: bytes, include: IncludePolicy, now: float, version: str = "v1") -> bytes:
     """One encoded TableRow; `part` as in `table_list`."""
-    before, after = _around(include, version)
+    before, after = _row_affixes(include, version)
     return render(template, now) + before + (part if include != "None" else b"") + after
 
 
 def table_object(
-    template: Template,
+    template: RowTemplate,
     part: bytes,
     columns: Columns | None,
     resource_version: str,
-    include: Include,
+    include: IncludePolicy,
     now: float,
     version: str = "v1",
 ) -> bytes:
@@ -289,5 +289,5 @@ def table_object(
     """
     encoded = columns.encoded if columns is not None else b"null"
     meta = b'{"resourceVersion":"%b"}' % resource_version.encode() if resource_version else b"{}"
-    head = _head(encoded, meta, version)
+    head = _encode_header(encoded, meta, version)
     return head + table_row(template, part, include, now, version) + b"]}"

@@ -4,6 +4,6 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 JsonObject = dict[str, Any]
-Storage = tuple[str, str]
+GroupResource = tuple[str, str]
 """(group, plural) of a type, such as ("", "pods")."""
 Work = Callable[[], Coroutine[Any, Any, None]]

@@ -33,23 +33,23 @@ class User:
         return made
 
 
-ACCOUNT_PREFIX = "system:serviceaccount:"
+SERVICE_ACCOUNT_PREFIX = "system:serviceaccount:"
 """Of the names that ServiceAccounts have as users."""
 
 
-def account_groups(namespace: str) -> tuple[str, ...]:
+def service_account_groups(namespace: str) -> tuple[str, ...]:
     """Of its ServiceAccounts, besides system:authenticated."""
     return ("system:serviceaccounts", f"system:serviceaccounts:{namespace}")
 
 
-def service_account(
+def service_account_user(
     namespace: str, name: str, *, uid: str = "", extra: Mapping[str, Sequence[str]] | None = None
 ) -> User:
-    groups = (*account_groups(namespace), "system:authenticated")
-    return User(f"{ACCOUNT_PREFIX}{namespace}:{name}", uid, groups, extra or {})
+    groups = (*service_account_groups(namespace), "system:authenticated")
+    return User(f"{SERVICE_ACCOUNT_PREFIX}{namespace}:{name}", uid, groups, extra or {})
 
 
-def node(name: str) -> User:
+def node_user(name: str) -> User:
     """As which a kubelet calls."""
     return User(f"system:node:{name}", "", ("system:nodes", "system:authenticated"))
 

@@ -6,50 +6,50 @@ import base64
 import json
 
 from kube32_sim.apimachinery.errors import FieldError, invalid_value, not_supported, required
-from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
-from kube32_sim.apimachinery.validation.names import path_segment
-from kube32_sim.apis.base_strategies import Unversioned
+from kube32_sim.apimachinery.validation.names import validate_path_segment
+from kube32_sim.apis.base_strategies import ConditionalUpdateStrategy
 
 
 def validate_api_service(obj: JsonObject) -> list[FieldError]:
     spec, name = obj["spec"], obj["metadata"].get("name", "")
     group, version = spec.get("group", ""), spec.get("version", "")
     found: list[FieldError] = []
-    if name and not names.path_segment(name) and name != f"{version}.{group}":
-        why = f'must be `spec.version+"."+spec.group`: {json.dumps(f"{version}.{group}")}'
-        found.append(invalid_value("metadata.name", name, why))
+    if name and not names.validate_path_segment(name) and name != f"{version}.{group}":
+        reason = f'must be `spec.version+"."+spec.group`: {json.dumps(f"{version}.{group}")}'
+        found.append(invalid_value("metadata.name", name, reason))
     if not group and version != "v1":
         found.append(required("spec.group", "only v1 may have an empty group and it better be legacy kube"))
     if group:
-        found += [invalid_value("spec.group", group, why) for why in names.dns1123_subdomain(group)]
-    found += [invalid_value("spec.version", version, why) for why in names.dns1035(version)]
+        found += [invalid_value("spec.group", group, reason) for reason in names.validate_dns1123_subdomain(group)]
+    found += [invalid_value("spec.version", version, reason) for reason in names.validate_dns1035_label(version)]
     for field, highest in (("groupPriorityMinimum", 20000), ("versionPriority", 1000)):
         value = spec.get(field, 0)
         if not 0 < value <= highest:
             found.append(invalid_value(f"spec.{field}", value, f"must be positive and less than {highest}"))
     service, insecure, bundle = spec.get("service"), spec.get("insecureSkipTLSVerify"), spec.get("caBundle") or ""
     if service is None:
-        return found + _local(bundle, bool(insecure))
+        return found + _validate_local(bundle, bool(insecure))
     found += [required(f"spec.service.{field}") for field in ("namespace", "name") if not service.get(field)]
     port = service.get("port", 0)
-    if reasons := names.port_number(port):
+    if reasons := names.validate_port_number(port):
         found.append(invalid_value("spec.service.port", port, f"port is not valid: {', '.join(reasons)}"))
     if insecure and bundle:
         found.append(invalid_value("spec.insecureSkipTLSVerify", True, "may not be true if caBundle is present"))
     return found
 
 
-def _local(bundle: str, insecure: bool) -> list[FieldError]:
+def _validate_local(bundle: str, insecure: bool) -> list[FieldError]:
     """An API of the server itself has nothing to trust or not to trust."""
     found: list[FieldError] = []
     if bundle:
         shown = f"{len(base64.b64decode(bundle))} bytes"
         found.append(invalid_value("spec.caBundle", shown, "local APIServices may not have a caBundle"))
     if insecure:
-        why = "local APIServices may not have insecureSkipTLSVerify"
-        found.append(invalid_value("spec.insecureSkipTLSVerify", True, why))
+        reason = "local APIServices may not have insecureSkipTLSVerify"
+        found.append(invalid_value("spec.insecureSkipTLSVerify", True, reason))
     return found
 
 
@@ -62,14 +62,14 @@ def validate_api_service_status(status: JsonObject) -> list[FieldError]:
     ]
 
 
-_LOCAL = {
+_LOCAL_CONDITION = {
     "type": "Available",
     "status": "True",
     "reason": "Local",
     "message": "Local APIServices are always available",
 }
 """What upstream says of an APIService without a service: the server itself serves its group."""
-_NOT_FORWARDED = {
+_NOT_FORWARDED_CONDITION = {
     "type": "Available",
     "status": "False",
     "reason": "NotForwarded",
@@ -78,29 +78,33 @@ _NOT_FORWARDED = {
 """What is said of one that leaves its group to another server."""
 
 
-class ApiService(Unversioned):
-    status_locks = ("labels", "annotations", "finalizers", "ownerReferences")
+class ApiServiceStrategy(ConditionalUpdateStrategy):
+    status_reset_metadata = ("labels", "annotations", "finalizers", "ownerReferences")
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         service = spec.get("service")
         if service is not None:
             service.setdefault("port", 443)
 
-    def prepare_create(self, obj: JsonObject, context: Context) -> None:
+    def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)
         remote = (obj.get("spec") or {}).get("service")
-        obj["status"] = {"conditions": [(_NOT_FORWARDED if remote else _LOCAL) | {"lastTransitionTime": context.now}]}
+        obj["status"] = {
+            "conditions": [
+                (_NOT_FORWARDED_CONDITION if remote else _LOCAL_CONDITION) | {"lastTransitionTime": context.now}
+            ]
+        }
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
-        return path_segment(name, prefix=prefix)
+        return validate_path_segment(name, prefix=prefix)
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_api_service(obj)
 
-    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_api_service_status(obj.get("status") or {})
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {
-    ("apiregistration.k8s.io", "APIService"): ApiService(),
+    ("apiregistration.k8s.io", "APIService"): ApiServiceStrategy(),
 }

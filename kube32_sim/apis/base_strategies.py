@@ -5,11 +5,11 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 
 
-def keep_all_but_status(obj: JsonObject, old: JsonObject, *locked: str) -> None:
+def reset_non_status_fields(obj: JsonObject, old: JsonObject, *locked: str) -> None:
     """What a write to the status subresource leaves of `obj`: its status and metadata, the rest is the old object's.
 
     locked: keys of metadata that stay the old object's too.
@@ -33,9 +33,9 @@ class SpecStrategy(Strategy):
     #: numbers that a new object's status shows, all 0.
     counters: tuple[str, ...] = ()
     #: keys of metadata that a write to the status subresource does not change.
-    status_locks: tuple[str, ...] = ()
+    status_reset_metadata: tuple[str, ...] = ()
     #: a change of the annotations is a new generation too.
-    annotations_count = False
+    annotations_bump_generation = False
 
     def default(self, obj: JsonObject) -> None:
         self.default_spec(obj, obj.setdefault("spec", {}))
@@ -46,30 +46,30 @@ class SpecStrategy(Strategy):
     def reset_status(self, obj: JsonObject) -> None:
         obj["status"] = dict.fromkeys(self.counters, 0)
 
-    def prepare_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+    def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_update(obj, old, context)
         before = old["metadata"]
         if "generation" not in before:
             obj["metadata"].pop("generation", None)
-        elif self.annotations_count and obj["metadata"]["generation"] == before["generation"]:
+        elif self.annotations_bump_generation and obj["metadata"]["generation"] == before["generation"]:
             changed = (obj["metadata"].get("annotations") or {}) != (before.get("annotations") or {})
             obj["metadata"]["generation"] += changed
 
-    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
-        keep_all_but_status(obj, old, *self.status_locks)
+    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
+        reset_non_status_fields(obj, old, *self.status_reset_metadata)
 
 
 #: what a write to /status leaves alone where upstream resets all metadata (`ResetObjectMetaForStatus`).
 ALL_METADATA = ("labels", "annotations", "finalizers", "ownerReferences", "deletionTimestamp")
 
 
-class Unversioned(SpecStrategy):
+class ConditionalUpdateStrategy(SpecStrategy):
     """A kind that insists on a resourceVersion in a PUT."""
 
     unconditional_update = False
 
 
-class CreatedByPut(SpecStrategy):
+class CreateOnUpdateStrategy(SpecStrategy):
     """A kind that a PUT creates."""
 
     create_on_update = True

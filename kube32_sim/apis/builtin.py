@@ -22,7 +22,7 @@ PROXY = ("create", "delete", "get", "patch", "update")
 
 
 @dataclass(frozen=True, slots=True)
-class _Sub:
+class _Subresource:
     """A subresource as written below; kind "" means the parent's."""
 
     name: str
@@ -40,7 +40,7 @@ class _Kind:
     short: str = ""
     category: str = ""
     namespaced: bool = True
-    subs: tuple[_Sub, ...] = ()
+    subs: tuple[_Subresource, ...] = ()
     fields: str = ""
     indexed: tuple[str, ...] = ()
     generation: bool = False
@@ -50,35 +50,39 @@ class _Kind:
 
 
 @dataclass(frozen=True, slots=True)
-class _Version:
+class _GroupVersion:
     group: str
     version: str
     schemas: str
     kinds: tuple[_Kind, ...]
 
 
-_STATUS = (_Sub("status"),)
-_SCALE = (_Sub("scale", READ_WRITE, "Scale", "autoscaling", "v1"), *_STATUS)
-_CONTENT = ("create", "delete", "get", "list", "patch", "update", "watch")
-_UNWATCHED = ("create", "delete", "get", "list", "patch", "update")
-_OBJECT = ("kind", "namespace", "name", "uid", "apiVersion", "resourceVersion", "fieldPath")
-_EVENT_FIELDS = " ".join([*(f"involvedObject.{part}" for part in _OBJECT), "reason reportingComponent source type"])
-_NEW_EVENT_FIELDS = " ".join([*(f"regarding.{part}" for part in _OBJECT), "reason reportingController type"])
+_STATUS = (_Subresource("status"),)
+_SCALE = (_Subresource("scale", READ_WRITE, "Scale", "autoscaling", "v1"), *_STATUS)
+_NO_DELETE_COLLECTION_VERBS = ("create", "delete", "get", "list", "patch", "update", "watch")
+_NO_WATCH_VERBS = ("create", "delete", "get", "list", "patch", "update")
+_OBJECT_REFERENCE_FIELDS = ("kind", "namespace", "name", "uid", "apiVersion", "resourceVersion", "fieldPath")
+_EVENT_FIELDS = " ".join(
+    [*(f"involvedObject.{part}" for part in _OBJECT_REFERENCE_FIELDS), "reason reportingComponent source type"]
+)
+_NEW_EVENT_FIELDS = " ".join(
+    [*(f"regarding.{part}" for part in _OBJECT_REFERENCE_FIELDS), "reason reportingController type"]
+)
 _POD_FIELDS = (
     "spec.nodeName spec.restartPolicy spec.schedulerName spec.serviceAccountName spec.hostNetwork "
     "status.phase status.podIP status.podIPs status.nominatedNodeName"
 )
 _POD_SUBS = (
-    _Sub("attach", CONNECT, "PodAttachOptions"),
-    _Sub("binding", CREATE, "Binding"),
-    _Sub("ephemeralcontainers"),
-    _Sub("eviction", CREATE, "Eviction", "policy", "v1"),
-    _Sub("exec", CONNECT, "PodExecOptions"),
-    _Sub("log", ("get",)),
-    _Sub("portforward", CONNECT, "PodPortForwardOptions"),
-    _Sub("proxy", PROXY, "PodProxyOptions"),
-    _Sub("resize"),
-    _Sub("status"),
+    _Subresource("attach", CONNECT, "PodAttachOptions"),
+    _Subresource("binding", CREATE, "Binding"),
+    _Subresource("ephemeralcontainers"),
+    _Subresource("eviction", CREATE, "Eviction", "policy", "v1"),
+    _Subresource("exec", CONNECT, "PodExecOptions"),
+    _Subresource("log", ("get",)),
+    _Subresource("portforward", CONNECT, "PodPortForwardOptions"),
+    _Subresource("proxy", PROXY, "PodProxyOptions"),
+    _Subresource("resize"),
+    _Subresource("status"),
 )
 
 _CORE = (
@@ -92,15 +96,15 @@ _CORE = (
         "Namespace",
         "ns",
         namespaced=False,
-        subs=(_Sub("finalize", ("update",)), *_STATUS),
+        subs=(_Subresource("finalize", ("update",)), *_STATUS),
         fields="status.phase",
-        verbs=_CONTENT,
+        verbs=_NO_DELETE_COLLECTION_VERBS,
     ),
     _Kind(
         "Node",
         "no",
         namespaced=False,
-        subs=(_Sub("proxy", PROXY, "NodeProxyOptions"), *_STATUS),
+        subs=(_Subresource("proxy", PROXY, "NodeProxyOptions"), *_STATUS),
         fields="spec.unschedulable",
     ),
     _Kind("PersistentVolume", "pv", namespaced=False, subs=_STATUS),
@@ -114,10 +118,10 @@ _CORE = (
         "Service",
         "svc",
         "all",
-        subs=(_Sub("proxy", PROXY, "ServiceProxyOptions"), *_STATUS),
+        subs=(_Subresource("proxy", PROXY, "ServiceProxyOptions"), *_STATUS),
         fields="spec.clusterIP spec.type",
     ),
-    _Kind("ServiceAccount", "sa", subs=(_Sub("token", CREATE, "TokenRequest", "authentication.k8s.io", "v1"),)),
+    _Kind("ServiceAccount", "sa", subs=(_Subresource("token", CREATE, "TokenRequest", "authentication.k8s.io", "v1"),)),
 )
 
 _APPS = (
@@ -178,35 +182,39 @@ _RBAC = (
 
 _HPA = _Kind("HorizontalPodAutoscaler", "hpa", "all", subs=_STATUS)
 _NEW_EVENT = _Kind("Event", "ev", fields=_NEW_EVENT_FIELDS, storage_group="")
-_CSR_SUBS = (_Sub("approval"), _Sub("status"))
-_FLOW = (
+_CSR_SUBS = (_Subresource("approval"), _Subresource("status"))
+_FLOW_CONTROL = (
     _Kind("FlowSchema", namespaced=False, subs=_STATUS, generation=True),
     _Kind("PriorityLevelConfiguration", namespaced=False, subs=_STATUS, generation=True),
 )
-_OWN = (
+_SIM = (
     _Kind(
-        "Clock", namespaced=False, subs=(_Sub("advance", CREATE, "ClockAdvance"),), verbs=("get", "list"), stored=False
+        "Clock",
+        namespaced=False,
+        subs=(_Subresource("advance", CREATE, "ClockAdvance"),),
+        verbs=("get", "list"),
+        stored=False,
     ),
     _Kind("Recording", namespaced=False, verbs=CREATE, stored=False),
     _Kind("Explanation", namespaced=False, verbs=CREATE, stored=False),
     _Kind("Fork", namespaced=False, verbs=("create", "delete", "get", "list"), stored=False),
-    _Kind("FaultScenario", namespaced=False, verbs=_UNWATCHED, stored=False),
+    _Kind("FaultScenario", namespaced=False, verbs=_NO_WATCH_VERBS, stored=False),
     _Kind("Snapshot", namespaced=False, verbs=CREATE, stored=False),
     _Kind("SchedulingPreview", namespaced=False, verbs=CREATE, stored=False),
 )
 _CRD = _Kind("CustomResourceDefinition", "crd crds", _EXTENSION, namespaced=False, subs=_STATUS, generation=True)
 
 _VERSIONS = (
-    _Version("", "v1", "io.k8s.api.core.v1", _CORE),
-    _Version(
+    _GroupVersion("", "v1", "io.k8s.api.core.v1", _CORE),
+    _GroupVersion(
         "apiregistration.k8s.io",
         "v1",
         "io.k8s.kube-aggregator.pkg.apis.apiregistration.v1",
         (_Kind("APIService", "", _EXTENSION, namespaced=False, subs=_STATUS),),
     ),
-    _Version("apps", "v1", "io.k8s.api.apps.v1", _APPS),
-    _Version("events.k8s.io", "v1", "io.k8s.api.events.v1", (_NEW_EVENT,)),
-    _Version(
+    _GroupVersion("apps", "v1", "io.k8s.api.apps.v1", _APPS),
+    _GroupVersion("events.k8s.io", "v1", "io.k8s.api.events.v1", (_NEW_EVENT,)),
+    _GroupVersion(
         "authentication.k8s.io",
         "v1",
         "io.k8s.api.authentication.v1",
@@ -215,10 +223,10 @@ _VERSIONS = (
             _Kind("TokenReview", namespaced=False, verbs=CREATE, stored=False),
         ),
     ),
-    _Version("authorization.k8s.io", "v1", "io.k8s.api.authorization.v1", _AUTHORIZATION),
-    _Version("autoscaling", "v2", "io.k8s.api.autoscaling.v2", (_HPA,)),
-    _Version("autoscaling", "v1", "io.k8s.api.autoscaling.v1", (_HPA,)),
-    _Version(
+    _GroupVersion("authorization.k8s.io", "v1", "io.k8s.api.authorization.v1", _AUTHORIZATION),
+    _GroupVersion("autoscaling", "v2", "io.k8s.api.autoscaling.v2", (_HPA,)),
+    _GroupVersion("autoscaling", "v1", "io.k8s.api.autoscaling.v1", (_HPA,)),
+    _GroupVersion(
         "batch",
         "v1",
         "io.k8s.api.batch.v1",
@@ -227,40 +235,40 @@ _VERSIONS = (
             _Kind("Job", "", "all", subs=_STATUS, fields="status.successful", generation=True),
         ),
     ),
-    _Version(
+    _GroupVersion(
         "certificates.k8s.io",
         "v1",
         "io.k8s.api.certificates.v1",
         (_Kind("CertificateSigningRequest", "csr", namespaced=False, subs=_CSR_SUBS, fields="spec.signerName"),),
     ),
-    _Version("networking.k8s.io", "v1", "io.k8s.api.networking.v1", _NETWORKING),
-    _Version(
+    _GroupVersion("networking.k8s.io", "v1", "io.k8s.api.networking.v1", _NETWORKING),
+    _GroupVersion(
         "policy",
         "v1",
         "io.k8s.api.policy.v1",
         (_Kind("PodDisruptionBudget", "pdb", subs=_STATUS, generation=True),),
     ),
-    _Version("rbac.authorization.k8s.io", "v1", "io.k8s.api.rbac.v1", _RBAC),
-    _Version("storage.k8s.io", "v1", "io.k8s.api.storage.v1", _STORAGE),
-    _Version("admissionregistration.k8s.io", "v1", "io.k8s.api.admissionregistration.v1", _ADMISSION),
-    _Version(
+    _GroupVersion("rbac.authorization.k8s.io", "v1", "io.k8s.api.rbac.v1", _RBAC),
+    _GroupVersion("storage.k8s.io", "v1", "io.k8s.api.storage.v1", _STORAGE),
+    _GroupVersion("admissionregistration.k8s.io", "v1", "io.k8s.api.admissionregistration.v1", _ADMISSION),
+    _GroupVersion(
         "apiextensions.k8s.io",
         "v1",
         "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1",
         (_CRD,),
     ),
-    _Version(
+    _GroupVersion(
         "scheduling.k8s.io",
         "v1",
         "io.k8s.api.scheduling.v1",
         (_Kind("PriorityClass", "pc", namespaced=False, generation=True),),
     ),
-    _Version("coordination.k8s.io", "v1", "io.k8s.api.coordination.v1", (_Kind("Lease"),)),
-    _Version("node.k8s.io", "v1", "io.k8s.api.node.v1", (_Kind("RuntimeClass", namespaced=False),)),
-    _Version("discovery.k8s.io", "v1", "io.k8s.api.discovery.v1", (_Kind("EndpointSlice", generation=True),)),
-    _Version("flowcontrol.apiserver.k8s.io", "v1", "io.k8s.api.flowcontrol.v1", _FLOW),
-    _Version("resource.k8s.io", "v1", "io.k8s.api.resource.v1", _RESOURCE),
-    _Version(sim.GROUP, sim.VERSION, sim.PREFIX, _OWN),
+    _GroupVersion("coordination.k8s.io", "v1", "io.k8s.api.coordination.v1", (_Kind("Lease"),)),
+    _GroupVersion("node.k8s.io", "v1", "io.k8s.api.node.v1", (_Kind("RuntimeClass", namespaced=False),)),
+    _GroupVersion("discovery.k8s.io", "v1", "io.k8s.api.discovery.v1", (_Kind("EndpointSlice", generation=True),)),
+    _GroupVersion("flowcontrol.apiserver.k8s.io", "v1", "io.k8s.api.flowcontrol.v1", _FLOW_CONTROL),
+    _GroupVersion("resource.k8s.io", "v1", "io.k8s.api.resource.v1", _RESOURCE),
+    _GroupVersion(sim.GROUP, sim.VERSION, sim.PREFIX, _SIM),
 )
 
 GROUP_ORDER = tuple(dict.fromkeys(version.group for version in _VERSIONS))
@@ -272,14 +280,14 @@ _DEPRECATED = {
 }
 
 
-def deprecation(row: ResourceType) -> str | None:
+def deprecation_warning(resource_type: ResourceType) -> str | None:
     """The text of the `Warning` header that every answer about this type carries."""
-    if row.custom is not None:
-        return row.custom.deprecation
-    return _DEPRECATED.get((row.group, row.version, row.plural))
+    if resource_type.custom is not None:
+        return resource_type.custom.deprecation
+    return _DEPRECATED.get((resource_type.group, resource_type.version, resource_type.plural))
 
 
-def plural_of(kind: str) -> str:
+def pluralize_kind(kind: str) -> str:
     """The plural that Kubernetes' own kinds have: `Pod` -> pods, `NetworkPolicy` -> networkpolicies."""
     lower = kind.lower()
     if lower == "endpoints":
@@ -289,8 +297,8 @@ def plural_of(kind: str) -> str:
     return f"{lower[:-1]}ies" if lower.endswith("y") else f"{lower}s"
 
 
-def _row(version: _Version, kind: _Kind) -> ResourceType:
-    plural = plural_of(kind.kind)
+def _build_resource_type(version: _GroupVersion, kind: _Kind) -> ResourceType:
+    plural = pluralize_kind(kind.kind)
     group = version.group if kind.storage_group is None else kind.storage_group
     return ResourceType(
         group=version.group,
@@ -304,7 +312,7 @@ def _row(version: _Version, kind: _Kind) -> ResourceType:
         categories=tuple(kind.category.split()),
         verbs=kind.verbs,
         subresources=tuple(Subresource(s.name, s.verbs, s.kind or kind.kind, s.group, s.version) for s in kind.subs),
-        storage=(group, plural) if kind.stored else ("", ""),
+        group_resource=(group, plural) if kind.stored else ("", ""),
         fields=tuple(kind.fields.split()),
         indexed=kind.indexed,
         generation=kind.generation,
@@ -313,15 +321,15 @@ def _row(version: _Version, kind: _Kind) -> ResourceType:
     )
 
 
-def _rows(versions: Iterable[_Version]) -> Iterator[ResourceType]:
-    return (_row(version, kind) for version in versions for kind in version.kinds)
+def _build_resource_types(versions: Iterable[_GroupVersion]) -> Iterator[ResourceType]:
+    return (_build_resource_type(version, kind) for version in versions for kind in version.kinds)
 
 
 @cache
-def _builtin_rows() -> tuple[ResourceType, ...]:
-    return tuple(_rows(_VERSIONS))
+def _builtin_resource_types() -> tuple[ResourceType, ...]:
+    return tuple(_build_resource_types(_VERSIONS))
 
 
 def builtin_table() -> ResourceTable:
     """A fresh table with all built-in rows (fresh, because custom resources are added to it)."""
-    return ResourceTable(_builtin_rows())
+    return ResourceTable(_builtin_resource_types())

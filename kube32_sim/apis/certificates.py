@@ -18,10 +18,10 @@ from kube32_sim.apimachinery.errors import (
     too_long,
 )
 from kube32_sim.apimachinery.meta import conditions_of
-from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
-from kube32_sim.apimachinery.validation.names import path_segment
+from kube32_sim.apimachinery.validation.names import validate_path_segment
 from kube32_sim.apis.base_strategies import SpecStrategy
 
 _USAGES = (
@@ -49,12 +49,12 @@ _USAGES = (
     "signing",
     "timestamping",
 )
-_SHORTEST = 600
+_MIN_EXPIRATION_SECONDS = 600
 _DECISIONS = ("Approved", "Denied")
-_FINAL = (*_DECISIONS, "Failed")
+_FINAL_CONDITIONS = (*_DECISIONS, "Failed")
 _STATUSES = ("False", "True", "Unknown")
-_LONGEST_DOMAIN = 253
-_LONGEST_SIGNER = 571
+_MAX_DOMAIN_LENGTH = 253
+_MAX_SIGNER_LENGTH = 571
 
 
 def validate_signing_request(csr: JsonObject) -> list[FieldError]:
@@ -74,17 +74,17 @@ def validate_signing_request(csr: JsonObject) -> list[FieldError]:
     found += [
         duplicate(f"spec.usages[{index}]", usage) for index, usage in enumerate(usages) if usage in usages[:index]
     ]
-    found += _signer(spec.get("signerName", ""), "spec.signerName")
+    found += _validate_signer(spec.get("signerName", ""), "spec.signerName")
     seconds = spec.get("expirationSeconds")
-    if seconds is not None and seconds < _SHORTEST:
-        why = "may not specify a duration less than 600 seconds (10 minutes)"
-        found.append(invalid_value("spec.expirationSeconds", seconds, why))
+    if seconds is not None and seconds < _MIN_EXPIRATION_SECONDS:
+        reason = "may not specify a duration less than 600 seconds (10 minutes)"
+        found.append(invalid_value("spec.expirationSeconds", seconds, reason))
     status = csr.get("status") or {}
-    found += _request_conditions(status.get("conditions") or [], "status.conditions")
+    found += _validate_request_conditions(status.get("conditions") or [], "status.conditions")
     certificate = status.get("certificate") or ""
     if certificate and not _is_pem(certificate, "CERTIFICATE"):
-        why = "must contain at least one CERTIFICATE PEM block"
-        found.append(invalid_value("status.certificate", "<certificate data>", why))
+        reason = "must contain at least one CERTIFICATE PEM block"
+        found.append(invalid_value("status.certificate", "<certificate data>", reason))
     return found
 
 
@@ -97,7 +97,7 @@ def _is_pem(encoded: str, kind: str) -> bool:
     return re.search(rf"(?:^|\n)-----BEGIN {kind}-----\s.*?-----END {kind}-----", text, re.DOTALL) is not None
 
 
-def _request_conditions(conditions: list[JsonObject], path: str) -> list[FieldError]:
+def _validate_request_conditions(conditions: list[JsonObject], path: str) -> list[FieldError]:
     """A request is approved or denied, not both; what is decided is not half true."""
     found: list[FieldError] = []
     seen: list[str] = []
@@ -105,29 +105,29 @@ def _request_conditions(conditions: list[JsonObject], path: str) -> list[FieldEr
         at, kind, status = f"{path}[{index}]", condition.get("type", ""), condition.get("status", "")
         if not kind:
             found.append(required(f"{at}.type"))
-        allowed = ("True",) if kind in _FINAL else _STATUSES
+        allowed = ("True",) if kind in _FINAL_CONDITIONS else _STATUSES
         if not status:
             found.append(required(f"{at}.status"))
         elif status not in allowed:
             found.append(not_supported(f"{at}.status", status, allowed))
         if kind in _DECISIONS and any(each in _DECISIONS and each != kind for each in seen):
-            why = "Approved and Denied conditions are mutually exclusive"
-            found.append(invalid_value(f"{at}.type", kind, why))
+            reason = "Approved and Denied conditions are mutually exclusive"
+            found.append(invalid_value(f"{at}.type", kind, reason))
         if kind in seen:
             found.append(duplicate(f"{at}.type", kind))
         seen.append(kind)
     return found
 
 
-def signing_request_fixed(new: JsonObject, old: JsonObject, subresource: str) -> list[FieldError]:
+def validate_signing_request_update(new: JsonObject, old: JsonObject, subresource: str) -> list[FieldError]:
     """What stays: decisions, which are made by approval alone, and a certificate, which is issued in the status."""
     path, found = "status.conditions", []
     status, before = new.get("status") or {}, old.get("status") or {}
-    for kind in _FINAL:
-        if len(_of_type(status, kind)) < len(_of_type(before, kind)):
+    for kind in _FINAL_CONDITIONS:
+        if len(_conditions_of_type(status, kind)) < len(_conditions_of_type(before, kind)):
             found.append(forbidden_field(path, f"updates may not remove a condition of type {json.dumps(kind)}"))
     for kind in _DECISIONS if subresource != "approval" else ():
-        now, then = _of_type(status, kind), _of_type(before, kind)
+        now, then = _conditions_of_type(status, kind), _conditions_of_type(before, kind)
         if len(now) > len(then):
             found.append(forbidden_field(path, f"updates may not add a condition of type {json.dumps(kind)}"))
         elif len(now) == len(then) and now != then:
@@ -140,27 +140,27 @@ def signing_request_fixed(new: JsonObject, old: JsonObject, subresource: str) ->
     return found
 
 
-def _of_type(status: JsonObject, kind: str) -> list[JsonObject]:
+def _conditions_of_type(status: JsonObject, kind: str) -> list[JsonObject]:
     return [each for each in status.get("conditions") or () if each.get("type") == kind]
 
 
-def _signer(name: str, path: str) -> list[FieldError]:
+def _validate_signer(name: str, path: str) -> list[FieldError]:
     if not name:
         return [required(path, "signerName must be provided")]
     parts = name.split("/")
     if len(parts) != 2:
-        why = "must be a fully qualified domain and path of the form 'example.com/signer-name'"
-        return [invalid_value(path, name, why)]
+        reason = "must be a fully qualified domain and path of the form 'example.com/signer-name'"
+        return [invalid_value(path, name, reason)]
     domain, rest = parts
-    found = [too_long(path, _LONGEST_DOMAIN)] if len(domain) > _LONGEST_DOMAIN else []
-    found += _labels(domain, names.dns1123_label, path)
+    found = [too_long(path, _MAX_DOMAIN_LENGTH)] if len(domain) > _MAX_DOMAIN_LENGTH else []
+    found += _validate_labels(domain, names.validate_dns1123_label, path)
     if "." not in domain:
         found.append(invalid_value(path, domain, "should be a domain with at least two segments separated by dots"))
-    found += _labels(rest, names.dns1123_subdomain, path)
-    return [*found, too_long(path, _LONGEST_SIGNER)] if len(name) > _LONGEST_SIGNER else found
+    found += _validate_labels(rest, names.validate_dns1123_subdomain, path)
+    return [*found, too_long(path, _MAX_SIGNER_LENGTH)] if len(name) > _MAX_SIGNER_LENGTH else found
 
 
-def _labels(text: str, reasons_of: Any, path: str) -> list[FieldError]:
+def _validate_labels(text: str, reasons_of: Any, path: str) -> list[FieldError]:
     """Failures of the first bad part between dots."""
     for label in text.split("."):
         if reasons := reasons_of(label):
@@ -168,44 +168,44 @@ def _labels(text: str, reasons_of: Any, path: str) -> list[FieldError]:
     return []
 
 
-class CertificateSigningRequest(SpecStrategy):
+class CertificateSigningRequestStrategy(SpecStrategy):
     """Who asks is written by the server; the spec never changes, and approval is a subresource of its own."""
 
-    def prepare_create(self, obj: JsonObject, context: Context) -> None:
+    def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)
         spec = obj["spec"]
         for name in ("username", "groups", "uid", "extra"):
             spec.pop(name, None)
         spec.update(context.user.info())
 
-    def prepare_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+    def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         conditions = (obj.get("status") or {}).get("conditions") or []
         super().prepare_update(obj, old, context)
         obj["spec"] = old["spec"]
         if context.subresource == "approval":
-            timed = _timed(conditions, conditions_of(old), context.now)
+            timed = _populate_timestamps(conditions, conditions_of(old), context.now)
             obj["status"] = {**(old.get("status") or {}), "conditions": timed}
 
-    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_status_update(obj, old, context)
         if conditions := conditions_of(obj):
-            timed = _timed(conditions, conditions_of(old), context.now)
+            timed = _populate_timestamps(conditions, conditions_of(old), context.now)
             obj["status"] = {**obj["status"], "conditions": timed}
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
-        return path_segment(name, prefix=prefix)
+        return validate_path_segment(name, prefix=prefix)
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_signing_request(obj)
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
-        return self.validate(obj, context) + signing_request_fixed(obj, old, context.subresource)
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
+        return self.validate(obj, context) + validate_signing_request_update(obj, old, context.subresource)
 
-    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return self.validate_update(obj, old, context)
 
 
-def _timed(conditions: list[JsonObject], before: list[JsonObject], now: str) -> list[JsonObject]:
+def _populate_timestamps(conditions: list[JsonObject], before: list[JsonObject], now: str) -> list[JsonObject]:
     """Conditions with the times that are missing: now, but a status that was so before keeps the time it came about."""
     since = {(each.get("type"), each.get("status")): each.get("lastTransitionTime") for each in before}
     return [
@@ -221,5 +221,5 @@ def _timed(conditions: list[JsonObject], before: list[JsonObject], now: str) -> 
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {
-    ("certificates.k8s.io", "CertificateSigningRequest"): CertificateSigningRequest(),
+    ("certificates.k8s.io", "CertificateSigningRequest"): CertificateSigningRequestStrategy(),
 }

@@ -29,12 +29,12 @@ _EVENT_NAMES = {
 _OLD_EVENT_NAMES = {new: old for old, new in _EVENT_NAMES.items()}
 
 
-def _renamed(obj: JsonObject, names: Mapping[str, str]) -> JsonObject:
+def _rename_keys(obj: JsonObject, names: Mapping[str, str]) -> JsonObject:
     return {names.get(key, key): value for key, value in obj.items()}
 
 
-def _event_to_new(event: JsonObject) -> JsonObject:
-    new = _renamed(event, _EVENT_NAMES)
+def _event_from_core(event: JsonObject) -> JsonObject:
+    new = _rename_keys(event, _EVENT_NAMES)
     for field in ("reportingController", "reportingInstance"):
         if not new.get(field):
             new.pop(field, None)
@@ -42,28 +42,28 @@ def _event_to_new(event: JsonObject) -> JsonObject:
     return new
 
 
-def _event_from_new(event: JsonObject) -> JsonObject:
-    old = _renamed(event, _OLD_EVENT_NAMES)
+def _event_to_core(event: JsonObject) -> JsonObject:
+    old = _rename_keys(event, _OLD_EVENT_NAMES)
     return {"involvedObject": {}, "source": {}, "reportingComponent": "", "reportingInstance": "", **old}
 
 
-_VIEWS: dict[tuple[str, str, str], tuple[Conversion, Conversion]] = {
-    ("events.k8s.io", "v1", "Event"): (_event_to_new, _event_from_new),
+_CONVERSIONS: dict[tuple[str, str, str], tuple[Conversion, Conversion]] = {
+    ("events.k8s.io", "v1", "Event"): (_event_from_core, _event_to_core),
     ("autoscaling", "v1", "HorizontalPodAutoscaler"): (hpa_v2_to_v1, hpa_v1_to_v2),
 }
 
 
-def to_view(row: ResourceType, stored: JsonObject) -> JsonObject:
+def from_storage_version(resource_type: ResourceType, stored: JsonObject) -> JsonObject:
     """A stored object as the row shows it; the object itself where that is how it is stored."""
-    if row.custom is not None:
-        return row.custom.shown(stored)
-    conversions = _VIEWS.get((row.group, row.version, row.kind))
+    if resource_type.custom is not None:
+        return resource_type.custom.from_storage(stored)
+    conversions = _CONVERSIONS.get((resource_type.group, resource_type.version, resource_type.kind))
     return conversions[0](stored) if conversions else stored
 
 
-def from_view(row: ResourceType, obj: JsonObject) -> JsonObject:
+def to_storage_version(resource_type: ResourceType, obj: JsonObject) -> JsonObject:
     """What to store for an object in the row's form; the object itself where it is stored like that."""
-    if row.custom is not None:
-        return row.custom.to_store(obj)
-    conversions = _VIEWS.get((row.group, row.version, row.kind))
+    if resource_type.custom is not None:
+        return resource_type.custom.to_storage(obj)
+    conversions = _CONVERSIONS.get((resource_type.group, resource_type.version, resource_type.kind))
     return conversions[1](obj) if conversions else obj

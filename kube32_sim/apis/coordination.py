@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.errors import NOT_NEGATIVE, FieldError, forbidden_field, invalid_value, not_supported
-from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.errors import NON_NEGATIVE_MSG, FieldError, forbidden_field, invalid_value, not_supported
+from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 
 _LEASE_STRATEGIES = ("OldestEmulationVersion",)
@@ -15,28 +15,28 @@ class LeaseStrategy(Strategy):
     create_on_update = True
     unconditional_update = False
 
-    def prepare_create(self, obj: JsonObject, context: Context) -> None:
+    def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)
         _drop_coordination(obj, {})
 
-    def prepare_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+    def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_update(obj, old, context)
         _drop_coordination(obj, old)
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         spec = obj.get("spec") or {}
         found: list[FieldError] = []
         if spec.get("leaseDurationSeconds", 1) <= 0:
             seconds = spec["leaseDurationSeconds"]
             found.append(invalid_value("spec.leaseDurationSeconds", seconds, "must be greater than 0"))
         if spec.get("leaseTransitions", 0) < 0:
-            found.append(invalid_value("spec.leaseTransitions", spec["leaseTransitions"], NOT_NEGATIVE))
+            found.append(invalid_value("spec.leaseTransitions", spec["leaseTransitions"], NON_NEGATIVE_MSG))
         strategy = spec.get("strategy")
         if strategy is not None and "/" not in strategy and strategy not in _LEASE_STRATEGIES:
             found.append(not_supported("spec.strategy", strategy, _LEASE_STRATEGIES))
         if spec.get("preferredHolder") and not strategy:
-            why = "may only be specified if `strategy` is defined"
-            found.append(forbidden_field("spec.preferredHolder", why))
+            reason = "may only be specified if `strategy` is defined"
+            found.append(forbidden_field("spec.preferredHolder", reason))
         return found
 
 

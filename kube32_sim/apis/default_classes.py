@@ -6,21 +6,24 @@ from collections.abc import Iterable
 
 from kube32_sim.apimachinery.types import JsonObject
 
-OLD_STORAGE_CLASS = "volume.beta.kubernetes.io/storage-class"
-OLD_INGRESS_CLASS = "kubernetes.io/ingress.class"
+BETA_STORAGE_CLASS_ANNOTATION = "volume.beta.kubernetes.io/storage-class"
+INGRESS_CLASS_ANNOTATION = "kubernetes.io/ingress.class"
 
-DEFAULT_STORAGE = ("storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class")
-DEFAULT_ATTRIBUTES = ("volumeattributesclass.alpha.kubernetes.io/is-default-class",)
-DEFAULT_INGRESS = ("ingressclass.kubernetes.io/is-default-class",)
+DEFAULT_STORAGE_CLASS_KEYS = (
+    "storageclass.kubernetes.io/is-default-class",
+    "storageclass.beta.kubernetes.io/is-default-class",
+)
+DEFAULT_ATTRIBUTES_CLASS_KEYS = ("volumeattributesclass.alpha.kubernetes.io/is-default-class",)
+DEFAULT_INGRESS_CLASS_KEYS = ("ingressclass.kubernetes.io/is-default-class",)
 
 
-def storage_class_of(obj: JsonObject) -> str:
+def get_storage_class(obj: JsonObject) -> str:
     """The class of a volume or a claim; "" for none.  The annotation comes first, even an empty one (upstream's
     `GetPersistentVolumeClass`, `GetPersistentVolumeClaimClass`).
     """
     annotations = obj["metadata"].get("annotations") or {}
-    if OLD_STORAGE_CLASS in annotations:
-        return str(annotations[OLD_STORAGE_CLASS])
+    if BETA_STORAGE_CLASS_ANNOTATION in annotations:
+        return str(annotations[BETA_STORAGE_CLASS_ANNOTATION])
     return str((obj.get("spec") or {}).get("storageClassName") or "")
 
 

@@ -12,11 +12,11 @@ from kube32_sim.apimachinery.errors import (
     not_supported,
     required,
 )
-from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.base_strategies import ALL_METADATA, SpecStrategy
-from kube32_sim.apis.validation import only_wildcard
+from kube32_sim.apis.validation import validate_lone_wildcard
 
 # Validation follows upstream's `pkg/apis/flowcontrol/validation`.
 
@@ -24,7 +24,7 @@ _VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "proxy
 _METHODS = ("ByNamespace", "ByUser")
 _SUBJECTS = {"Group": "group", "ServiceAccount": "serviceAccount", "User": "user"}
 _LOWEST_PRECEDENCE = 10_000
-_MOST_QUEUES = 10_000_000
+_MAX_QUEUES = 10_000_000
 _HASH_BITS = 60
 EXEMPT = "exempt"
 
@@ -45,30 +45,30 @@ def validate_flow_schema(obj: JsonObject) -> list[FieldError]:
         found.append(not_supported(f"{path}.distinguisherMethod.type", shown, _METHODS))
     name, at = (spec.get("priorityLevelConfiguration") or {}).get("name", ""), f"{path}.priorityLevelConfiguration.name"
     if name:
-        found += [invalid_value(at, name, why) for why in names.dns1123_subdomain(name)]
+        found += [invalid_value(at, name, reason) for reason in names.validate_dns1123_subdomain(name)]
     else:
         found.append(required(at, "must reference a priority level"))
     for index, rule in enumerate(spec.get("rules") or ()):
-        found += _rule(rule, f"{path}.rules[{index}]")
+        found += _validate_rule(rule, f"{path}.rules[{index}]")
     return found + validate_flow_status(obj)
 
 
-def _rule(rule: JsonObject, path: str) -> list[FieldError]:
+def _validate_rule(rule: JsonObject, path: str) -> list[FieldError]:
     found: list[FieldError] = []
     for index, subject in enumerate(rule.get("subjects") or ()):
-        found += _subject(subject, f"{path}.subjects[{index}]")
+        found += _validate_subject(subject, f"{path}.subjects[{index}]")
     if not rule.get("subjects"):
         found.append(required(f"{path}.subjects", "subjects must contain at least one value"))
     if not rule.get("resourceRules") and not rule.get("nonResourceRules"):
         found.append(required(path, "at least one of resourceRules and nonResourceRules has to be non-empty"))
     for index, each in enumerate(rule.get("resourceRules") or ()):
-        found += _resource_rule(each, f"{path}.resourceRules[{index}]")
+        found += _validate_resource_rule(each, f"{path}.resourceRules[{index}]")
     for index, each in enumerate(rule.get("nonResourceRules") or ()):
-        found += _url_rule(each, f"{path}.nonResourceRules[{index}]")
+        found += _validate_url_rule(each, f"{path}.nonResourceRules[{index}]")
     return found
 
 
-def _subject(subject: JsonObject, path: str) -> list[FieldError]:
+def _validate_subject(subject: JsonObject, path: str) -> list[FieldError]:
     kind = subject.get("kind", "")
     if kind not in _SUBJECTS:
         return [not_supported(f"{path}.kind", kind, sorted(_SUBJECTS))]
@@ -77,47 +77,53 @@ def _subject(subject: JsonObject, path: str) -> list[FieldError]:
     if who is None:
         found = [required(f"{path}.{field}", f"{field} is required when subject kind is '{kind}'")]
     else:
-        found = _account(who, f"{path}.{field}") if kind == "ServiceAccount" else _named(who, f"{path}.{field}")
+        found = (
+            _validate_service_account(who, f"{path}.{field}")
+            if kind == "ServiceAccount"
+            else _validate_subject_name(who, f"{path}.{field}")
+        )
     for other in ("ServiceAccount", "User", "Group"):
         name = _SUBJECTS[other]
         if other != kind and subject.get(name) is not None:
-            why = f"{name} is forbidden when subject kind is not '{other}'"
-            found.append(forbidden_field(f"{path}.{name}", why))
+            reason = f"{name} is forbidden when subject kind is not '{other}'"
+            found.append(forbidden_field(f"{path}.{name}", reason))
     return found
 
 
-def _named(who: JsonObject, path: str) -> list[FieldError]:
+def _validate_subject_name(who: JsonObject, path: str) -> list[FieldError]:
     return [] if who.get("name") else [required(f"{path}.name")]
 
 
-def _account(who: JsonObject, path: str) -> list[FieldError]:
+def _validate_service_account(who: JsonObject, path: str) -> list[FieldError]:
     name, namespace = who.get("name", ""), who.get("namespace", "")
-    found = _named(who, path)
+    found = _validate_subject_name(who, path)
     if name not in ("", "*"):
-        found += [invalid_value(f"{path}.name", name, why) for why in names.dns1123_subdomain(name)]
+        found += [invalid_value(f"{path}.name", name, reason) for reason in names.validate_dns1123_subdomain(name)]
     if not namespace:
         return [*found, required(f"{path}.namespace", "must specify namespace for service account")]
-    return found + [invalid_value(f"{path}.namespace", namespace, why) for why in names.dns1123_label(namespace)]
+    return found + [
+        invalid_value(f"{path}.namespace", namespace, reason) for reason in names.validate_dns1123_label(namespace)
+    ]
 
 
-def _verbs(rule: JsonObject, path: str) -> list[FieldError]:
+def _validate_verbs(rule: JsonObject, path: str) -> list[FieldError]:
     verbs = rule.get("verbs") or []
     if not verbs:
         return [required(f"{path}.verbs", "verbs must contain at least one value")]
     if "*" in verbs:
-        return only_wildcard(verbs, f"{path}.verbs", "verbs")
+        return validate_lone_wildcard(verbs, f"{path}.verbs", "verbs")
     return [] if set(verbs) <= set(_VERBS) else [not_supported(f"{path}.verbs", list(verbs), _VERBS)]
 
 
-def _url_rule(rule: JsonObject, path: str) -> list[FieldError]:
+def _validate_url_rule(rule: JsonObject, path: str) -> list[FieldError]:
     urls, at = rule.get("nonResourceURLs") or [], f"{path}.nonResourceURLs"
-    found = _verbs(rule, path)
+    found = _validate_verbs(rule, path)
     if not urls:
         return [*found, required(at, "nonResourceURLs must contain at least one value")]
     if "*" in urls:
-        return found + only_wildcard(urls, at, "non-resource URLs")
+        return found + validate_lone_wildcard(urls, at, "non-resource URLs")
     reasons = [(index, url, _url_error(url)) for index, url in enumerate(urls)]
-    return found + [invalid_value(f"{at}[{index}]", url, why) for index, url, why in reasons if why]
+    return found + [invalid_value(f"{at}[{index}]", url, reason) for index, url, reason in reasons if reason]
 
 
 def _url_error(url: str) -> str:
@@ -135,24 +141,24 @@ def _url_error(url: str) -> str:
     return "wildcard can only do suffix matching" if wild > 1 or (wild == 1 and not url.endswith("/*")) else ""
 
 
-def _resource_rule(rule: JsonObject, path: str) -> list[FieldError]:
-    found = _verbs(rule, path)
+def _validate_resource_rule(rule: JsonObject, path: str) -> list[FieldError]:
+    found = _validate_verbs(rule, path)
     for field, one, many in (("apiGroups", "api group", "api groups"), ("resources", "resource", "resources")):
         items = rule.get(field) or []
         if not items:
             found.append(required(f"{path}.{field}", f"resource rules must supply at least one {one}"))
-        found += only_wildcard(items, f"{path}.{field}", many)
+        found += validate_lone_wildcard(items, f"{path}.{field}", many)
     namespaces, at = rule.get("namespaces") or [], f"{path}.namespaces"
     if not namespaces and not rule.get("clusterScope"):
-        why = "resource rules that are not cluster scoped must supply at least one namespace"
-        return [*found, required(at, why)]
+        reason = "resource rules that are not cluster scoped must supply at least one namespace"
+        return [*found, required(at, reason)]
     if "*" in namespaces:
-        return found + only_wildcard(namespaces, at, "namespaces")
+        return found + validate_lone_wildcard(namespaces, at, "namespaces")
     told = "each member of this list must be '*' or a DNS-1123 label; "
     return found + [
-        invalid_value(f"{at}[{index}]", name, f"{told}{why}")
+        invalid_value(f"{at}[{index}]", name, f"{told}{reason}")
         for index, name in enumerate(namespaces)
-        for why in names.dns1123_label(name)
+        for reason in names.validate_dns1123_label(name)
     ]
 
 
@@ -180,95 +186,99 @@ def validate_priority_level(obj: JsonObject) -> list[FieldError]:
         if limited is not None:
             found.append(forbidden_field(f"{path}.limited", "must be nil if the type is not Limited"))
         if exempt is not None:
-            found += _exempt(exempt, f"{path}.exempt")
+            found += _validate_exempt(exempt, f"{path}.exempt")
     elif kind == "Limited":
         if exempt is not None:
             found.append(forbidden_field(f"{path}.exempt", "must be nil if the type is Limited"))
         if limited is None:
             found.append(required(f"{path}.limited", "must not be empty when type is Limited"))
         else:
-            found += _limited(limited, f"{path}.limited")
+            found += _validate_limited(limited, f"{path}.limited")
     else:
         found.append(not_supported(f"{path}.type", kind, ("Exempt", "Limited")))
     return found + validate_flow_status(obj)
 
 
-def _exempt(exempt: JsonObject, path: str) -> list[FieldError]:
-    return _shares(exempt, path) + _lendable(exempt, path)
+def _validate_exempt(exempt: JsonObject, path: str) -> list[FieldError]:
+    return _validate_shares(exempt, path) + _validate_lendable(exempt, path)
 
 
-def _shares(owner: JsonObject, path: str) -> list[FieldError]:
+def _validate_shares(owner: JsonObject, path: str) -> list[FieldError]:
     shares = owner.get("nominalConcurrencyShares") or 0
     if shares >= 0:
         return []
     return [invalid_value(f"{path}.nominalConcurrencyShares", shares, "must be a non-negative integer")]
 
 
-def _lendable(owner: JsonObject, path: str) -> list[FieldError]:
+def _validate_lendable(owner: JsonObject, path: str) -> list[FieldError]:
     share = owner.get("lendablePercent")
     if share is None or 0 <= share <= 100:
         return []
-    return [invalid_value(f"{path}.lendablePercent", share, names.in_range(0, 100))]
+    return [invalid_value(f"{path}.lendablePercent", share, names.range_error(0, 100))]
 
 
-def _limited(limited: JsonObject, path: str) -> list[FieldError]:
-    found = _shares(limited, path) + _response(limited.get("limitResponse") or {}, f"{path}.limitResponse")
-    found += _lendable(limited, path)
+def _validate_limited(limited: JsonObject, path: str) -> list[FieldError]:
+    found = _validate_shares(limited, path) + _validate_response(
+        limited.get("limitResponse") or {}, f"{path}.limitResponse"
+    )
+    found += _validate_lendable(limited, path)
     borrowed = limited.get("borrowingLimitPercent")
     if borrowed is not None and borrowed < 0:
-        why = "if specified, must be a non-negative integer"
-        found.append(invalid_value(f"{path}.borrowingLimitPercent", borrowed, why))
+        reason = "if specified, must be a non-negative integer"
+        found.append(invalid_value(f"{path}.borrowingLimitPercent", borrowed, reason))
     return found
 
 
-def _response(response: JsonObject, path: str) -> list[FieldError]:
+def _validate_response(response: JsonObject, path: str) -> list[FieldError]:
     kind, queuing = response.get("type", ""), response.get("queuing")
     if kind == "Reject":
-        why = "must be nil if limited.limitResponse.type is not Limited"
-        return [forbidden_field(f"{path}.queuing", why)] if queuing is not None else []
+        reason = "must be nil if limited.limitResponse.type is not Limited"
+        return [forbidden_field(f"{path}.queuing", reason)] if queuing is not None else []
     if kind != "Queue":
         return [not_supported(f"{path}.type", kind, ("Queue", "Reject"))]
     if queuing is None:
         return [required(f"{path}.queuing", "must not be empty if limited.limitResponse.type is Limited")]
-    return _queuing(queuing, f"{path}.queuing")
+    return _validate_queuing(queuing, f"{path}.queuing")
 
 
-def _queuing(queuing: JsonObject, path: str) -> list[FieldError]:
+def _validate_queuing(queuing: JsonObject, path: str) -> list[FieldError]:
     length, queues, hand = (queuing.get(field, 0) for field in ("queueLengthLimit", "queues", "handSize"))
     found: list[FieldError] = []
     if length <= 0:
         found.append(invalid_value(f"{path}.queueLengthLimit", length, "must be positive"))
     if queues <= 0:
         found.append(invalid_value(f"{path}.queues", queues, "must be positive"))
-    elif queues > _MOST_QUEUES:
-        found.append(invalid_value(f"{path}.queues", queues, f"must not be greater than {_MOST_QUEUES}"))
+    elif queues > _MAX_QUEUES:
+        found.append(invalid_value(f"{path}.queues", queues, f"must not be greater than {_MAX_QUEUES}"))
     at = f"{path}.handSize"
     if hand <= 0:
         found.append(invalid_value(at, hand, "must be positive"))
     elif hand > queues:
         found.append(invalid_value(at, hand, f"should not be greater than queues ({queues})"))
     elif math.ceil(math.log2(queues) * hand) > _HASH_BITS:
-        why = f"required entropy bits of deckSize {queues} and handSize {hand} should not be greater than {_HASH_BITS}"
-        found.append(invalid_value(at, hand, why))
+        reason = (
+            f"required entropy bits of deckSize {queues} and handSize {hand} should not be greater than {_HASH_BITS}"
+        )
+        found.append(invalid_value(at, hand, reason))
     return found
 
 
-class FlowSchema(SpecStrategy):
-    status_locks = (*ALL_METADATA, "uid", "deletionGracePeriodSeconds")
+class FlowSchemaStrategy(SpecStrategy):
+    status_reset_metadata = (*ALL_METADATA, "uid", "deletionGracePeriodSeconds")
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         if not spec.get("matchingPrecedence"):
             spec["matchingPrecedence"] = 1000
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_flow_schema(obj)
 
-    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_flow_status(obj)
 
 
-class PriorityLevelConfiguration(SpecStrategy):
-    status_locks = (*ALL_METADATA, "uid", "deletionGracePeriodSeconds")
+class PriorityLevelConfigurationStrategy(SpecStrategy):
+    status_reset_metadata = (*ALL_METADATA, "uid", "deletionGracePeriodSeconds")
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         exempt, limited = spec.get("exempt"), spec.get("limited")
@@ -284,17 +294,17 @@ class PriorityLevelConfiguration(SpecStrategy):
                     if not queuing.get(field):
                         queuing[field] = value
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_priority_level(obj)
 
-    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_flow_status(obj)
 
 
-_FLOW = "flowcontrol.apiserver.k8s.io"
+_GROUP = "flowcontrol.apiserver.k8s.io"
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {
-    (_FLOW, "FlowSchema"): FlowSchema(),
-    (_FLOW, "PriorityLevelConfiguration"): PriorityLevelConfiguration(),
+    (_GROUP, "FlowSchema"): FlowSchemaStrategy(),
+    (_GROUP, "PriorityLevelConfiguration"): PriorityLevelConfigurationStrategy(),
 }

@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import FieldError, duplicate, invalid_value, required
-from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.meta import validate_labels
 from kube32_sim.apis.core import node_labels
 from kube32_sim.apis.core.pod.validation.resources import validate_resources
 from kube32_sim.apis.core.pod.validation.scheduling import validate_tolerations
-from kube32_sim.apis.validation import immutable
+from kube32_sim.apis.validation import validate_immutable
 
 
 def validate_runtime_class(obj: JsonObject) -> list[FieldError]:
     handler = obj.get("handler", "")
-    found = [invalid_value("handler", handler, why) for why in names.dns1123_label(handler) if handler]
+    found = [invalid_value("handler", handler, reason) for reason in names.validate_dns1123_label(handler) if handler]
     found += [] if handler else [required("handler")]
     if obj.get("overhead") is not None:
         found += validate_resources({"limits": obj["overhead"].get("podFixed")}, (), "overhead")
@@ -25,36 +25,36 @@ def validate_runtime_class(obj: JsonObject) -> list[FieldError]:
     found += validate_tolerations(tolerations, path)
     keys = [tuple(each.get(field, "") for field in ("key", "operator", "value", "effect")) for each in tolerations]
     return found + [
-        duplicate(f"{path}[{index}]", _shown(each))
+        duplicate(f"{path}[{index}]", _format_toleration(each))
         for index, each in enumerate(tolerations)
         if keys[index] in keys[:index]
     ]
 
 
-def _shown(toleration: JsonObject) -> JsonObject:
+def _format_toleration(toleration: JsonObject) -> JsonObject:
     """A toleration as messages show it: Go's struct, whose names begin with a capital."""
     shown = {field.capitalize(): toleration.get(field, "") for field in ("key", "operator", "value", "effect")}
     return shown | {"TolerationSeconds": toleration.get("tolerationSeconds")}
 
 
-def runtime_class_fixed(new: JsonObject, old: JsonObject) -> list[FieldError]:
-    return immutable(new.get("handler", ""), old.get("handler", ""), "handler")
+def validate_runtime_class_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
+    return validate_immutable(new.get("handler", ""), old.get("handler", ""), "handler")
 
 
-class RuntimeClass(Strategy):
+class RuntimeClassStrategy(Strategy):
     create_on_update = True
     unconditional_update = False
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_runtime_class(obj)
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
-        return self.validate(obj, context) + runtime_class_fixed(obj, old)
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
+        return self.validate(obj, context) + validate_runtime_class_update(obj, old)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return node_labels.scheduling_warnings(obj)
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {
-    ("node.k8s.io", "RuntimeClass"): RuntimeClass(),
+    ("node.k8s.io", "RuntimeClass"): RuntimeClassStrategy(),
 }

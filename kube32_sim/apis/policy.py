@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import FieldError, invalid_value, not_supported
-from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.conditions import validate_conditions
-from kube32_sim.apimachinery.validation.names import path_segment
-from kube32_sim.apis.base_strategies import Unversioned
+from kube32_sim.apimachinery.validation.names import validate_path_segment
+from kube32_sim.apis.base_strategies import ConditionalUpdateStrategy
 from kube32_sim.apis.validation import (
-    at_most_all,
-    int_or_percent,
-    non_negative,
-    selector_value,
+    format_selector,
+    validate_int_or_percent,
     validate_label_selector,
+    validate_max_100_percent,
+    validate_non_negative,
 )
 
 _BUDGET_COUNTS = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods")
@@ -25,14 +25,14 @@ def validate_disruption_budget(spec: JsonObject) -> list[FieldError]:
     if least is not None and most is not None:
         shown = {
             "MinAvailable": least,
-            "Selector": selector_value(spec.get("selector")),
+            "Selector": format_selector(spec.get("selector")),
             "MaxUnavailable": most,
             "UnhealthyPodEvictionPolicy": spec.get("unhealthyPodEvictionPolicy"),
         }
         found.append(invalid_value("spec", shown, "minAvailable and maxUnavailable cannot be both set"))
     for field, value in (("minAvailable", least), ("maxUnavailable", most)):
         if value is not None:
-            found += int_or_percent(value, f"spec.{field}") + at_most_all(value, f"spec.{field}")
+            found += validate_int_or_percent(value, f"spec.{field}") + validate_max_100_percent(value, f"spec.{field}")
     found += validate_label_selector(spec.get("selector"), "spec.selector")
     policy = spec.get("unhealthyPodEvictionPolicy")
     policies = ("AlwaysAllow", "IfHealthyBudget")
@@ -43,22 +43,22 @@ def validate_disruption_budget(spec: JsonObject) -> list[FieldError]:
 
 def validate_disruption_status(status: JsonObject) -> list[FieldError]:
     found = validate_conditions(status.get("conditions"), "status.conditions")
-    return found + non_negative(status, "status", *_BUDGET_COUNTS)
+    return found + validate_non_negative(status, "status", *_BUDGET_COUNTS)
 
 
-class PodDisruptionBudget(Unversioned):
+class PodDisruptionBudgetStrategy(ConditionalUpdateStrategy):
     counters = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods")
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
-        return path_segment(name, prefix=prefix)
+        return validate_path_segment(name, prefix=prefix)
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_disruption_budget(obj["spec"])
 
-    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_disruption_status(obj.get("status") or {})
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {
-    ("policy", "PodDisruptionBudget"): PodDisruptionBudget(),
+    ("policy", "PodDisruptionBudget"): PodDisruptionBudgetStrategy(),
 }

@@ -14,37 +14,41 @@ from kube32_sim.apimachinery.errors import (
     too_long,
     too_many,
 )
-from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.base_strategies import ALL_METADATA, SpecStrategy
 from kube32_sim.apis.core.pod.validation.scheduling import validate_node_selector
-from kube32_sim.apis.core.volume.sources import driver_name
-from kube32_sim.apis.validation import immutable
+from kube32_sim.apis.core.volume.sources import validate_driver_name
+from kube32_sim.apis.validation import validate_immutable
 
 # Validation follows upstream's `pkg/apis/resource/validation`. CEL expressions are not compiled.
 
-Check = Callable[[Any, str], list[FieldError]]
+Validator = Callable[[Any, str], list[FieldError]]
 
-_MOST = 32
+_MAX_ITEMS = 32
 """Of requests, selectors, constraints, settings each."""
 
-_MOST_ALTERNATIVES = 8
-_MOST_DEVICES = 128
-_LONGEST_EXPRESSION = 10 * 1024
-_LONGEST_POOL = 253
-_ONE_OF = "exactly one of `exactly` or `firstAvailable` is required"
-_NO_REQUEST = "must be the name of a request in the claim or the name of a request and a subrequest separated by '/'"
+_MAX_SUBREQUESTS = 8
+_MAX_DEVICES = 128
+_MAX_EXPRESSION_LENGTH = 10 * 1024
+_MAX_POOL_LENGTH = 253
+_ONE_OF_MSG = "exactly one of `exactly` or `firstAvailable` is required"
+_NO_REQUEST_MSG = (
+    "must be the name of a request in the claim or the name of a request and a subrequest separated by '/'"
+)
 
 
-def _each(items: Sequence[Any], most: int, check: Check, path: str) -> list[FieldError]:
-    found = [too_many(path, len(items), most)] if len(items) > most else []
+def _validate_list(items: Sequence[Any], maximum: int, check: Validator, path: str) -> list[FieldError]:
+    found = [too_many(path, len(items), maximum)] if len(items) > maximum else []
     for index, item in enumerate(items):
         found += check(item, f"{path}[{index}]")
     return found
 
 
-def _set(items: Sequence[Any], most: int, check: Check, key: Callable[[Any], str], path: str) -> list[FieldError]:
+def _validate_set(
+    items: Sequence[Any], maximum: int, check: Validator, key: Callable[[Any], str], path: str
+) -> list[FieldError]:
     """A list in which no key comes twice."""
     seen: set[str] = set()
 
@@ -55,14 +59,14 @@ def _set(items: Sequence[Any], most: int, check: Check, key: Callable[[Any], str
         seen.add(name)
         return found
 
-    return _each(items, most, check_once, path)
+    return _validate_list(items, maximum, check_once, path)
 
 
 def _name_of(item: JsonObject) -> str:
     return str(item.get("name", ""))
 
 
-def validate_device_claim(spec: JsonObject, path: str = "spec") -> list[FieldError]:
+def validate_resource_claim(spec: JsonObject, path: str = "spec") -> list[FieldError]:
     devices, at = spec.get("devices") or {}, f"{path}.devices"
     requests = devices.get("requests") or []
     known = {_name_of(each): {_name_of(sub) for sub in each.get("firstAvailable") or ()} for each in requests}
@@ -71,53 +75,59 @@ def validate_device_claim(spec: JsonObject, path: str = "spec") -> list[FieldErr
     def reference(name: str, where: str) -> list[FieldError]:
         parts = name.split("/")
         if len(parts) > 2:
-            return [invalid_value(where, name, _NO_REQUEST)]
-        found = [error for part in parts for error in _label(part, where)]
-        return found if name in known_names else [*found, invalid_value(where, name, _NO_REQUEST)]
+            return [invalid_value(where, name, _NO_REQUEST_MSG)]
+        found = [error for part in parts for error in _validate_label(part, where)]
+        return found if name in known_names else [*found, invalid_value(where, name, _NO_REQUEST_MSG)]
 
     def constraint(item: JsonObject, where: str) -> list[FieldError]:
-        found = _set(item.get("requests") or [], _MOST, reference, str, f"{where}.requests")
+        found = _validate_set(item.get("requests") or [], _MAX_ITEMS, reference, str, f"{where}.requests")
         if not item.get("matchAttribute") and not item.get("distinctAttribute"):
             found.append(required(f"{where}.matchAttribute"))
         return found
 
     def setting(item: JsonObject, where: str) -> list[FieldError]:
-        return _set(item.get("requests") or [], _MOST, reference, str, f"{where}.requests") + _opaque(item, where)
+        return _validate_set(
+            item.get("requests") or [], _MAX_ITEMS, reference, str, f"{where}.requests"
+        ) + _validate_opaque(item, where)
 
-    found = _set(requests, _MOST, _request, _name_of, f"{at}.requests")
-    found += _each(devices.get("constraints") or [], _MOST, constraint, f"{at}.constraints")
-    return found + _each(devices.get("config") or [], _MOST, setting, f"{at}.config")
-
-
-def _label(name: str, path: str) -> list[FieldError]:
-    return [invalid_value(path, name, why) for why in names.dns1123_label(name)]
+    found = _validate_set(requests, _MAX_ITEMS, _validate_request, _name_of, f"{at}.requests")
+    found += _validate_list(devices.get("constraints") or [], _MAX_ITEMS, constraint, f"{at}.constraints")
+    return found + _validate_list(devices.get("config") or [], _MAX_ITEMS, setting, f"{at}.config")
 
 
-def _request(request: JsonObject, path: str) -> list[FieldError]:
-    found = _label(_name_of(request), f"{path}.name")
+def _validate_label(name: str, path: str) -> list[FieldError]:
+    return [invalid_value(path, name, reason) for reason in names.validate_dns1123_label(name)]
+
+
+def _validate_request(request: JsonObject, path: str) -> list[FieldError]:
+    found = _validate_label(_name_of(request), f"{path}.name")
     exact, alternatives = request.get("exactly"), request.get("firstAvailable") or []
     if exact is None and not alternatives:
-        found.append(required(path, _ONE_OF))
+        found.append(required(path, _ONE_OF_MSG))
     elif exact is not None and alternatives:
-        found.append(invalid_value(path, None, f"{_ONE_OF}, but multiple fields are set"))
+        found.append(invalid_value(path, None, f"{_ONE_OF_MSG}, but multiple fields are set"))
     elif exact is not None:
-        found += _asked(exact, f"{path}.exactly")
+        found += _validate_exact_request(exact, f"{path}.exactly")
     else:
-        found += _set(alternatives, _MOST_ALTERNATIVES, _alternative, _name_of, f"{path}.firstAvailable")
+        found += _validate_set(alternatives, _MAX_SUBREQUESTS, _validate_subrequest, _name_of, f"{path}.firstAvailable")
     return found
 
 
-def _alternative(request: JsonObject, path: str) -> list[FieldError]:
-    return _label(_name_of(request), f"{path}.name") + _asked(request, path)
+def _validate_subrequest(request: JsonObject, path: str) -> list[FieldError]:
+    return _validate_label(_name_of(request), f"{path}.name") + _validate_exact_request(request, path)
 
 
 _MODES = ("All", "ExactCount")
 
 
-def _asked(request: JsonObject, path: str) -> list[FieldError]:
+def _validate_exact_request(request: JsonObject, path: str) -> list[FieldError]:
     name, at = request.get("deviceClassName", ""), f"{path}.deviceClassName"
-    found = [invalid_value(at, name, why) for why in names.dns1123_subdomain(name)] if name else [required(at)]
-    found += _each(request.get("selectors") or [], _MOST, _selector, f"{path}.selectors")
+    found = (
+        [invalid_value(at, name, reason) for reason in names.validate_dns1123_subdomain(name)]
+        if name
+        else [required(at)]
+    )
+    found += _validate_list(request.get("selectors") or [], _MAX_ITEMS, _validate_selector, f"{path}.selectors")
     mode, count = request.get("allocationMode", ""), request.get("count", 0)
     if mode not in _MODES:
         found.append(not_supported(f"{path}.allocationMode", mode, _MODES))
@@ -128,57 +138,59 @@ def _asked(request: JsonObject, path: str) -> list[FieldError]:
     return found
 
 
-def _selector(selector: JsonObject, path: str) -> list[FieldError]:
+def _validate_selector(selector: JsonObject, path: str) -> list[FieldError]:
     expression = selector.get("cel")
     if expression is None:
         return [required(f"{path}.cel")]
     size = names.byte_length(expression.get("expression", ""))
-    return [too_long(f"{path}.cel.expression", _LONGEST_EXPRESSION)] if size > _LONGEST_EXPRESSION else []
+    return [too_long(f"{path}.cel.expression", _MAX_EXPRESSION_LENGTH)] if size > _MAX_EXPRESSION_LENGTH else []
 
 
-def _opaque(setting: JsonObject, path: str) -> list[FieldError]:
+def _validate_opaque(setting: JsonObject, path: str) -> list[FieldError]:
     opaque, at = setting.get("opaque"), f"{path}.opaque"
     if opaque is None:
         return [required(at)]
-    found = driver_name(opaque.get("driver", ""), f"{at}.driver")
+    found = validate_driver_name(opaque.get("driver", ""), f"{at}.driver")
     return found if opaque.get("parameters") is not None else [*found, required(f"{at}.parameters")]
 
 
 def validate_device_class(spec: JsonObject) -> list[FieldError]:
-    found = _each(spec.get("selectors") or [], _MOST, _selector, "spec.selectors")
-    found += _each(spec.get("config") or [], _MOST, _opaque, "spec.config")
+    found = _validate_list(spec.get("selectors") or [], _MAX_ITEMS, _validate_selector, "spec.selectors")
+    found += _validate_list(spec.get("config") or [], _MAX_ITEMS, _validate_opaque, "spec.config")
     name = spec.get("extendedResourceName")
-    if name is not None and ("/" not in name or "kubernetes.io/" in name or names.qualified_name(f"requests.{name}")):
+    if name is not None and (
+        "/" not in name or "kubernetes.io/" in name or names.validate_qualified_name(f"requests.{name}")
+    ):
         found.append(invalid_value("spec.extendedResourceName", name, "must be a valid extended resource name"))
     return found
 
 
-_PLACES = ("nodeName", "nodeSelector", "allNodes", "perDeviceNodeSelection")
-_ONE_PLACE = f"exactly one of {', '.join(f'`{place}`' for place in _PLACES)} is required"
+_NODE_SELECTION_FIELDS = ("nodeName", "nodeSelector", "allNodes", "perDeviceNodeSelection")
+_NODE_SELECTION_MSG = f"exactly one of {', '.join(f'`{place}`' for place in _NODE_SELECTION_FIELDS)} is required"
 
 
 def validate_resource_slice(spec: JsonObject, old: JsonObject | None) -> list[FieldError]:
     pool = spec.get("pool") or {}
-    found = driver_name(spec.get("driver", ""), "spec.driver") + _pool(pool)
+    found = validate_driver_name(spec.get("driver", ""), "spec.driver") + _validate_pool(pool)
     if old is not None:
-        found += immutable(pool.get("name"), (old.get("pool") or {}).get("name"), "spec.pool.name")
+        found += validate_immutable(pool.get("name"), (old.get("pool") or {}).get("name"), "spec.pool.name")
         for field in ("driver", "nodeName"):
-            found += immutable(spec.get(field), old.get(field), f"spec.{field}")
-    found += _place(spec)
+            found += validate_immutable(spec.get(field), old.get(field), f"spec.{field}")
+    found += _validate_node_selection(spec)
 
     def device(item: JsonObject, path: str) -> list[FieldError]:
-        return _label(_name_of(item), f"{path}.name")
+        return _validate_label(_name_of(item), f"{path}.name")
 
-    return found + _set(spec.get("devices") or [], _MOST_DEVICES, device, _name_of, "spec.devices")
+    return found + _validate_set(spec.get("devices") or [], _MAX_DEVICES, device, _name_of, "spec.devices")
 
 
-def _pool(pool: JsonObject) -> list[FieldError]:
+def _validate_pool(pool: JsonObject) -> list[FieldError]:
     name, path = _name_of(pool), "spec.pool.name"
     found = [] if name else [required(path)]
-    if len(name) > _LONGEST_POOL:
-        found.append(too_long(path, _LONGEST_POOL))
+    if len(name) > _MAX_POOL_LENGTH:
+        found.append(too_long(path, _MAX_POOL_LENGTH))
     parts: Iterable[str] = name.split("/") if name else ()
-    found += [invalid_value(path, part, why) for part in parts for why in names.dns1123_subdomain(part)]
+    found += [invalid_value(path, part, reason) for part in parts for reason in names.validate_dns1123_subdomain(part)]
     count, generation = pool.get("resourceSliceCount", 0), pool.get("generation", 0)
     if count <= 0:
         found.append(invalid_value("spec.pool.resourceSliceCount", count, "must be greater than zero"))
@@ -187,38 +199,40 @@ def _pool(pool: JsonObject) -> list[FieldError]:
     return found
 
 
-def _place(spec: JsonObject) -> list[FieldError]:
+def _validate_node_selection(spec: JsonObject) -> list[FieldError]:
     found: list[FieldError] = []
-    given = [f"`{place}`" for place in _PLACES if spec.get(place)]
+    given = [f"`{place}`" for place in _NODE_SELECTION_FIELDS if spec.get(place)]
     if "nodeName" in spec:
         node, path = spec["nodeName"], "spec.nodeName"
-        found += [invalid_value(path, node, why) for why in names.dns1123_subdomain(node)]
+        found += [invalid_value(path, node, reason) for reason in names.validate_dns1123_subdomain(node)]
     if spec.get("nodeSelector"):
         found += validate_node_selector(spec["nodeSelector"], "spec.nodeSelector")
     for field in ("allNodes", "perDeviceNodeSelection"):
         if spec.get(field) is False:
             found.append(invalid_value(f"spec.{field}", False, "must be either unset or set to true"))
     if not given:
-        found.append(required("spec", _ONE_PLACE))
+        found.append(required("spec", _NODE_SELECTION_MSG))
     elif len(given) > 1:
-        found.append(invalid_value("spec", f"{{{', '.join(given)}}}", f"{_ONE_PLACE}, but multiple fields are set"))
+        found.append(
+            invalid_value("spec", f"{{{', '.join(given)}}}", f"{_NODE_SELECTION_MSG}, but multiple fields are set")
+        )
     return found
 
 
-class ResourceClaim(SpecStrategy):
+class ResourceClaimStrategy(SpecStrategy):
     """A device claim: what it asks for never changes."""
 
     returns_deleted = True
-    status_locks = ALL_METADATA
+    status_reset_metadata = ALL_METADATA
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         _default_requests(spec)
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
-        return validate_device_claim(obj["spec"])
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
+        return validate_resource_claim(obj["spec"])
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
-        return immutable(obj["spec"], old["spec"], "spec")
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
+        return validate_immutable(obj["spec"], old["spec"], "spec")
 
 
 def _default_requests(spec: JsonObject) -> None:
@@ -235,33 +249,33 @@ def _default_request(request: JsonObject) -> None:
         request["count"] = 1
 
 
-class ResourceClaimTemplate(SpecStrategy):
+class ResourceClaimTemplateStrategy(SpecStrategy):
     returns_deleted = True
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         _default_requests(spec.get("spec") or {})
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
-        return validate_device_claim(obj["spec"].get("spec") or {}, "spec.spec")
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
+        return validate_resource_claim(obj["spec"].get("spec") or {}, "spec.spec")
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
-        return immutable(obj["spec"], old["spec"], "spec")
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
+        return validate_immutable(obj["spec"], old["spec"], "spec")
 
 
-class DeviceClass(SpecStrategy):
+class DeviceClassStrategy(SpecStrategy):
     returns_deleted = True
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_device_class(obj["spec"])
 
 
-class ResourceSlice(SpecStrategy):
+class ResourceSliceStrategy(SpecStrategy):
     returns_deleted = True
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_resource_slice(obj["spec"], None)
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_resource_slice(obj["spec"], old["spec"])
 
 
@@ -269,8 +283,8 @@ _RESOURCE = "resource.k8s.io"
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {
-    (_RESOURCE, "ResourceClaim"): ResourceClaim(),
-    (_RESOURCE, "ResourceClaimTemplate"): ResourceClaimTemplate(),
-    (_RESOURCE, "DeviceClass"): DeviceClass(),
-    (_RESOURCE, "ResourceSlice"): ResourceSlice(),
+    (_RESOURCE, "ResourceClaim"): ResourceClaimStrategy(),
+    (_RESOURCE, "ResourceClaimTemplate"): ResourceClaimTemplateStrategy(),
+    (_RESOURCE, "DeviceClass"): DeviceClassStrategy(),
+    (_RESOURCE, "ResourceSlice"): ResourceSliceStrategy(),
 }

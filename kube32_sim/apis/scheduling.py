@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field
-from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.rbac import validation as rbac
-from kube32_sim.apis.validation import immutable
+from kube32_sim.apis.validation import validate_immutable
 
 
-class PriorityClass(Strategy):
+class PriorityClassStrategy(Strategy):
     """Its generation stays 1: nothing that counts may change."""
 
     def default(self, obj: JsonObject) -> None:
@@ -19,17 +19,17 @@ class PriorityClass(Strategy):
     def spec_of(self, obj: JsonObject) -> JsonObject:
         return {}
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return rbac.validate_priority_class(obj)
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         found: list[FieldError] = []
         if obj.get("value") != old.get("value"):
             found.append(forbidden_field("value", "may not be changed in an update."))
         policy = obj.get("preemptionPolicy")
-        return found + immutable(policy, old.get("preemptionPolicy"), "preemptionPolicy")
+        return found + validate_immutable(policy, old.get("preemptionPolicy"), "preemptionPolicy")
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {
-    ("scheduling.k8s.io", "PriorityClass"): PriorityClass(),
+    ("scheduling.k8s.io", "PriorityClass"): PriorityClassStrategy(),
 }

@@ -37,7 +37,7 @@ _MODULES = (
 
 
 @cache
-def _strategies() -> dict[tuple[str, str], Strategy]:
+def _load_strategies() -> dict[tuple[str, str], Strategy]:
     merged: dict[tuple[str, str], Strategy] = {}
     for module in _MODULES:
         merged.update(import_module(f"kube32_sim.apis.{module}").STRATEGIES)
@@ -49,4 +49,4 @@ _GENERIC = Strategy()
 
 def strategy_for(group: str, kind: str) -> Strategy:
     """The strategy of a kind (the same for all its versions)."""
-    return _strategies().get((group, kind), _GENERIC)
+    return _load_strategies().get((group, kind), _GENERIC)

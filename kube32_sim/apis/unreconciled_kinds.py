@@ -10,37 +10,37 @@ from collections.abc import Mapping, Sequence
 
 from kube32_sim.apimachinery.types import JsonObject
 
-_CONTROLLER = "runs no controller for them"
-_VOLUMES = "binds no volumes: they stay Pending"
-_RULES = "does not enforce them"
+_NO_CONTROLLER_MSG = "runs no controller for them"
+_NO_BINDING_MSG = "binds no volumes: they stay Pending"
+_NOT_ENFORCED_MSG = "does not enforce them"
 _NETWORK = "networking.k8s.io"
 
-IDLE: Mapping[tuple[str, str], tuple[str, str]] = {
-    ("apps", "statefulsets"): ("StatefulSets", _CONTROLLER),
-    ("apps", "replicasets"): ("ReplicaSets", _CONTROLLER),
-    ("", "replicationcontrollers"): ("ReplicationControllers", _CONTROLLER),
-    ("batch", "cronjobs"): ("CronJobs", _CONTROLLER),
-    ("autoscaling", "horizontalpodautoscalers"): ("HorizontalPodAutoscalers", _CONTROLLER),
-    ("", "persistentvolumeclaims"): ("PersistentVolumeClaims", _VOLUMES),
-    ("", "persistentvolumes"): ("PersistentVolumes", _VOLUMES),
-    (_NETWORK, "ingresses"): ("Ingresses", _RULES),
-    (_NETWORK, "networkpolicies"): ("NetworkPolicies", _RULES),
+UNRECONCILED_KINDS: Mapping[tuple[str, str], tuple[str, str]] = {
+    ("apps", "statefulsets"): ("StatefulSets", _NO_CONTROLLER_MSG),
+    ("apps", "replicasets"): ("ReplicaSets", _NO_CONTROLLER_MSG),
+    ("", "replicationcontrollers"): ("ReplicationControllers", _NO_CONTROLLER_MSG),
+    ("batch", "cronjobs"): ("CronJobs", _NO_CONTROLLER_MSG),
+    ("autoscaling", "horizontalpodautoscalers"): ("HorizontalPodAutoscalers", _NO_CONTROLLER_MSG),
+    ("", "persistentvolumeclaims"): ("PersistentVolumeClaims", _NO_BINDING_MSG),
+    ("", "persistentvolumes"): ("PersistentVolumes", _NO_BINDING_MSG),
+    (_NETWORK, "ingresses"): ("Ingresses", _NOT_ENFORCED_MSG),
+    (_NETWORK, "networkpolicies"): ("NetworkPolicies", _NOT_ENFORCED_MSG),
     ("certificates.k8s.io", "certificatesigningrequests"): ("CertificateSigningRequests", "signs none of them"),
     ("apiregistration.k8s.io", "apiservices"): ("APIServices", "forwards no requests to other API servers"),
     ("resource.k8s.io", "resourceclaims"): ("ResourceClaims", "allocates no devices"),
 }
 """Storage -> (the kind's plural, what kube32-sim does not do about it)."""
 
-LEFT_TO_THEIR_OWNERS = frozenset({("apps", "replicasets")})
+OWNER_MANAGED_KINDS = frozenset({("apps", "replicasets")})
 """Those of them that are fine as they are where a controller owns them: it is what acts on them."""
 
 
-def warnings(storage: tuple[str, str], obj: JsonObject) -> Sequence[str]:
+def creation_warnings(group_resource: tuple[str, str], obj: JsonObject) -> Sequence[str]:
     """What to answer to the creation of an object."""
-    if storage not in IDLE:
+    if group_resource not in UNRECONCILED_KINDS:
         return ()
     owners = obj["metadata"].get("ownerReferences") or ()
-    if storage in LEFT_TO_THEIR_OWNERS and any(owner.get("controller") for owner in owners):
+    if group_resource in OWNER_MANAGED_KINDS and any(owner.get("controller") for owner in owners):
         return ()
-    kinds, what = IDLE[storage]
+    kinds, what = UNRECONCILED_KINDS[group_resource]
     return (f"kube32-sim stores {kinds} but {what}",)

@@ -15,12 +15,12 @@ from functools import partial
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.ids import Ids
+from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.discovery.endpoint_slices import SERVICE_LABEL
 from kube32_sim.apis.rbac.authorizer import GROUP as RBAC_GROUP
 from kube32_sim.apis.rbac.bootstrap import bootstrap_objects
 from kube32_sim.apiserver.loopback import LocalClient
-from kube32_sim.apiserver.registry.computed_endpoints import ENDPOINTS, OWN, SLICES
+from kube32_sim.apiserver.registry.computed_endpoints import ENDPOINTS, KUBERNETES_SERVICE_KEY, SLICES
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.rbac import RulesWriter
 from kube32_sim.apiserver.registry.registry import Registry
@@ -28,7 +28,7 @@ from kube32_sim.client import NAMESPACES, SERVICES, Resource
 from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, Store, StoreUnavailableError
 from kube32_sim.storage.objects import StoredObject
 
-NAME = "kubernetes"
+SERVICE_NAME = "kubernetes"
 _PRIORITIES = {
     ("", "v1"): (18000, 1),
     ("apps", "v1"): (17800, 15),
@@ -56,14 +56,14 @@ _PRIORITIES = {
 
 apiregistration.k8s.io has none there either.
 """
-_EVERYTHING = [
+_ALL_RESOURCE_RULES = [
     {"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"], "namespaces": ["*"], "clusterScope": True},
 ]
-_EVERY_PATH = [{"verbs": ["*"], "nonResourceURLs": ["*"]}]
-_KEPT_UP = {"apf.kubernetes.io/autoupdate-spec": "true"}
+_ALL_NON_RESOURCE_RULES = [{"verbs": ["*"], "nonResourceURLs": ["*"]}]
+_AUTO_UPDATE_ANNOTATIONS = {"apf.kubernetes.io/autoupdate-spec": "true"}
 
 
-def api_services() -> Iterator[JsonObject]:
+def build_api_services() -> Iterator[JsonObject]:
     """One for each group version that the server itself serves."""
     for (group, version), (group_priority, version_priority) in _PRIORITIES.items():
         spec: JsonObject = {
@@ -77,29 +77,32 @@ def api_services() -> Iterator[JsonObject]:
         yield {"metadata": {"name": f"{version}.{group}", "labels": labels}, "spec": spec}
 
 
-def priority_levels() -> list[JsonObject]:
+def build_priority_levels() -> list[JsonObject]:
     """The two that every API server has."""
     limited = {"nominalConcurrencyShares": 5, "lendablePercent": 0, "limitResponse": {"type": "Reject"}}
     specs: dict[str, JsonObject] = {
         "exempt": {"type": "Exempt", "exempt": {"nominalConcurrencyShares": 0, "lendablePercent": 0}},
         "catch-all": {"type": "Limited", "limited": limited},
     }
-    return [{"metadata": {"name": name, "annotations": _KEPT_UP}, "spec": spec} for name, spec in specs.items()]
-
-
-def flow_schemas() -> list[JsonObject]:
-    """The two that every API server has, of the priority levels of the same names."""
     return [
-        _flow_schema("exempt", 1, ["system:masters"], None),
-        _flow_schema("catch-all", 10000, ["system:unauthenticated", "system:authenticated"], "ByUser"),
+        {"metadata": {"name": name, "annotations": _AUTO_UPDATE_ANNOTATIONS}, "spec": spec}
+        for name, spec in specs.items()
     ]
 
 
-def _flow_schema(name: str, precedence: int, groups: list[str], distinguished: str | None) -> JsonObject:
+def build_flow_schemas() -> list[JsonObject]:
+    """The two that every API server has, of the priority levels of the same names."""
+    return [
+        _build_flow_schema("exempt", 1, ["system:masters"], None),
+        _build_flow_schema("catch-all", 10000, ["system:unauthenticated", "system:authenticated"], "ByUser"),
+    ]
+
+
+def _build_flow_schema(name: str, precedence: int, groups: list[str], distinguished: str | None) -> JsonObject:
     rule = {
         "subjects": [{"kind": "Group", "group": {"name": group}} for group in groups],
-        "resourceRules": _EVERYTHING,
-        "nonResourceRules": _EVERY_PATH,
+        "resourceRules": _ALL_RESOURCE_RULES,
+        "nonResourceRules": _ALL_NON_RESOURCE_RULES,
     }
     spec: JsonObject = {
         "priorityLevelConfiguration": {"name": name},
@@ -108,10 +111,10 @@ def _flow_schema(name: str, precedence: int, groups: list[str], distinguished: s
     }
     if distinguished is not None:
         spec["distinguisherMethod"] = {"type": distinguished}
-    return {"metadata": {"name": name, "annotations": _KEPT_UP}, "spec": spec}
+    return {"metadata": {"name": name, "annotations": _AUTO_UPDATE_ANNOTATIONS}, "spec": spec}
 
 
-def not_dangling(name: str) -> JsonObject:
+def build_dangling_condition(name: str) -> JsonObject:
     """The condition of a FlowSchema whose priority level, of that name, is there."""
     return {
         "type": "Dangling",
@@ -121,7 +124,7 @@ def not_dangling(name: str) -> JsonObject:
     }
 
 
-def own_address(host: str) -> str:
+def get_advertise_address(host: str) -> str:
     """The address of a server that listens on a host: that of this machine where it is no address, or every one."""
     try:
         address = ipaddress.ip_address(host)
@@ -130,40 +133,40 @@ def own_address(host: str) -> str:
     return ("127.0.0.1" if address.version == 4 else "::1") if address.is_unspecified else str(address)
 
 
-def own_endpoints(address: str, port: int) -> JsonObject:
+def build_endpoints(address: str, port: int) -> JsonObject:
     """The Endpoints of the Service that names the API server."""
     return {
         "metadata": {
-            "name": NAME,
+            "name": SERVICE_NAME,
             "namespace": "default",
             "labels": {"endpointslice.kubernetes.io/skip-mirror": "true"},
         },
-        "subsets": [{"addresses": [{"ip": address}], "ports": [_port(port)]}],
+        "subsets": [{"addresses": [{"ip": address}], "ports": [_build_port(port)]}],
     }
 
 
-def own_slice(address: str, port: int) -> JsonObject:
+def build_endpoint_slice(address: str, port: int) -> JsonObject:
     """The EndpointSlice of the Service that names the API server."""
     return {
         "metadata": {
-            "name": NAME,
+            "name": SERVICE_NAME,
             "namespace": "default",
             "generation": 1,
-            "labels": {SERVICE_LABEL: NAME},
+            "labels": {SERVICE_LABEL: SERVICE_NAME},
         },
         "addressType": f"IPv{ipaddress.ip_address(address).version}",
         "endpoints": [{"addresses": [address], "conditions": {"ready": True}}],
-        "ports": [_port(port)],
+        "ports": [_build_port(port)],
     }
 
 
-def _port(port: int) -> JsonObject:
+def _build_port(port: int) -> JsonObject:
     return {"name": "https", "port": port, "protocol": "TCP"}
 
 
 log = logging.getLogger(__name__)
 
-API_SERVER = "kube-apiserver"
+API_SERVER_MANAGER = "kube-apiserver"
 """The field manager of what is there from the start."""
 SYSTEM_NAMESPACES = ("default", "kube-system", "kube-public", "kube-node-lease")
 SERVICE_CIDRS = Resource("networking.k8s.io", "v1", "servicecidrs")
@@ -173,7 +176,7 @@ FLOW_SCHEMAS = Resource("flowcontrol.apiserver.k8s.io", "v1", "flowschemas")
 PRIORITY_LEVELS = Resource("flowcontrol.apiserver.k8s.io", "v1", "prioritylevelconfigurations")
 
 
-def kubernetes_service(network: ipaddress.IPv4Network, port: int) -> JsonObject:
+def build_kubernetes_service(network: ipaddress.IPv4Network, port: int) -> JsonObject:
     """The Service that names the API server, at the first address of the service range."""
     return {
         "metadata": {"name": "kubernetes", "labels": {"component": "apiserver", "provider": "kubernetes"}},
@@ -186,7 +189,7 @@ def kubernetes_service(network: ipaddress.IPv4Network, port: int) -> JsonObject:
     }
 
 
-class Bootstrap:
+class Bootstrapper:
     """Makes what is missing, as a client.  store: what is there is asked there, so that no webhook hears of it."""
 
     def __init__(self, client: LocalClient, store: Store) -> None:
@@ -198,7 +201,7 @@ class Bootstrap:
         stored = self._store.get((resource.group, resource.plural), key)
         return None if stored is None else stored.object()
 
-    async def make(self, resource: Resource, namespace: str, obj: JsonObject) -> JsonObject | None:
+    async def ensure(self, resource: Resource, namespace: str, obj: JsonObject) -> JsonObject | None:
         """What is there of an object's name, made where it was missing; None where it cannot be made."""
         name: str = obj["metadata"]["name"]
         found = self.find(resource, namespace, name)
@@ -209,7 +212,7 @@ class Bootstrap:
         except ApiError as error:
             if error.reason == "AlreadyExists":  # another server makes the same
                 return self.find(resource, namespace, name)
-            _tell(resource, name, error)
+            _handle_write_error(resource, name, error)
             return None
 
     async def update(self, resource: Resource, namespace: str, obj: JsonObject, subresource: str = "") -> None:
@@ -217,7 +220,7 @@ class Bootstrap:
             await self._client.update(resource, namespace, obj, subresource=subresource)
         except ApiError as error:
             if error.reason not in ("Conflict", "NotFound"):  # another server does the same, or somebody else writes
-                _tell(resource, obj["metadata"]["name"], error)
+                _handle_write_error(resource, obj["metadata"]["name"], error)
 
     async def add_condition(self, resource: Resource, obj: JsonObject | None, condition: JsonObject) -> None:
         """A condition of an object that has none of its type."""
@@ -230,50 +233,55 @@ class Bootstrap:
             await self.update(resource, "", {**obj, "status": {**obj.get("status", {}), **status}}, "status")
 
 
-def _tell(resource: Resource, name: str, error: ApiError) -> None:
+def _handle_write_error(resource: Resource, name: str, error: ApiError) -> None:
     """A start goes on without it; not where nothing can be stored at all."""
     if isinstance(error, StoreUnavailableError):
         raise error
     log.warning("%s %s is not what it should be from the start: %s", resource.plural, name, error)
 
 
-READY = {"type": "Ready", "status": "True", "reason": "", "message": "Kubernetes default Service CIDR is ready"}
+READY_CONDITION = {
+    "type": "Ready",
+    "status": "True",
+    "reason": "",
+    "message": "Kubernetes default Service CIDR is ready",
+}
 
 
-async def _service_cidr(make: Bootstrap, network: ipaddress.IPv4Network) -> None:
+async def _ensure_service_cidr(make: Bootstrapper, network: ipaddress.IPv4Network) -> None:
     """The range that Services get their addresses from, which is ready from the start."""
     wanted: JsonObject = {"metadata": {"name": "kubernetes"}, "spec": {"cidrs": [str(network)]}}
-    found = await make.make(SERVICE_CIDRS, "", wanted)
+    found = await make.ensure(SERVICE_CIDRS, "", wanted)
     if found is not None and found["spec"] != wanted["spec"]:
         log.warning(
             "the ServiceCIDR kubernetes says %s, and --service-cluster-ip-range %s: Services get addresses of both",
             ", ".join(found["spec"]["cidrs"]),
             network,
         )
-    await make.add_condition(SERVICE_CIDRS, found, READY)
+    await make.add_condition(SERVICE_CIDRS, found, READY_CONDITION)
 
 
-async def _service(make: Bootstrap, network: ipaddress.IPv4Network, port: int) -> None:
+async def _ensure_kubernetes_service(make: Bootstrapper, network: ipaddress.IPv4Network, port: int) -> None:
     """default/kubernetes; after a restart at another port it leads there, as upstream's does."""
-    wanted = kubernetes_service(network, port)
-    found = await make.make(SERVICES, "default", wanted)
+    wanted = build_kubernetes_service(network, port)
+    found = await make.ensure(SERVICES, "default", wanted)
     if found is not None and found["spec"]["ports"][0]["targetPort"] != port:
         first, *others = found["spec"]["ports"]
         spec = {**found["spec"], "ports": [{**first, "targetPort": port}, *others]}
         await make.update(SERVICES, "default", {**found, "spec": spec})
 
 
-def priority_class(name: str, value: int, description: str) -> JsonObject:
+def build_priority_class(name: str, value: int, description: str) -> JsonObject:
     return {"metadata": {"name": name}, "value": value, "description": description}
 
 
 async def bootstrap(client: LocalClient, store: Store, network: ipaddress.IPv4Network, port: int) -> None:
     """Create what is missing; what is there stays as it is, but for where it says that the server is."""
-    make = Bootstrap(client, store)
-    await _service_cidr(make, network)
+    make = Bootstrapper(client, store)
+    await _ensure_service_cidr(make, network)
     for name in SYSTEM_NAMESPACES:
-        await make.make(NAMESPACES, "", {"metadata": {"name": name}})
-    await _service(make, network, port)
+        await make.ensure(NAMESPACES, "", {"metadata": {"name": name}})
+    await _ensure_kubernetes_service(make, network, port)
     for name, value, of in (
         ("system-node-critical", 2_000_001_000, "not be moved from their current node."),
         (
@@ -283,45 +291,45 @@ async def bootstrap(client: LocalClient, store: Store, network: ipaddress.IPv4Ne
         ),
     ):
         description = f"Used for system critical pods that must {of}"
-        await make.make(PRIORITY_CLASSES, "", priority_class(name, value, description))
-    for obj in api_services():
-        await make.make(API_SERVICES, "", obj)
-    await _flow_control(client, store)
+        await make.ensure(PRIORITY_CLASSES, "", build_priority_class(name, value, description))
+    for obj in build_api_services():
+        await make.ensure(API_SERVICES, "", obj)
+    await _ensure_flow_control(client, store)
 
 
-async def relocate(client: LocalClient, store: Store, network: ipaddress.IPv4Network, port: int) -> None:
+async def update_server_address(client: LocalClient, store: Store, network: ipaddress.IPv4Network, port: int) -> None:
     """Say where the server is, in what says that; where somebody has removed it, it stays away."""
     if store.get(("", "services"), "default/kubernetes") is not None:
-        await _service(Bootstrap(client, store), network, port)
+        await _ensure_kubernetes_service(Bootstrapper(client, store), network, port)
 
 
-async def make_roles(registry: Registry) -> None:
+async def ensure_default_roles(registry: Registry) -> None:
     """The roles and bindings of every API server that goes by them.
 
     They go to the store at once: there are more than a hundred at each start, and a test knows that a client who
     creates them gets the same.
     """
-    store, steps, now = registry.store, registry.steps, registry.clock.timestamp()
-    again = _BEGUN.again()
+    store, steps, now = registry.store, registry.pipeline, registry.clock.timestamp()
+    again = _MANAGED_FIELDS_CACHE.mark_started()
     for made in bootstrap_objects():
-        row = registry.table.by_storage((RBAC_GROUP, made.plural))
-        asked = WriteRequest(row, made.namespace, made.obj["metadata"]["name"], manager=API_SERVER)
-        if store.get(row.storage, asked.key) is not None:
+        resource_type = registry.table.by_group_resource((RBAC_GROUP, made.plural))
+        request = WriteRequest(resource_type, made.namespace, made.obj["metadata"]["name"], manager=API_SERVER_MANAGER)
+        if store.get(resource_type.group_resource, request.key) is not None:
             continue
         metadata = {**made.obj["metadata"], "uid": registry.ids.uid(), "creationTimestamp": now}
         obj = {**made.obj, "metadata": metadata}
-        known = _BEGUN.entries.get((made.plural, asked.key))
+        known = _MANAGED_FIELDS_CACHE.entries.get((made.plural, request.key))
         if known is None:
-            steps.fields.created(steps.writer(asked), obj)
+            steps.fields.create(steps.manager_info(request), obj)
         else:
             metadata["managedFields"] = [{**known, "time": now}]
         if again and known is None:
-            (_BEGUN.entries[made.plural, asked.key],) = metadata["managedFields"]
+            (_MANAGED_FIELDS_CACHE.entries[made.plural, request.key],) = metadata["managedFields"]
         with suppress(KeyExistsError):
-            await store.create(row.storage, asked.key, obj)
+            await store.create(resource_type.group_resource, request.key, obj)
 
 
-class _Begun:
+class _ManagedFieldsCache:
     """Who manages which field of the roles is the same at every start but for the time.
 
     A process that starts one cluster keeps nothing of it; tests start hundreds.
@@ -329,17 +337,17 @@ class _Begun:
 
     def __init__(self) -> None:
         self.entries: dict[tuple[str, str], JsonObject] = {}
-        self._before = False
+        self._started = False
 
-    def again(self) -> bool:
-        before, self._before = self._before, True
+    def mark_started(self) -> bool:
+        before, self._started = self._started, True
         return before
 
 
-_BEGUN = _Begun()
+_MANAGED_FIELDS_CACHE = _ManagedFieldsCache()
 
 
-def rules_writer(client: LocalClient) -> RulesWriter:
+def create_rules_writer(client: LocalClient) -> RulesWriter:
     """How the rules of an aggregated ClusterRole are written, as this client."""
     resource = Resource(RBAC_GROUP, "v1", "clusterroles")
 
@@ -354,33 +362,36 @@ def rules_writer(client: LocalClient) -> RulesWriter:
     return write
 
 
-async def _flow_control(client: LocalClient, store: Store) -> None:
-    make = Bootstrap(client.of("api-priority-and-fairness-config-producer-v1"), store)
-    for level in priority_levels():
-        await make.make(PRIORITY_LEVELS, "", level)
-    consumer = Bootstrap(client.of("api-priority-and-fairness-config-consumer-v1"), store)
-    for schema in flow_schemas():
-        made = await make.make(FLOW_SCHEMAS, "", schema)
-        await consumer.add_condition(FLOW_SCHEMAS, made, not_dangling(schema["metadata"]["name"]))
+async def _ensure_flow_control(client: LocalClient, store: Store) -> None:
+    make = Bootstrapper(client.with_identity("api-priority-and-fairness-config-producer-v1"), store)
+    for level in build_priority_levels():
+        await make.ensure(PRIORITY_LEVELS, "", level)
+    consumer = Bootstrapper(client.with_identity("api-priority-and-fairness-config-consumer-v1"), store)
+    for schema in build_flow_schemas():
+        made = await make.ensure(FLOW_SCHEMAS, "", schema)
+        await consumer.add_condition(FLOW_SCHEMAS, made, build_dangling_condition(schema["metadata"]["name"]))
 
 
-async def make_endpoints(store: Store, ids: Ids, now: str, host: str, port: int) -> None:
+async def ensure_endpoints(store: Store, ids: IdGenerator, now: str, host: str, port: int) -> None:
     """The endpoints of default/kubernetes, which no rule computes: they name the server itself.
 
     They go to the store at once, for nobody could write them: Endpoints are computed, or may name no loopback address.
     """
-    address = own_address(host)
-    for storage, obj in ((ENDPOINTS, own_endpoints(address, port)), (SLICES, own_slice(address, port))):
-        if store.get(storage, OWN) is None:
+    address = get_advertise_address(host)
+    for group_resource, obj in (
+        (ENDPOINTS, build_endpoints(address, port)),
+        (SLICES, build_endpoint_slice(address, port)),
+    ):
+        if store.get(group_resource, KUBERNETES_SERVICE_KEY) is None:
             obj["metadata"] |= {"uid": ids.uid(), "creationTimestamp": now}
             with suppress(KeyExistsError):
-                await store.create(storage, OWN, obj)
+                await store.create(group_resource, KUBERNETES_SERVICE_KEY, obj)
         else:
             with suppress(KeyNotFoundError):
-                await store.update(storage, OWN, partial(_moved, obj))
+                await store.update(group_resource, KUBERNETES_SERVICE_KEY, partial(_retarget_endpoints, obj))
 
 
-def _moved(wanted: JsonObject, current: StoredObject) -> JsonObject:
+def _retarget_endpoints(wanted: JsonObject, current: StoredObject) -> JsonObject:
     """Endpoints that lead elsewhere now."""
     old = current.copy()
     new = {**old, **{field: value for field, value in wanted.items() if field != "metadata"}}

@@ -14,10 +14,10 @@ from typing import Any
 import orjson
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.field_selectors import select_fields
-from kube32_sim.apimachinery.options import delete_options, parse_resource_version
+from kube32_sim.apimachinery.field_selectors import field_selector_for
+from kube32_sim.apimachinery.options import parse_delete_options, parse_resource_version
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.selectors import parse_labels
+from kube32_sim.apimachinery.selectors import parse_label_selector
 from kube32_sim.apimachinery.serializer import decode, field_validation
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
@@ -26,98 +26,110 @@ from kube32_sim.apis.apiextensions.decoding import decode_custom
 from kube32_sim.apiserver.admission.request import UPDATE
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.registry import reviews, subresources
-from kube32_sim.apiserver.registry.deletion import success
+from kube32_sim.apiserver.registry.deletion import success_status
 from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission
 from kube32_sim.apiserver.registry.interfaces import WriteRequest, WriteResult
-from kube32_sim.apiserver.registry.lists import list_page, select
+from kube32_sim.apiserver.registry.lists import build_selection, list_page
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.apiserver.registry.tokens import Tokens
+from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.client import PATCHES, HeartbeatClient, ListResult, Resource, WatchEvent
 from kube32_sim.storage.interface import CompactedError, HeartbeatWriter
 from kube32_sim.storage.objects import Heartbeat, StoredObject
-from kube32_sim.storage.watch import Objects, Selection, WatchBroadcaster
+from kube32_sim.storage.watch import PassthroughEncoder, Selection, WatchBroadcaster
 
 
 class AdmittedHeartbeatWriter:
     """A `HeartbeatWriter` that declines writes matched by a webhook or policy, so that they go through admission."""
 
-    __slots__ = ("_dynamic", "_pulse", "_row", "revision")
+    __slots__ = ("_dynamic", "_resource_type", "_writer", "revision")
 
-    def __init__(self, pulse: HeartbeatWriter, row: ResourceType, dynamic: DynamicAdmission) -> None:
-        self._pulse = pulse
-        self._row = row
+    def __init__(self, writer: HeartbeatWriter, resource_type: ResourceType, dynamic: DynamicAdmission) -> None:
+        self._writer = writer
+        self._resource_type = resource_type
         self._dynamic = dynamic
-        self.revision = pulse.revision
+        self.revision = writer.revision
 
     def beat(self, text: str) -> bool:
         if self._dynamic.active:
-            subresource = "status" if self._row.subresource("status") is not None else ""
-            if self._dynamic.concerns(self._row, subresource, UPDATE):
+            subresource = "status" if self._resource_type.subresource("status") is not None else ""
+            if self._dynamic.handles(self._resource_type, subresource, UPDATE):
                 return False
-        beaten = self._pulse.beat(text)
-        self.revision = self._pulse.revision
+        beaten = self._writer.beat(text)
+        self.revision = self._writer.revision
         return beaten
 
 
-def _selection(row: ResourceType, namespace: str, labels: str, fields: str) -> Selection:
-    return select(row, namespace, parse_labels(labels), select_fields(fields, row))
+def _parse_selection(resource_type: ResourceType, namespace: str, labels: str, fields: str) -> Selection:
+    return build_selection(
+        resource_type, namespace, parse_label_selector(labels), field_selector_for(fields, resource_type)
+    )
 
 
 class LocalClient(HeartbeatClient):
     """user: as whom it writes, for admission to know: nobody is refused.  program: which field manager that is."""
 
     def __init__(
-        self, registry: Registry, hub: WatchBroadcaster, user: User = ADMIN, program: str = "kube32-sim"
+        self, registry: Registry, broadcaster: WatchBroadcaster, user: User = ADMIN, program: str = "kube32-sim"
     ) -> None:
         self._registry = registry
-        self._hub = hub
+        self._broadcaster = broadcaster
         self._user = user
-        self._program = program
+        self._field_manager = program
 
-    def of(self, program: str, user: User | None = None) -> LocalClient:
+    def with_identity(self, program: str, user: User | None = None) -> LocalClient:
         """The same for another program, and for another user where one is given."""
-        return LocalClient(self._registry, self._hub, user or self._user, program)
+        return LocalClient(self._registry, self._broadcaster, user or self._user, program)
 
-    def _row(self, resource: Resource, verb: str = "") -> ResourceType:
+    def _resolve_type(self, resource: Resource, verb: str = "") -> ResourceType:
         """verb: that types of the simulator's own may not have."""
-        row = self._registry.table.by_path(resource.group, resource.version, resource.plural)
-        if row is None:
+        resource_type = self._registry.table.by_path(resource.group, resource.version, resource.plural)
+        if resource_type is None:
             raise errors.path_not_found()
-        if verb and not row.stored and verb not in row.verbs:
+        if verb and not resource_type.stored and verb not in resource_type.verbs:
             raise errors.method_not_allowed()
-        return row
+        return resource_type
 
-    def _asked(self, row: ResourceType, namespace: str, name: str, subresource: str = "") -> WriteRequest:
-        place = namespace if row.namespaced else ""
-        return WriteRequest(row, place, name, subresource, user=self._user, manager=self._program)
+    def _build_request(
+        self, resource_type: ResourceType, namespace: str, name: str, subresource: str = ""
+    ) -> WriteRequest:
+        place = namespace if resource_type.namespaced else ""
+        return WriteRequest(resource_type, place, name, subresource, user=self._user, manager=self._field_manager)
 
     @staticmethod
-    def _shown(row: ResourceType, obj: JsonObject) -> JsonObject:
+    def _to_version(resource_type: ResourceType, obj: JsonObject) -> JsonObject:
         """obj: the caller's own copy of what is stored."""
-        return {"kind": row.kind, "apiVersion": row.api_version, **conversion.to_view(row, obj)}
+        return {
+            "kind": resource_type.kind,
+            "apiVersion": resource_type.api_version,
+            **conversion.from_storage_version(resource_type, obj),
+        }
 
-    def _copy(self, row: ResourceType, result: WriteResult) -> JsonObject:
+    def _copy(self, resource_type: ResourceType, result: WriteResult) -> JsonObject:
         if result.stored is not None:
-            return self._shown(row, result.stored.copy())
-        return self._shown(row, orjson.loads(orjson.dumps(result.object())))
+            return self._to_version(resource_type, result.stored.copy())
+        return self._to_version(resource_type, orjson.loads(orjson.dumps(result.object())))
 
     @staticmethod
-    def _decoded(row: ResourceType, obj: JsonObject) -> JsonObject:
+    def _decode(resource_type: ResourceType, obj: JsonObject) -> JsonObject:
         """What to store for an object in the row's form."""
         plain = {key: value for key, value in obj.items() if key not in ("apiVersion", "kind")}
-        if not row.schema:
-            return conversion.from_view(row, decode_custom(plain, row.kind, row)[0])
+        if not resource_type.schema:
+            return conversion.to_storage_version(
+                resource_type, decode_custom(plain, resource_type.kind, resource_type)[0]
+            )
         if (
-            not row.stored and "update" in row.verbs
+            not resource_type.stored and "update" in resource_type.verbs
         ):  # as over HTTP: nobody finds it stored without what was passed over
-            return bodies.decode_body(orjson.dumps(plain), "json", row, field_validation.STRICT)[0]
-        decoded, _ = decode.decode(plain, row.schema, row.kind, row.api_version)
-        return conversion.from_view(row, decoded)
+            return bodies.decode_body(orjson.dumps(plain), "json", resource_type, field_validation.STRICT)[0]
+        decoded, _ = decode.decode(plain, resource_type.schema, resource_type.kind, resource_type.api_version)
+        return conversion.to_storage_version(resource_type, decoded)
 
     async def get(self, resource: Resource, namespace: str, name: str) -> JsonObject:
-        row = self._row(resource)
-        await self._registry.bring_up_to_date(row)
-        return self._shown(row, self._registry.get(self._asked(row, namespace, name)).copy())
+        resource_type = self._resolve_type(resource)
+        await self._registry.ensure_fresh(resource_type)
+        return self._to_version(
+            resource_type, self._registry.get(self._build_request(resource_type, namespace, name)).copy()
+        )
 
     async def list(
         self,
@@ -128,20 +140,22 @@ class LocalClient(HeartbeatClient):
         field_selector: str = "",
         at: str = "",
     ) -> ListResult:
-        row = self._row(resource, "list")
-        await self._registry.bring_up_to_date(row)
-        selection = _selection(row, namespace, label_selector, field_selector)
-        if not row.stored:
-            page = self._registry.own.page(row, selection)
-            return ListResult([self._shown(row, stored.copy()) for stored in page.items], str(page.revision))
+        resource_type = self._resolve_type(resource, "list")
+        await self._registry.ensure_fresh(resource_type)
+        selection = _parse_selection(resource_type, namespace, label_selector, field_selector)
+        if not resource_type.stored:
+            page = self._registry.virtual.page(resource_type, selection)
+            return ListResult(
+                [self._to_version(resource_type, stored.copy()) for stored in page.items], str(page.revision)
+            )
         revision = parse_resource_version(at)
-        await self._refuse_future(revision)
-        page = list_page(self._registry.store, row, selection, revision=revision)
-        return ListResult([self._shown(row, stored.copy()) for stored in page.items], str(page.revision))
+        await self._wait_for_revision(revision)
+        page = list_page(self._registry.store, resource_type, selection, revision=revision)
+        return ListResult([self._to_version(resource_type, stored.copy()) for stored in page.items], str(page.revision))
 
-    async def _refuse_future(self, revision: int | None) -> None:
+    async def _wait_for_revision(self, revision: int | None) -> None:
         store = self._registry.store
-        if revision is not None and not await store.reached(revision):
+        if revision is not None and not await store.wait_for_revision(revision):
             raise errors.timeout_rv_too_large(revision, store.revision)
 
     @asynccontextmanager
@@ -155,11 +169,11 @@ class LocalClient(HeartbeatClient):
         field_selector: str = "",
         heartbeats: bool = True,
     ) -> AsyncIterator[AsyncIterator[WatchEvent]]:
-        row = self._row(resource, "watch")
-        selection = _selection(row, namespace, label_selector, field_selector)
+        resource_type = self._resolve_type(resource, "watch")
+        selection = _parse_selection(resource_type, namespace, label_selector, field_selector)
         since = parse_resource_version(resource_version)
-        await self._registry.bring_up_to_date(row)
-        await self._refuse_future(since)
+        await self._registry.ensure_fresh(resource_type)
+        await self._wait_for_revision(since)
         queue: deque[tuple[str, StoredObject] | None] = deque()
         signal = self._registry.clock.signal()
 
@@ -167,15 +181,20 @@ class LocalClient(HeartbeatClient):
             queue.extend(frames)
             signal.set()
 
-        member = self._hub.join(
-            row.storage, selection, Objects(), deliver, lambda: deliver([None]), heartbeats=heartbeats
+        watcher = self._broadcaster.add_watcher(
+            resource_type.group_resource,
+            selection,
+            PassthroughEncoder(),
+            deliver,
+            lambda: deliver([None]),
+            heartbeats=heartbeats,
         )
         refusal: WatchEvent | None = None
         try:
-            queue.extend(self._past(row, selection, since))
+            queue.extend(self._initial_events(resource_type, selection, since))
         except CompactedError as error:
-            refusal = WatchEvent("ERROR", errors.too_old(error.requested, error.oldest).status())
-        member.go_live()
+            refusal = WatchEvent("ERROR", errors.resource_version_too_old(error.requested, error.oldest).status())
+        watcher.go_live()
 
         async def events() -> AsyncIterator[WatchEvent]:
             if refusal is not None:
@@ -186,66 +205,74 @@ class LocalClient(HeartbeatClient):
                     entry = queue.popleft()
                     if entry is None:
                         return
-                    yield WatchEvent(entry[0], self._shown(row, entry[1].copy()))
+                    yield WatchEvent(entry[0], self._to_version(resource_type, entry[1].copy()))
                 await signal.wait()
 
         try:
             yield events()
         finally:
-            member.stop()
+            watcher.stop()
 
-    def _past(self, row: ResourceType, selection: Selection, since: int | None) -> Sequence[tuple[str, StoredObject]]:
+    def _initial_events(
+        self, resource_type: ResourceType, selection: Selection, since: int | None
+    ) -> Sequence[tuple[str, StoredObject]]:
         store = self._registry.store
         if not since:
-            return [("ADDED", stored) for stored in list_page(store, row, selection).items]
-        seen = (selection.transition(event) for event in store.events_since(row.storage, since))
+            return [("ADDED", stored) for stored in list_page(store, resource_type, selection).items]
+        seen = (selection.transition(event) for event in store.events_since(resource_type.group_resource, since))
         return [step for step in seen if step is not None]
 
     async def create(
         self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "", name: str = ""
     ) -> JsonObject:
-        row = self._row(resource)
-        asked = self._asked(row, namespace, name, subresource)
+        resource_type = self._resolve_type(resource)
+        request = self._build_request(resource_type, namespace, name, subresource)
         if subresource:
-            return await subresources.create(self._registry, asked, obj)
-        decoded = self._decoded(row, obj)
-        if not row.stored and "get" in row.verbs:
-            return self._copy(row, await self._registry.own.create(asked, decoded))
-        if not row.stored:
+            return await subresources.create(self._registry, request, obj)
+        decoded = self._decode(resource_type, obj)
+        if not resource_type.stored and "get" in resource_type.verbs:
+            return self._copy(resource_type, await self._registry.virtual.create(request, decoded))
+        if not resource_type.stored:
             registry = self._registry
-            answering = registry.own.answers(row)
+            answering = registry.virtual.get_post_handler(resource_type)
             if answering is not None:
-                answer: JsonObject = orjson.loads(orjson.dumps(await answering(asked, decoded)))
+                answer: JsonObject = orjson.loads(orjson.dumps(await answering(request, decoded)))
                 return answer
-            tokens = Tokens(None, registry.clock.now, registry.lookup, registry.signing_key)
-            asking = reviews.ReviewContext(self._user, registry.clock.timestamp(), registry.authorizer, tokens)
-            return reviews.review(row, decoded, asking)
-        return self._copy(row, await self._registry.create(asked, decoded))
+            tokens = BearerTokenAuthenticator(None, registry.clock.now, registry.lookup, registry.signing_key)
+            context = reviews.ReviewContext(self._user, registry.clock.timestamp(), registry.authorizer, tokens)
+            return reviews.review(resource_type, decoded, context)
+        return self._copy(resource_type, await self._registry.create(request, decoded))
 
     async def update(self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "") -> JsonObject:
-        row = self._row(resource, "update")
-        asked = self._asked(row, namespace, obj["metadata"]["name"], subresource)
-        if not row.stored and not subresource:
-            return await self._updated_own(asked, self._decoded(row, obj))
+        resource_type = self._resolve_type(resource, "update")
+        request = self._build_request(resource_type, namespace, obj["metadata"]["name"], subresource)
+        if not resource_type.stored and not subresource:
+            return await self._update_virtual(request, self._decode(resource_type, obj))
         if subresource in ("", "status"):
-            return self._copy(row, await self._registry.update(asked, self._decoded(row, obj)))
-        return await subresources.update(self._registry, asked, obj)
+            return self._copy(resource_type, await self._registry.update(request, self._decode(resource_type, obj)))
+        return await subresources.update(self._registry, request, obj)
 
-    async def _updated_own(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
-        answer: JsonObject = orjson.loads(orjson.dumps(await self._registry.own.update(asked, obj)))
+    async def _update_virtual(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
+        answer: JsonObject = orjson.loads(orjson.dumps(await self._registry.virtual.update(request, obj)))
         return answer
 
-    def pulse(
+    def heartbeat_writer(
         self, resource: Resource, namespace: str, name: str, version: str, heartbeat: Heartbeat
     ) -> HeartbeatWriter | None:
-        row = self._row(resource)
-        asked = self._asked(row, namespace, name)
-        stored = self._registry.store.get(row.storage, asked.key)
+        resource_type = self._resolve_type(resource)
+        request = self._build_request(resource_type, namespace, name)
+        stored = self._registry.store.get(resource_type.group_resource, request.key)
         entries = stored.object()["metadata"].get("managedFields") if stored is not None else None
-        if entries and entries[-1]["manager"] != self._program:
+        if entries and entries[-1]["manager"] != self._field_manager:
             return None  # others have written since: this write is to be told of after theirs
-        pulse = self._registry.store.pulse(row.storage, asked.key, int(version), heartbeat)
-        return AdmittedHeartbeatWriter(pulse, row, self._registry.dynamic) if pulse is not None else None
+        writer = self._registry.store.heartbeat_writer(
+            resource_type.group_resource, request.key, int(version), heartbeat
+        )
+        return (
+            AdmittedHeartbeatWriter(writer, resource_type, self._registry.dynamic_admission)
+            if writer is not None
+            else None
+        )
 
     async def patch(
         self,
@@ -257,33 +284,40 @@ class LocalClient(HeartbeatClient):
         subresource: str = "",
         kind: str = "merge",
     ) -> JsonObject:
-        row = self._row(resource, "patch")
-        asked = self._asked(row, namespace, name, subresource)
-        if not row.stored and not subresource:
-            own = bodies.patcher(orjson.dumps(patch), PATCHES[kind], row)
-            current = self._registry.get(asked).object()
-            return await self._updated_own(asked, own.apply(current, field_validation.STRICT)[0])
-        sub = row.subresource(subresource)
-        scale = bodies.expected(sub.group, sub.version, sub.kind) if sub is not None and sub.kind == "Scale" else None
-        patcher = bodies.patcher(orjson.dumps(patch), PATCHES[kind], scale or row)
+        resource_type = self._resolve_type(resource, "patch")
+        request = self._build_request(resource_type, namespace, name, subresource)
+        if not resource_type.stored and not subresource:
+            own = bodies.create_patcher(orjson.dumps(patch), PATCHES[kind], resource_type)
+            current = self._registry.get(request).object()
+            return await self._update_virtual(request, own.apply(current, field_validation.STRICT)[0])
+        sub = resource_type.subresource(subresource)
+        scale = (
+            bodies.build_body_type(sub.group, sub.version, sub.kind)
+            if sub is not None and sub.kind == "Scale"
+            else None
+        )
+        patcher = bodies.create_patcher(orjson.dumps(patch), PATCHES[kind], scale or resource_type)
 
         def change(current: JsonObject) -> JsonObject:
             return patcher.apply(current, field_validation.IGNORE, subresource)[0]
 
         if scale is not None:
-            return await subresources.put_scale(self._registry, asked, change)
+            return await subresources.put_scale(self._registry, request, change)
         result = await self._registry.patch(
-            asked, lambda current: conversion.from_view(row, change(conversion.to_view(row, current)))
+            request,
+            lambda current: conversion.to_storage_version(
+                resource_type, change(conversion.from_storage_version(resource_type, current))
+            ),
         )
-        return self._copy(row, result)
+        return self._copy(resource_type, result)
 
     async def delete(
         self, resource: Resource, namespace: str, name: str, *, options: Mapping[str, Any] | None = None
     ) -> JsonObject:
-        row = self._row(resource)
-        wanted = delete_options({}, dict(options) if options is not None else None)
-        doing = self._registry if row.stored else self._registry.own
-        result = await doing.delete(self._asked(row, namespace, name), wanted)
-        if result.removed and not row.strategy.returns_deleted:
-            return success(row, name, result.object())
-        return self._copy(row, result)
+        resource_type = self._resolve_type(resource)
+        wanted = parse_delete_options({}, dict(options) if options is not None else None)
+        doing = self._registry if resource_type.stored else self._registry.virtual
+        result = await doing.delete(self._build_request(resource_type, namespace, name), wanted)
+        if result.removed and not resource_type.strategy.returns_deleted:
+            return success_status(resource_type, name, result.object())
+        return self._copy(resource_type, result)

@@ -11,13 +11,13 @@ from collections.abc import Sequence
 from importlib import import_module
 from typing import NoReturn
 
-from kube32_sim.apimachinery.util.terminal import tell
+from kube32_sim.apimachinery.util.terminal import print_stderr
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.options import CommandError, OptionError
 
-INTERRUPTED = 130
+EXIT_INTERRUPTED = 130
 """Exit code after Ctrl-C, as shells have it."""
-MOST_LINES = 25
+MAX_ERROR_LINES = 25
 """Of what is wrong with one call; more than the commands list that say themselves how many more there are."""
 
 
@@ -28,17 +28,17 @@ def main(arguments: Sequence[str] | None = None) -> NoReturn:
     except SystemExit as stop:  # argparse's, which has printed a help perhaps
         code = stop.code
     except BrokenPipeError:  # The help was longer than the output buffer.
-        code = _nobody_reads()
-    sys.exit(_all_said(code))
+        code = _handle_broken_pipe()
+    sys.exit(_flush_stdout(code))
 
 
-def _all_said(code: str | int | None) -> str | int | None:
+def _flush_stdout(code: str | int | None) -> str | int | None:
     """What waits to be printed is printed here, where it can be told that nobody reads it."""
     try:
         if sys.stdout is not None:
             sys.stdout.flush()
     except BrokenPipeError:
-        return _nobody_reads()
+        return _handle_broken_pipe()
     return code
 
 
@@ -58,27 +58,27 @@ def run(arguments: Sequence[str] | None = None) -> int:
     except CommandError as error:
         return _fail(str(error))
     except KeyboardInterrupt:
-        return INTERRUPTED
+        return EXIT_INTERRUPTED
     except BrokenPipeError:
-        return _nobody_reads()
+        return _handle_broken_pipe()
     except OSError as error:
-        return _fail(_os_error(error))
+        return _fail(_format_os_error(error))
 
 
 def _fail(message: str) -> int:
     lines = message.splitlines()
-    more = len(lines) - MOST_LINES
-    for line in [*lines[:MOST_LINES], *([f"and {more} more"] if more > 0 else [])]:
-        tell(f"kube32-sim: {line}")
+    more = len(lines) - MAX_ERROR_LINES
+    for line in [*lines[:MAX_ERROR_LINES], *([f"and {more} more"] if more > 0 else [])]:
+        print_stderr(f"kube32-sim: {line}")
     return 1
 
 
-def _nobody_reads() -> int:
+def _handle_broken_pipe() -> int:
     """stdout was closed (`| head`): nothing to say, and nowhere to say it; nor may the interpreter try at its end."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
     return 1
 
 
-def _os_error(error: OSError) -> str:
+def _format_os_error(error: OSError) -> str:
     text = error.strerror or str(error)
     return f"{error.filename}: {text}" if error.filename else text

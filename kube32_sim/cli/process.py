@@ -19,16 +19,16 @@ LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 def run_until_stopped(work: Work) -> None:
     """Run until it ends by itself or SIGTERM or SIGINT asks it to stop, which is a clean end."""
     logging.basicConfig(stream=sys.stderr, level=logging.INFO, format=LOG_FORMAT)
-    _allow_many_connections()
+    _raise_open_file_limit()
     try:
-        with asyncio.Runner(loop_factory=_event_loop()) as runner:
-            runner.run(_stoppable(work))
+        with asyncio.Runner(loop_factory=_loop_factory()) as runner:
+            runner.run(_run_with_signal_handlers(work))
     except KeyboardInterrupt:  # where signal handlers cannot be added to the loop
         return
     log.info("stopped")
 
 
-async def _stoppable(work: Work) -> None:
+async def _run_with_signal_handlers(work: Work) -> None:
     loop = asyncio.get_running_loop()
     task = loop.create_task(work(), name="main")
     stopped = False
@@ -48,7 +48,7 @@ async def _stoppable(work: Work) -> None:
             raise
 
 
-def _event_loop() -> Callable[[], asyncio.AbstractEventLoop] | None:
+def _loop_factory() -> Callable[[], asyncio.AbstractEventLoop] | None:
     """uvloop's where it is installed."""
     try:
         import uvloop
@@ -57,7 +57,7 @@ def _event_loop() -> Callable[[], asyncio.AbstractEventLoop] | None:
     return uvloop.new_event_loop
 
 
-def _allow_many_connections() -> None:
+def _raise_open_file_limit() -> None:
     """Watches are connections: raise the limit of open files as far as the system lets us."""
     if sys.platform == "win32":
         return

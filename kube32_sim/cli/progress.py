@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING
 
-from kube32_sim.apimachinery.util.terminal import printable
+from kube32_sim.apimachinery.util.terminal import escape_unprintable
 
 if TYPE_CHECKING:
     from rich.progress import Progress
@@ -27,11 +27,11 @@ def progress_bar(total: int, description: str, delay: float = 0.5) -> Iterator[C
     Yields:
         A function that advances the bar by a number of steps.
     """
-    if total < 2 or not somebody_watches():
+    if total < 2 or not stderr_is_tty():
         yield lambda steps: None
         return
     progress = _create_progress()
-    task = progress.add_task(printable(description), total=total)
+    task = progress.add_task(escape_unprintable(description), total=total)
     completed, refresh_at = 0, progress.get_time() + delay
 
     with ExitStack() as stack:
@@ -52,7 +52,7 @@ def progress_bar(total: int, description: str, delay: float = 0.5) -> Iterator[C
         yield advance
 
 
-def somebody_watches() -> bool:
+def stderr_is_tty() -> bool:
     """Whether stderr is a terminal."""
     return sys.stderr is not None and sys.stderr.isatty()
 

@@ -154,7 +154,7 @@ class HeartbeatClient(ABC):
     """Optional fast path of an in-process client, for writes that change only a timestamp."""
 
     @abstractmethod
-    def pulse(
+    def heartbeat_writer(
         self, resource: Resource, namespace: str, name: str, version: str, heartbeat: Heartbeat
     ) -> HeartbeatWriter | None:
         """Return a heartbeat writer for the object at this resourceVersion, or None if it needs a normal write."""

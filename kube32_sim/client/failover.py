@@ -24,9 +24,9 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-PATIENCE = 3.0
+FAILOVER_TIMEOUT = 3.0
 """Seconds for which a server may answer that it cannot, before the next is asked."""
-LONG_PATIENCE = 30.0
+OUTAGE_FAILOVER_TIMEOUT = 30.0
 """The same where no other could either: etcd is away, and boards that go round would be more to do for all."""
 
 log = logging.getLogger(__name__)
@@ -42,18 +42,18 @@ class FailoverClient:
 
     def __init__(self, clients: Sequence[HttpClient], clock: Clock) -> None:
         self._clients, self._clock = clients, clock
-        self._lost: set[int] = set()
+        self._unavailable: set[int] = set()
         """Since the last write that went well."""
-        self._use(0)
+        self._switch_to(0)
 
-    def _use(self, at: int) -> None:
+    def _switch_to(self, at: int) -> None:
         now = self._clock.monotonic()
-        self._at = at
-        self._heard = now
+        self._index = at
+        self._last_response = now
         """When it last answered anything."""
-        self._good = {True: now, False: now}
+        self._last_success = {True: now, False: now}
         """When it last did what it was asked: of reads, and of writes."""
-        self._failing: dict[bool, float] = {}
+        self._failing_since: dict[bool, float] = {}
         """Since when it does not: of reads, and of writes."""
 
     async def __aenter__(self) -> Self:
@@ -65,75 +65,79 @@ class FailoverClient:
 
     # which one
 
-    async def _ask(self, call: Callable[[HttpClient], Awaitable[T]], *, reads: bool = False) -> T:
+    async def _call(self, call: Callable[[HttpClient], Awaitable[T]], *, reads: bool = False) -> T:
         broken: set[int] = set()
         for _ in range(2 * len(self._clients) - 1):
-            at, since = self._at, self._clock.monotonic()
+            at, since = self._index, self._clock.monotonic()
             try:
                 answer = await call(self._clients[at])
             except (ApiError, UnreachableError) as error:
-                if not self._failed(at, reads, since, error, broken):
+                if not self._handle_failure(at, reads, since, error, broken):
                     raise
             else:
-                self._answered(at, reads, good=True)
+                self._record_response(at, reads, good=True)
                 return answer
-        return await call(self._clients[self._at])
+        return await call(self._clients[self._index])
 
-    def _failed(self, at: int, reads: bool, since: float, error: ApiError | UnreachableError, broken: set[int]) -> bool:
+    def _handle_failure(
+        self, at: int, reads: bool, since: float, error: ApiError | UnreachableError, broken: set[int]
+    ) -> bool:
         """Whether the call is to be made again.  since: when it was made.  broken: where a connection broke in it."""
         if isinstance(error, ApiError):
-            self._answered(at, reads, good=error.code < 500)
+            self._record_response(at, reads, good=error.code < 500)
             if error.code < 500:
                 return False
-        if at != self._at:
+        if at != self._index:
             return True  # another call has found that it is lost
         if isinstance(error, ApiError):
-            lost = self._too_long(reads, since)
-        elif _in_time(error):
+            lost = self._should_fail_over(reads, since)
+        elif _failed_before_timeout(error):
             lost = at in broken
             broken.add(at)
             if not lost:
                 return True
         else:
-            lost = self._heard < since or self._too_long(reads, since)
+            lost = self._last_response < since or self._should_fail_over(reads, since)
         if lost:
-            self._leave(_why(error))
+            self._fail_over(_describe_error(error))
         return lost
 
-    def _answered(self, at: int, reads: bool, *, good: bool) -> None:
-        if at != self._at:
+    def _record_response(self, at: int, reads: bool, *, good: bool) -> None:
+        if at != self._index:
             return
-        self._heard = self._clock.monotonic()
+        self._last_response = self._clock.monotonic()
         if not good:
             return
-        self._good[reads] = self._heard
-        self._failing.pop(reads, None)
-        if self._lost and not reads:
-            if len(self._lost) == len(self._clients):
+        self._last_success[reads] = self._last_response
+        self._failing_since.pop(reads, None)
+        if self._unavailable and not reads:
+            if len(self._unavailable) == len(self._clients):
                 log.info("%s answers", self._clients[at].url)
-            self._lost.clear()
+            self._unavailable.clear()
 
-    def _too_long(self, reads: bool, since: float) -> bool:
-        begun = self._failing.setdefault(reads, max(since, self._good[reads]))
-        nobody_could = len(self._lost | {self._at}) == len(self._clients)
-        return self._clock.monotonic() - begun >= (LONG_PATIENCE if nobody_could else PATIENCE)
+    def _should_fail_over(self, reads: bool, since: float) -> bool:
+        begun = self._failing_since.setdefault(reads, max(since, self._last_success[reads]))
+        nobody_could = len(self._unavailable | {self._index}) == len(self._clients)
+        return self._clock.monotonic() - begun >= (OUTAGE_FAILOVER_TIMEOUT if nobody_could else FAILOVER_TIMEOUT)
 
-    def _leave(self, why: str) -> None:
+    def _fail_over(self, reason: str) -> None:
         """The one in use, for the next; watches of it end."""
-        at, after = self._at, (self._at + 1) % len(self._clients)
-        if at not in self._lost:
-            self._lost.add(at)
-            if len(self._lost) < len(self._clients):
-                log.warning("%s is lost: %s; going on with %s", self._clients[at].url, why, self._clients[after].url)
+        at, after = self._index, (self._index + 1) % len(self._clients)
+        if at not in self._unavailable:
+            self._unavailable.add(at)
+            if len(self._unavailable) < len(self._clients):
+                log.warning("%s is lost: %s; going on with %s", self._clients[at].url, reason, self._clients[after].url)
             else:
-                log.warning("none of %d servers answers: %s; they are asked again and again", len(self._clients), why)
-        self._use(after)
-        self._clients[at].end_watches()
+                log.warning(
+                    "none of %d servers answers: %s; they are asked again and again", len(self._clients), reason
+                )
+        self._switch_to(after)
+        self._clients[at].close_watches()
 
     # the verbs
 
     async def get(self, resource: Resource, namespace: str, name: str) -> JsonObject:
-        return await self._ask(lambda client: client.get(resource, namespace, name), reads=True)
+        return await self._call(lambda client: client.get(resource, namespace, name), reads=True)
 
     async def list(
         self,
@@ -145,7 +149,7 @@ class FailoverClient:
         at: str = "",
     ) -> ListResult:
         selectors = {"label_selector": label_selector, "field_selector": field_selector}
-        return await self._ask(lambda client: client.list(resource, namespace, **selectors, at=at), reads=True)
+        return await self._call(lambda client: client.list(resource, namespace, **selectors, at=at), reads=True)
 
     @asynccontextmanager
     async def watch(
@@ -172,18 +176,18 @@ class FailoverClient:
             return client, await stack.enter_async_context(stream)
 
         async with AsyncExitStack() as stack:
-            client, events = await self._ask(opened, reads=True)
-            yield _until_broken(events) if client is self._clients[self._at] else _nothing()
+            client, events = await self._call(opened, reads=True)
+            yield _iter_until_disconnect(events) if client is self._clients[self._index] else _empty_watch()
 
     async def create(
         self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "", name: str = ""
     ) -> JsonObject:
-        return await self._ask(
+        return await self._call(
             lambda client: client.create(resource, namespace, obj, subresource=subresource, name=name)
         )
 
     async def update(self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "") -> JsonObject:
-        return await self._ask(lambda client: client.update(resource, namespace, obj, subresource=subresource))
+        return await self._call(lambda client: client.update(resource, namespace, obj, subresource=subresource))
 
     async def patch(
         self,
@@ -195,27 +199,27 @@ class FailoverClient:
         subresource: str = "",
         kind: str = "merge",
     ) -> JsonObject:
-        return await self._ask(
+        return await self._call(
             lambda client: client.patch(resource, namespace, name, patch, subresource=subresource, kind=kind)
         )
 
     async def delete(
         self, resource: Resource, namespace: str, name: str, *, options: Mapping[str, Any] | None = None
     ) -> JsonObject:
-        return await self._ask(lambda client: client.delete(resource, namespace, name, options=options))
+        return await self._call(lambda client: client.delete(resource, namespace, name, options=options))
 
 
-def _why(error: ApiError | UnreachableError) -> str:
+def _describe_error(error: ApiError | UnreachableError) -> str:
     """Without what was asked: it is lost for everything."""
     return error.message if isinstance(error, ApiError) else str(error).partition(": ")[2] or str(error)
 
 
-def _in_time(error: UnreachableError) -> bool:
+def _failed_before_timeout(error: UnreachableError) -> bool:
     """Whether it was known before the time for a call was over: a connection that was refused, or broke."""
     return not isinstance(error.__cause__, TimeoutError)
 
 
-async def _until_broken(events: AsyncIterator[WatchEvent]) -> AsyncIterator[WatchEvent]:
+async def _iter_until_disconnect(events: AsyncIterator[WatchEvent]) -> AsyncIterator[WatchEvent]:
     try:
         async for event in events:
             yield event
@@ -225,7 +229,7 @@ async def _until_broken(events: AsyncIterator[WatchEvent]) -> AsyncIterator[Watc
         log.debug("%s", error)
 
 
-async def _nothing() -> AsyncIterator[WatchEvent]:
+async def _empty_watch() -> AsyncIterator[WatchEvent]:
     """Of a server that was lost meanwhile."""
     return
     yield

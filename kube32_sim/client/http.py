@@ -32,8 +32,8 @@ from kube32_sim.version import VERSION
 JSON = "application/json"
 log = logging.getLogger(__name__)
 
-LARGE = 1 << 20
-_OWN = f"/apis/{GROUP}/{VERSION_OF_OWN}/"
+LARGE_BODY_BYTES = 1 << 20
+_SIM_API_PREFIX = f"/apis/{GROUP}/{VERSION_OF_OWN}/"
 STREAM_TIMEOUT = aiohttp.ClientTimeout(total=None, connect=10)
 
 
@@ -53,14 +53,14 @@ class HttpClient:
         self._plugin_tls: dict[bytes, ssl.SSLContext] = {}
         self._timeout = timeout
         self._watches: set[aiohttp.ClientResponse] = set()
-        self._tells, self._answered = tells, True
+        self._log_reachability, self._reachable = tells, True
         headers = {"User-Agent": f"{program}/{VERSION} (kube32-sim)", "Accept": JSON}
         if access.token:
             headers["Authorization"] = f"Bearer {access.token}"
         elif access.username:
             headers["Authorization"] = aiohttp.BasicAuth(access.username, access.password).encode()
         self._server_name = access.server_name or None
-        tls = _tls(access) if self._base.startswith("https:") else True
+        tls = _create_ssl_context(access) if self._base.startswith("https:") else True
         self._session = aiohttp.ClientSession(
             headers=headers,
             timeout=aiohttp.ClientTimeout(total=timeout, connect=10),
@@ -81,7 +81,7 @@ class HttpClient:
     def url(self) -> str:
         return self._base
 
-    def end_watches(self) -> None:
+    def close_watches(self) -> None:
         """All that are open, as if their connections had broken."""
         for response in list(self._watches):
             response.close()
@@ -99,7 +99,7 @@ class HttpClient:
         return await self._call(method, path, query, body=body, media=media or JSON)
 
     async def get(self, resource: Resource, namespace: str, name: str) -> JsonObject:
-        return await self._call("GET", path_of(resource, namespace, name))
+        return await self._call("GET", build_path(resource, namespace, name))
 
     async def list(
         self,
@@ -110,10 +110,10 @@ class HttpClient:
         field_selector: str = "",
         at: str = "",
     ) -> ListResult:
-        query = _selectors(label_selector, field_selector)
+        query = _build_selector_query(label_selector, field_selector)
         if at:
             query |= {"resourceVersion": at, "resourceVersionMatch": "Exact"}
-        path = path_of(resource, namespace)
+        path = build_path(resource, namespace)
         found = await self._call("GET", path, query)
         items, metadata = found.get("items") or [], found.get("metadata")
         version = metadata.get("resourceVersion") if isinstance(metadata, dict) else None
@@ -133,17 +133,17 @@ class HttpClient:
         heartbeats: bool = True,
     ) -> AsyncIterator[AsyncIterator[WatchEvent]]:
         """Events as they come; a connection that breaks is Unreachable, an end by the server just the end."""
-        query = _selectors(label_selector, field_selector)
+        query = _build_selector_query(label_selector, field_selector)
         query |= {"watch": "true", "allowWatchBookmarks": "true"}
         if resource_version:
             query["resourceVersion"] = resource_version
-        path = path_of(resource, namespace)
+        path = build_path(resource, namespace)
         response = await self._open(path, query)
         self._watches.add(response)
         try:
             if response.status != 200:
-                raise _error(response, await _read(response))
-            yield _events(response)
+                raise _parse_error(response, await _read(response))
+            yield _read_events(response)
         finally:
             self._watches.discard(response)
             response.close()
@@ -154,17 +154,17 @@ class HttpClient:
             async with asyncio.timeout(self._timeout):
                 return await self._send("GET", path, query, timeout=STREAM_TIMEOUT)
         except TimeoutError as error:
-            self._note(False, _why(error))
-            raise UnreachableError(f"GET {self._base}{path}: {_why(error)}") from error
+            self._set_reachable(False, _describe_error(error))
+            raise UnreachableError(f"GET {self._base}{path}: {_describe_error(error)}") from error
 
     async def create(
         self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "", name: str = ""
     ) -> JsonObject:
-        path = path_of(resource, namespace, name if subresource else "", subresource)
+        path = build_path(resource, namespace, name if subresource else "", subresource)
         return await self._call("POST", path, body=obj)
 
     async def update(self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "") -> JsonObject:
-        path = path_of(resource, namespace, obj["metadata"]["name"], subresource)
+        path = build_path(resource, namespace, obj["metadata"]["name"], subresource)
         return await self._call("PUT", path, body=obj)
 
     async def patch(
@@ -177,14 +177,14 @@ class HttpClient:
         subresource: str = "",
         kind: str = "merge",
     ) -> JsonObject:
-        path = path_of(resource, namespace, name, subresource)
+        path = build_path(resource, namespace, name, subresource)
         return await self._call("PATCH", path, body=patch, media=PATCHES[kind])
 
     async def delete(
         self, resource: Resource, namespace: str, name: str, *, options: Mapping[str, Any] | None = None
     ) -> JsonObject:
         body = {"apiVersion": "v1", "kind": "DeleteOptions", **options} if options else None
-        return await self._call("DELETE", path_of(resource, namespace, name), body=body)
+        return await self._call("DELETE", build_path(resource, namespace, name), body=body)
 
     async def _call(
         self,
@@ -201,11 +201,13 @@ class HttpClient:
         finally:
             response.release()
         if response.status >= 300:
-            raise _error(response, content)
-        answer = _object(content)
+            raise _parse_error(response, content)
+        answer = _parse_object(content)
         if answer is None:
             raise UnreachableError(f"{method} {self._base}{path}: the answer is no JSON object")
-        if path.startswith(_OWN) and not isinstance(answer.get("kind"), str):  # others may answer with anything
+        if path.startswith(_SIM_API_PREFIX) and not isinstance(
+            answer.get("kind"), str
+        ):  # others may answer with anything
             raise UnreachableError(f"{method} {self._base}{path}: the answer is none of a simulator")
         return answer
 
@@ -237,16 +239,16 @@ class HttpClient:
                         credential = await plugin.get_credential()
                     if credential.token:
                         headers["Authorization"] = f"Bearer {credential.token}"
-                data = None if body is None else _payload(body)
+                data = None if body is None else _to_payload(body)
                 response = await request(data=data, headers=headers, ssl=self._select_tls(credential))
                 if not (response.status == 401 and may_retry and plugin and credential):
                     break
                 response.release()
                 plugin.invalidate(credential)
         except (aiohttp.ClientError, TimeoutError, OSError, ValueError, ExecPluginError) as error:
-            self._note(False, _why(error))
-            raise UnreachableError(f"{method} {self._base}{path}: {_why(error)}") from error
-        self._note(True)
+            self._set_reachable(False, _describe_error(error))
+            raise UnreachableError(f"{method} {self._base}{path}: {_describe_error(error)}") from error
+        self._set_reachable(True)
         return response
 
     def _select_tls(self, credential: Credential | None) -> ssl.SSLContext | bool:
@@ -258,24 +260,24 @@ class HttpClient:
             return True
         if credential.certificate not in self._plugin_tls:
             access = replace(self._access, client_certificate=credential.certificate, client_key=credential.key)
-            self._plugin_tls = {credential.certificate: _tls(access)}
+            self._plugin_tls = {credential.certificate: _create_ssl_context(access)}
         return self._plugin_tls[credential.certificate]
 
-    def _note(self, answered: bool, why: str = "") -> None:
-        before, self._answered = self._answered, answered
-        if self._tells and before and not answered:
-            log.warning("%s does not answer: %s; it is asked again and again", self._base, why)
-        elif self._tells and answered and not before:
+    def _set_reachable(self, answered: bool, reason: str = "") -> None:
+        before, self._reachable = self._reachable, answered
+        if self._log_reachability and before and not answered:
+            log.warning("%s does not answer: %s; it is asked again and again", self._base, reason)
+        elif self._log_reachability and answered and not before:
             log.info("%s answers", self._base)
 
 
-def _payload(body: JsonObject) -> bytes | io.BytesIO:
+def _to_payload(body: JsonObject) -> bytes | io.BytesIO:
     """A large one goes in pieces, between which others have their turns."""
     data = orjson.dumps(body)
-    return data if len(data) < LARGE else io.BytesIO(data)
+    return data if len(data) < LARGE_BODY_BYTES else io.BytesIO(data)
 
 
-def _why(error: Exception) -> str:
+def _describe_error(error: Exception) -> str:
     """What kept an answer from coming, without what only concerns the client library."""
     if isinstance(error, aiohttp.ClientConnectorError) and not isinstance(error, aiohttp.ClientSSLError):
         cause = error.os_error
@@ -283,7 +285,7 @@ def _why(error: Exception) -> str:
     return str(error) or "no answer in time"
 
 
-def path_of(resource: Resource, namespace: str = "", name: str = "", subresource: str = "") -> str:
+def build_path(resource: Resource, namespace: str = "", name: str = "", subresource: str = "") -> str:
     """`/apis/apps/v1/namespaces/default/deployments/web/scale`, with as many of the parts as are given."""
     parts = ["apis", resource.group, resource.version] if resource.group else ["api", resource.version]
     if namespace:
@@ -293,7 +295,7 @@ def path_of(resource: Resource, namespace: str = "", name: str = "", subresource
     return "/" + "/".join(quote(part, safe="") for part in parts)
 
 
-def _selectors(label_selector: str, field_selector: str) -> dict[str, str]:
+def _build_selector_query(label_selector: str, field_selector: str) -> dict[str, str]:
     selectors = {"labelSelector": label_selector, "fieldSelector": field_selector}
     return {key: value for key, value in selectors.items() if value}
 
@@ -302,10 +304,10 @@ async def _read(response: aiohttp.ClientResponse) -> bytes:
     try:
         return await response.read()
     except (aiohttp.ClientError, TimeoutError, OSError) as error:
-        raise UnreachableError(f"{response.method} {response.url}: {_why(error)}") from error
+        raise UnreachableError(f"{response.method} {response.url}: {_describe_error(error)}") from error
 
 
-async def _events(response: aiohttp.ClientResponse) -> AsyncIterator[WatchEvent]:
+async def _read_events(response: aiohttp.ClientResponse) -> AsyncIterator[WatchEvent]:
     """One event a line; a chunk may hold many lines, or a part of one."""
     rest = b""
     try:
@@ -314,15 +316,15 @@ async def _events(response: aiohttp.ClientResponse) -> AsyncIterator[WatchEvent]
             rest = lines.pop()
             for line in lines:
                 if line.strip():
-                    yield _event(response, line)
+                    yield _parse_event(response, line)
     except (aiohttp.ClientError, TimeoutError, OSError) as error:
         raise UnreachableError(f"watch of {response.url} broke: {error}") from error
     if rest.strip():
-        yield _event(response, rest)
+        yield _parse_event(response, rest)
 
 
-def _event(response: aiohttp.ClientResponse, line: bytes) -> WatchEvent:
-    event = _object(line)
+def _parse_event(response: aiohttp.ClientResponse, line: bytes) -> WatchEvent:
+    event = _parse_object(line)
     if event is None or not isinstance(event.get("object"), dict):
         raise UnreachableError(f"watch of {response.url} sent a line that is no event")
     return WatchEvent(str(event.get("type")), event["object"])
@@ -334,7 +336,7 @@ def _is_object(value: object) -> bool:
     return isinstance(metadata, dict) and isinstance(metadata.get("name"), str)
 
 
-def _object(content: bytes) -> JsonObject | None:
+def _parse_object(content: bytes) -> JsonObject | None:
     try:
         value = orjson.loads(content)
     except orjson.JSONDecodeError:
@@ -342,10 +344,10 @@ def _object(content: bytes) -> JsonObject | None:
     return value if isinstance(value, dict) else None
 
 
-def _error(response: aiohttp.ClientResponse, content: bytes) -> ApiError:
+def _parse_error(response: aiohttp.ClientResponse, content: bytes) -> ApiError:
     """The failure that an answer stands for; something between us and the server may have answered without a Status."""
     headers = [("Retry-After", response.headers["Retry-After"])] if "Retry-After" in response.headers else []
-    status = _object(content)
+    status = _parse_object(content)
     if status is None or status.get("kind") != "Status":
         text = content[:200].decode(errors="replace").strip() or response.reason or ""
         return ApiError(response.status, "", f"the server answered {response.status}: {text}", None, headers)
@@ -359,7 +361,7 @@ def _error(response: aiohttp.ClientResponse, content: bytes) -> ApiError:
     )
 
 
-def _tls(access: Access) -> ssl.SSLContext:
+def _create_ssl_context(access: Access) -> ssl.SSLContext:
     authorities = access.ca.decode() if access.ca is not None else None
     context = ssl.create_default_context(cadata=authorities)
     # Strict checks, the default since Python 3.13, reject cluster CAs that kubectl accepts.

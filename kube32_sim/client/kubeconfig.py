@@ -18,11 +18,11 @@ from typing import Any
 from urllib.parse import unquote
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.special_files import kind_of
+from kube32_sim.apimachinery.util.special_files import special_file_type
 from kube32_sim.client.exec_credentials import ExecPlugin
 from kube32_sim.options import KUBECONFIG, CommandError, OptionError
 
-NAME = "kube32-sim"
+CONTEXT_NAME = "kube32-sim"
 KUBECTL_CONFIG = Path("~/.kube/config")
 
 log = logging.getLogger(__name__)
@@ -53,7 +53,7 @@ class Access:
     exec_plugin: ExecPlugin | None = None
 
 
-def kubeconfig_document(access: Access) -> JsonObject:
+def build_kubeconfig(access: Access) -> JsonObject:
     cluster: JsonObject = {"server": access.server}
     if access.ca is not None:
         cluster["certificate-authority-data"] = base64.b64encode(access.ca).decode()
@@ -74,15 +74,15 @@ def kubeconfig_document(access: Access) -> JsonObject:
     return {
         "apiVersion": "v1",
         "kind": "Config",
-        "clusters": [{"name": NAME, "cluster": cluster}],
-        "users": [{"name": NAME, "user": user}],
-        "contexts": [{"name": NAME, "context": {"cluster": NAME, "user": NAME}}],
-        "current-context": NAME,
+        "clusters": [{"name": CONTEXT_NAME, "cluster": cluster}],
+        "users": [{"name": CONTEXT_NAME, "user": user}],
+        "contexts": [{"name": CONTEXT_NAME, "context": {"cluster": CONTEXT_NAME, "user": CONTEXT_NAME}}],
+        "current-context": CONTEXT_NAME,
         "preferences": {},
     }
 
 
-def full_path(path: Path) -> Path:
+def absolute_path(path: Path) -> Path:
     """From the root on, without `..`; a link at its end stays one."""
     path = path.expanduser().absolute()
     return path.parent.resolve() / path.name if ".." in path.parts else path
@@ -95,13 +95,13 @@ def write_kubeconfig(path: Path, access: Access) -> Path:
     """
     import yaml
 
-    path = full_path(path)
-    if kind := kind_of(path):
+    path = absolute_path(path)
+    if kind := special_file_type(path):
         raise KubeconfigError(f"the kubeconfig {path} would be {kind}; name a file with --kubeconfig")
-    before = server_of(path)
+    before = read_server_url(path)
     if before not in ("", access.server):
         log.warning("%s pointed to %s before; who uses it talks to %s from now on", path, before, access.server)
-    text = yaml.safe_dump(kubeconfig_document(access), sort_keys=False)
+    text = yaml.safe_dump(build_kubeconfig(access), sort_keys=False)
     try:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         # Renamed into place, so that a reader never sees half a file; mkstemp makes it 0600.
@@ -121,19 +121,19 @@ def write_kubeconfig(path: Path, access: Access) -> Path:
     return path
 
 
-def server_of(path: Path) -> str:
+def read_server_url(path: Path) -> str:
     """The simulator that the file points to, "" where there is none; KubeconfigError where it holds other clusters."""
     path = path.expanduser()
     if not path.exists():
         return ""
-    clusters = _entries(_load(path), "clusters", "cluster", path)
-    foreign = [name for name in clusters if name != NAME]
+    clusters = _index_entries(_load(path), "clusters", "cluster", path)
+    foreign = [name for name in clusters if name != CONTEXT_NAME]
     if foreign:
         raise KubeconfigError(
             f"the kubeconfig {path} holds other clusters ({', '.join(foreign)}) and is not overwritten; "
             "choose another file with --kubeconfig"
         )
-    return str(clusters.get(NAME, {}).get("server") or "")
+    return str(clusters.get(CONTEXT_NAME, {}).get("server") or "")
 
 
 def find_access(
@@ -144,7 +144,7 @@ def find_access(
     With `context`, the last step also searches `~/.kube/config`, and `server` overrides only the context's address.
     """
     if server and not context:
-        return _of_url(server if "://" in server else f"http://{server}")
+        return _access_from_url(server if "://" in server else f"http://{server}")
     listed = [kubeconfig] if kubeconfig else list(filter(None, environ.get("KUBECONFIG", "").split(os.pathsep)))
     defaults = [KUBECONFIG, KUBECTL_CONFIG] if context else [KUBECONFIG]
     paths = [path.expanduser() for path in (map(Path, listed) if listed else defaults)]
@@ -175,7 +175,7 @@ def find_servers(
     return list(different.values())
 
 
-def _of_url(url: str) -> Access:
+def _access_from_url(url: str) -> Access:
     """Name and password of a URL go their own way: the URL is shown in messages."""
     scheme, _, rest = url.partition("://")
     authority, slash, path = rest.partition("/")
@@ -205,12 +205,12 @@ def read_access(paths: list[Path], context_name: str = "", server: str = "") -> 
     )
     if not isinstance(current, str):
         raise KubeconfigError(f"the kubeconfig {where} has no current-context; select one with --context")
-    _, context = _entry(documents, "contexts", "context", current, where)
-    home, cluster = _entry(documents, "clusters", "cluster", context.get("cluster"), where)
+    _, context = _find_entry(documents, "contexts", "context", current, where)
+    home, cluster = _find_entry(documents, "clusters", "cluster", context.get("cluster"), where)
     user_home, user = (
-        _entry(documents, "users", "user", context.get("user"), where) if context.get("user") else (home, {})
+        _find_entry(documents, "users", "user", context.get("user"), where) if context.get("user") else (home, {})
     )
-    for key, used_for in UNSUPPORTED.items():
+    for key, used_for in UNSUPPORTED_FIELDS.items():
         if key in user or key in cluster:
             raise KubeconfigError(f"the kubeconfig {where} uses {key} {used_for}, which is not supported")
     if not isinstance(cluster.get("server"), str):
@@ -220,27 +220,28 @@ def read_access(paths: list[Path], context_name: str = "", server: str = "") -> 
         raise KubeconfigError(f"the kubeconfig {where}: insecure-skip-tls-verify is neither true nor false")
     access = Access(
         server=cluster["server"],
-        token=_text(user, "token", where) or _token(_bytes(user, "tokenFile", user_home) or b"", where),
-        ca=_bytes(cluster, "certificate-authority", home),
+        token=_get_string(user, "token", where)
+        or _decode_token(_read_data_or_file(user, "tokenFile", user_home) or b"", where),
+        ca=_read_data_or_file(cluster, "certificate-authority", home),
         insecure=insecure,
-        server_name=_text(cluster, "tls-server-name", where),
-        client_certificate=_bytes(user, "client-certificate", user_home),
-        client_key=_bytes(user, "client-key", user_home),
-        username=_username(user, where),
-        password=_text(user, "password", where),
-        namespace=_text(context, "namespace", where),
+        server_name=_get_string(cluster, "tls-server-name", where),
+        client_certificate=_read_data_or_file(user, "client-certificate", user_home),
+        client_key=_read_data_or_file(user, "client-key", user_home),
+        username=_get_username(user, where),
+        password=_get_string(user, "password", where),
+        namespace=_get_string(context, "namespace", where),
     )
     if server:
         scheme = access.server.partition("://")[0]
-        override = _of_url(server if "://" in server else f"{scheme}://{server}")
+        override = _access_from_url(server if "://" in server else f"{scheme}://{server}")
         if scheme == "https" and not override.server.startswith("https:"):
             return replace(override, namespace=access.namespace)  # Do not send the credentials in clear text.
         access = replace(access, server=override.server)
     # As in kubectl, static credentials take precedence over the plugin.
     if user.get("exec") is None or access.token or access.username or access.client_certificate:
         return access
-    cluster_info = kubeconfig_document(access)["clusters"][0]["cluster"]
-    extensions = _entries(cluster, "extensions", "extension", Path(where))
+    cluster_info = build_kubeconfig(access)["clusters"][0]["cluster"]
+    extensions = _index_entries(cluster, "extensions", "extension", Path(where))
     if extension := extensions.get("client.authentication.k8s.io/exec"):
         cluster_info["config"] = extension
     plugin = ExecPlugin(_read_exec_config(user["exec"], user_home, where), cluster_info)
@@ -269,7 +270,7 @@ def _read_exec_config(config: object, directory: Path, where: str) -> JsonObject
     return {**config, "command": str(directory.absolute() / command) if os.path.dirname(command) else command}
 
 
-UNSUPPORTED = {
+UNSUPPORTED_FIELDS = {
     "auth-provider": "for credentials",
     "as": "to act as somebody else",
     "as-uid": "to act as somebody else",
@@ -278,22 +279,22 @@ UNSUPPORTED = {
 }
 
 
-def _text(entry: JsonObject, field: str, where: str) -> str:
+def _get_string(entry: JsonObject, field: str, where: str) -> str:
     value = entry.get(field)
     if value is not None and not isinstance(value, str):
         raise KubeconfigError(f"the kubeconfig {where}: {field} is no text")
     return value or ""
 
 
-def _token(content: bytes, where: str) -> str:
+def _decode_token(content: bytes, where: str) -> str:
     try:
         return content.decode("ascii").strip()
     except UnicodeDecodeError:
         raise KubeconfigError(f"the kubeconfig {where}: there is no token in its tokenFile") from None
 
 
-def _username(user: JsonObject, where: str) -> str:
-    name = _text(user, "username", where)
+def _get_username(user: JsonObject, where: str) -> str:
+    name = _get_string(user, "username", where)
     if ":" in name:
         raise KubeconfigError(f"the kubeconfig {where}: username has a colon, which cannot be sent")
     return name
@@ -315,7 +316,7 @@ def _load(path: Path) -> JsonObject:
     return document
 
 
-def _entries(document: JsonObject, section: str, key: str, path: Path) -> dict[str, JsonObject]:
+def _index_entries(document: JsonObject, section: str, key: str, path: Path) -> dict[str, JsonObject]:
     """The named entries of `clusters`, `users` or `contexts`."""
     found: dict[str, JsonObject] = {}
     entries = document.get(section) or []
@@ -328,19 +329,19 @@ def _entries(document: JsonObject, section: str, key: str, path: Path) -> dict[s
     return found
 
 
-def _entry(
+def _find_entry(
     documents: list[tuple[Path, JsonObject]], section: str, key: str, name: Any, where: str
 ) -> tuple[Path, JsonObject]:
     if not isinstance(name, str):
         raise KubeconfigError(f"the kubeconfig {where}: {name!r} is no name of a {key}")
     for path, document in documents:
-        entry = _entries(document, section, key, path).get(name)
+        entry = _index_entries(document, section, key, path).get(name)
         if entry is not None:
             return path.parent, entry
     raise KubeconfigError(f"the kubeconfig {where} has no {key} {name!r}")
 
 
-def _bytes(entry: JsonObject, field: str, home: Path) -> bytes | None:
+def _read_data_or_file(entry: JsonObject, field: str, home: Path) -> bytes | None:
     """Content given in the file itself (`FIELD-data`) or as the name of another file."""
     inline = entry.get(f"{field}-data")
     if inline:

@@ -14,14 +14,14 @@ from pathlib import Path
 from typing import Any, BinaryIO
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client.documents import documents
+from kube32_sim.client.documents import parse_documents
 from kube32_sim.options import CommandError
 
 EXTENSIONS = (".json", ".yaml", ".yml")
 """Of the files of a directory; a file named itself may be called anything."""
 
 _STDIN = "-"
-_STDIN_CALLED = "standard input"
+_STDIN_DISPLAY_NAME = "standard input"
 _KUSTOMIZATION = "Kustomization"
 
 
@@ -77,25 +77,25 @@ def read_manifests(
     paths: files, directories (their *.json, *.yaml and *.yml by name, not those further down) and `-` for stdin.
     stdin: read in place of the process's own.  Raises ManifestError with a line for everything that is wrong.
     """
-    reading = _Reading(default_namespace, stdin)
+    reading = _ManifestReader(default_namespace, stdin)
     for path in paths:
-        reading.take_path(path)
+        reading.add_path(path)
     if reading.problems:
         raise ManifestError("\n".join(reading.problems))
-    return reading.found
+    return reading.manifests
 
 
-def manifests_of(values: Iterable[tuple[Any, str]], default_namespace: str = "default") -> list[Manifest]:
+def parse_manifests(values: Iterable[tuple[Any, str]], default_namespace: str = "default") -> list[Manifest]:
     """The objects of (value, source) pairs; the rest is as with `read_manifests`."""
-    reading = _Reading(default_namespace, None)
+    reading = _ManifestReader(default_namespace, None)
     for value, source in values:
-        reading.take_value(value, source)
+        reading.add_value(value, source)
     if reading.problems:
         raise ManifestError("\n".join(reading.problems))
-    return reading.found
+    return reading.manifests
 
 
-def _files(path: str) -> list[str]:
+def _expand_path(path: str) -> list[str]:
     """The files that a path stands for."""
     if path.startswith(("http://", "https://")):
         raise ManifestError(f"{path}: nothing is fetched; try curl -sSL {path} | kube32-sim preview -f -")
@@ -112,31 +112,31 @@ def _files(path: str) -> list[str]:
 
 
 @dataclass(slots=True)
-class _Reading:
+class _ManifestReader:
     """What has been read so far, and what is wrong with it."""
 
     namespace: str
     stdin: BinaryIO | None
     stdin_read: bool = False
-    found: list[Manifest] = field(default_factory=list)
+    manifests: list[Manifest] = field(default_factory=list)
     problems: list[str] = field(default_factory=list)
 
-    def take_path(self, path: str) -> None:
+    def add_path(self, path: str) -> None:
         try:
-            files = _files(path)
+            files = _expand_path(path)
         except ManifestError as error:
             self.problems.append(str(error))
             return
         for file in files:
             try:
-                data = self._data(file)
+                data = self._read_file(file)
             except (OSError, ValueError) as error:  # a ValueError: NUL in a path
-                called = _STDIN_CALLED if file == _STDIN else file
+                called = _STDIN_DISPLAY_NAME if file == _STDIN else file
                 self.problems.append(f"{called}: {getattr(error, 'strerror', None) or error}")
             else:
-                self._take(_STDIN_CALLED if file == _STDIN else file, data)
+                self._add_documents(_STDIN_DISPLAY_NAME if file == _STDIN else file, data)
 
-    def _data(self, file: str) -> bytes:
+    def _read_file(self, file: str) -> bytes:
         if file != _STDIN:
             with open(file, "rb") as opened:
                 return opened.read()
@@ -147,25 +147,27 @@ class _Reading:
             raise ManifestError("standard input is closed")
         return (self.stdin or sys.stdin.buffer).read()
 
-    def _take(self, called: str, data: bytes) -> None:
-        for number, document in enumerate(documents(data), 1):
+    def _add_documents(self, called: str, data: bytes) -> None:
+        for number, document in enumerate(parse_documents(data), 1):
             source = f"{called}, document {number}"
             if document.problem:
                 self.problems.append(f"{source}: {document.problem}")
             else:
-                self.take_value(document.value, source, document.warnings)
+                self.add_value(document.value, source, document.warnings)
 
-    def take_value(self, value: Any, source: str, warnings: tuple[str, ...] = ()) -> None:
+    def add_value(self, value: Any, source: str, warnings: tuple[str, ...] = ()) -> None:
         """warnings: of the whole document; those of a list go with its first item."""
-        wrong = list(_wrong(value))
+        wrong = list(_validate_object(value))
         if wrong:
             self.problems += [f"{source}: {text}" for text in wrong]
         elif not _is_list(value):
             namespace = value["metadata"].get("namespace") or self.namespace
-            self.found.append(Manifest(value, source, namespace, warnings))
+            self.manifests.append(Manifest(value, source, namespace, warnings))
         else:
             for number, item in enumerate(value.get("items") or ()):
-                self.take_value(_typed(item, value), f"{source}, items[{number}]", () if number else warnings)
+                self.add_value(
+                    _inherit_type_meta(item, value), f"{source}, items[{number}]", () if number else warnings
+                )
 
 
 # objects
@@ -176,22 +178,22 @@ def _is_list(value: JsonObject) -> bool:
     return bool(value["kind"] == "List" or (value["kind"].endswith("List") and "items" in value))
 
 
-def _typed(item: Any, of: JsonObject) -> Any:
+def _inherit_type_meta(item: Any, of: JsonObject) -> Any:
     """An item of a kind's list need not say its kind."""
     if not isinstance(item, dict) or "kind" in item or "apiVersion" in item or of["kind"] == "List":
         return item
     return {"apiVersion": of["apiVersion"], "kind": of["kind"].removesuffix("List"), **item}
 
 
-def _wrong(value: Any) -> Iterator[str]:
+def _validate_object(value: Any) -> Iterator[str]:
     """Why a value is no object that could be in a cluster."""
     if not isinstance(value, dict):
-        yield f"must be an object, not {_described(value)}"
+        yield f"must be an object, not {_describe_type(value)}"
         return
     unset = [name for name in ("apiVersion", "kind") if value.get(name) in (None, "")]
     yield from (f"{name} not set" for name in unset)
     texts = [name for name in ("apiVersion", "kind") if name not in unset and not isinstance(value[name], str)]
-    yield from (f"{name} must be a string, not {_described(value[name])}" for name in texts)
+    yield from (f"{name} must be a string, not {_describe_type(value[name])}" for name in texts)
     if unset or texts:
         return
     if value["apiVersion"].count("/") > 1:
@@ -200,30 +202,30 @@ def _wrong(value: Any) -> Iterator[str]:
         yield "a Kustomization is no manifest; try kubectl kustomize DIRECTORY | kube32-sim preview -f -"
     elif _is_list(value):
         if not isinstance(value.get("items"), list | None):
-            yield f"items must be an array, not {_described(value['items'])}"
+            yield f"items must be an array, not {_describe_type(value['items'])}"
     else:
-        yield from _wrong_metadata(value.get("metadata"))
+        yield from _validate_metadata(value.get("metadata"))
 
 
-def _wrong_metadata(metadata: Any) -> Iterator[str]:
+def _validate_metadata(metadata: Any) -> Iterator[str]:
     if metadata is None:
         metadata = {}
     if not isinstance(metadata, dict):
-        yield f"metadata must be an object, not {_described(metadata)}"
+        yield f"metadata must be an object, not {_describe_type(metadata)}"
         return
     texts = ("name", "generateName", "namespace")
     wrong = [name for name in texts if not isinstance(metadata.get(name), str | None)]
-    yield from (f"metadata.{name} must be a string, not {_described(metadata[name])}" for name in wrong)
+    yield from (f"metadata.{name} must be a string, not {_describe_type(metadata[name])}" for name in wrong)
     if not wrong and not metadata.get("name") and not metadata.get("generateName"):
         yield "metadata.name not set"
 
 
-def _described(value: Any) -> str:
-    from kube32_sim.apimachinery.serializer.decode.diagnose import describe
+def _describe_type(value: Any) -> str:
+    from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
 
     if value is None:
         return "null"
-    kind = describe(value)
+    kind = json_type_name(value)
     return f"an {kind}" if kind[0] in "ao" else f"a {kind}"
 
 
@@ -231,25 +233,25 @@ Manifests = Mapping[str, Any] | str | Path | Sequence[Mapping[str, Any] | str | 
 """A text with line breaks, or that begins with a brace, is YAML or JSON; any other text is a path."""
 
 
-def objects(given: Manifests) -> Iterator[JsonObject]:
+def load_objects(given: Manifests) -> Iterator[JsonObject]:
     """In order; Lists are taken apart.  ValueError says what is wrong, and where."""
     if isinstance(given, Mapping):
-        yield from _items(dict(given))
+        yield from _flatten(dict(given))
     elif isinstance(given, str | Path):
-        yield from _of_text(given) if _is_text(given) else _of_path(given)
+        yield from _load_text(given) if _is_inline(given) else _load_path(given)
     else:
         for one in given:
-            yield from objects(one)
+            yield from load_objects(one)
 
 
-def _is_text(given: str | Path) -> bool:
+def _is_inline(given: str | Path) -> bool:
     return isinstance(given, str) and ("\n" in given or given.lstrip().startswith("{"))
 
 
-def _items(obj: JsonObject) -> Iterator[JsonObject]:
+def _flatten(obj: JsonObject) -> Iterator[JsonObject]:
     if obj.get("kind") == "List":
         for item in obj.get("items") or ():
-            yield from _items(dict(item))
+            yield from _flatten(dict(item))
         return
     for name in ("apiVersion", "kind"):
         if not isinstance(obj.get(name), str):
@@ -257,16 +259,16 @@ def _items(obj: JsonObject) -> Iterator[JsonObject]:
     yield obj
 
 
-def _of_text(text: str | Path) -> Iterator[JsonObject]:
-    for number, document in enumerate(documents(str(text).encode()), 1):
+def _load_text(text: str | Path) -> Iterator[JsonObject]:
+    for number, document in enumerate(parse_documents(str(text).encode()), 1):
         if document.problem:
             raise ValueError(f"document {number}: {document.problem}")
         if not isinstance(document.value, dict):
             raise ValueError(f"document {number} is no object")
-        yield from _items(document.value)
+        yield from _flatten(document.value)
 
 
-def _of_path(path: str | Path) -> Iterator[JsonObject]:
+def _load_path(path: str | Path) -> Iterator[JsonObject]:
     if str(path) == "-":
         raise ValueError("nothing is read from standard input: give the text itself, or a path")
     try:

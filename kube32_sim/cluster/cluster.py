@@ -23,51 +23,63 @@ from kube32_controllers.scheduler import Scheduler
 
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.resources import ResourceTable
-from kube32_sim.apimachinery.types import Storage
-from kube32_sim.apimachinery.users import service_account
-from kube32_sim.apimachinery.util.durations import format_duration, seconds_of
-from kube32_sim.apimachinery.util.hosts import bracketed, reachable
-from kube32_sim.apimachinery.util.metrics import Meters
-from kube32_sim.apis.apiextensions.naming import DEFINITIONS
+from kube32_sim.apimachinery.types import GroupResource
+from kube32_sim.apimachinery.users import service_account_user
+from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
+from kube32_sim.apimachinery.util.hosts import client_host, format_url_host
+from kube32_sim.apimachinery.util.metrics import ClusterMetrics
+from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 from kube32_sim.apiserver.admission.webhook.dispatcher import Dispatcher
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
-from kube32_sim.apiserver.authentication.client_certificates import ClientCertificates
-from kube32_sim.apiserver.bootstrap import API_SERVER, bootstrap, make_endpoints, make_roles, relocate, rules_writer
-from kube32_sim.apiserver.endpoints.non_resource import CustomDefinitions, Documents
-from kube32_sim.apiserver.filters.inflight import Inflight
-from kube32_sim.apiserver.filters.origins import origins_of
+from kube32_sim.apiserver.authentication.client_certificates import X509Authenticator
+from kube32_sim.apiserver.bootstrap import (
+    API_SERVER_MANAGER,
+    bootstrap,
+    create_rules_writer,
+    ensure_default_roles,
+    ensure_endpoints,
+    update_server_address,
+)
+from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler, StoreCRDSource
+from kube32_sim.apiserver.filters.inflight import InflightLimiter
+from kube32_sim.apiserver.filters.origins import build_origin_filter
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.loopback import LocalClient
-from kube32_sim.apiserver.metrics.collector import Metrics
-from kube32_sim.apiserver.metrics.requests import Traffic
-from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED, ComputedEndpoints
-from kube32_sim.apiserver.registry.custom_types import CustomTypes, UnfinishedTypes
+from kube32_sim.apiserver.metrics.collector import MetricsCollector
+from kube32_sim.apiserver.metrics.requests import RequestMetrics
+from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES, ComputedEndpoints
+from kube32_sim.apiserver.registry.custom_types import CRDController, CRDRecovery
 from kube32_sim.apiserver.registry.hooks import WriteHooks
-from kube32_sim.apiserver.registry.policies import POLICIES, AdmissionPolicies, catch_up, policy_status
-from kube32_sim.apiserver.registry.rbac import AGGREGATOR, CLUSTER_ROLES, Aggregation, make_authorizer
+from kube32_sim.apiserver.registry.policies import POLICIES, AdmissionPolicies, create_status_updater, sync_all
+from kube32_sim.apiserver.registry.rbac import (
+    AGGREGATION_MANAGER,
+    CLUSTER_ROLES,
+    ClusterRoleAggregator,
+    build_authorizer,
+)
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.apiserver.registry.service_allocation import Allocators
-from kube32_sim.apiserver.registry.tokens import Tokens
+from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators
+from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.apiserver.server.exposure import check_exposure
-from kube32_sim.apiserver.server.handler import Handler
+from kube32_sim.apiserver.server.handler import ApiHandler
 from kube32_sim.client.kubeconfig import Access, write_kubeconfig
-from kube32_sim.client.runtime.recorder import Recorder
-from kube32_sim.cluster.controller_manager import ControllerManager, MeteredBinder, make_recorder, make_scheduler
-from kube32_sim.cluster.credentials import signing_key
-from kube32_sim.cluster.dependencies import build_dependencies, fork_dependencies, tls_of
-from kube32_sim.cluster.leadership import Candidate, Dormant, LocalKubelets
+from kube32_sim.client.runtime.recorder import EventRecorder
+from kube32_sim.cluster.controller_manager import ControllerManager, MeteredBinder, create_recorder, create_scheduler
+from kube32_sim.cluster.credentials import ensure_signing_key
+from kube32_sim.cluster.dependencies import build_dependencies, build_server_tls, fork_dependencies
+from kube32_sim.cluster.leadership import LazyComponents, LeaderCandidate, LocalKubelets
 from kube32_sim.cluster.profile import resolve_profile
-from kube32_sim.cluster.store_factory import cannot_start
+from kube32_sim.cluster.store_factory import startup_error
 from kube32_sim.cluster.wiring import (
-    Forking,
-    Parts,
+    LazyForkResource,
     RecordingSink,
+    SimApiDependencies,
     Stoppable,
     admission_config,
-    made_faults,
-    placing_options,
-    serve_own_types,
+    load_faults,
+    placement_options,
+    register_virtual_resources,
     with_faults,
 )
 from kube32_sim.features.replay.buffer import RecordingBuffer
@@ -95,12 +107,12 @@ class Cluster:
         """ground: what a fork stands on."""
         self.options = replace(options or ServeOptions(port=0), **fields)
         self.profile = resolve_profile(self.options)
-        self._ground = ground
+        self._fork_state = ground
         self.port = 0
-        self.candidate: Candidate | None = None
+        self.candidate: LeaderCandidate | None = None
         self._ready = False
         self._stack: list[Stoppable] = []
-        self._entered: BlockingCluster | None = None
+        self._blocking: BlockingCluster | None = None
 
     async def start(self) -> None:
         """Build and start everything, or raise and leave nothing running.
@@ -111,28 +123,30 @@ class Cluster:
             await self._build()
         except StoreUnavailableError as error:
             await self.stop()
-            raise cannot_start(error, self.options.store_place) from error
+            raise startup_error(error, self.options.store_place) from error
         except BaseException:
             await self.stop()
             raise
 
     async def _build(self) -> None:
-        options, ground = self.options, self._ground
-        stands = await build_dependencies(options) if ground is None else fork_dependencies(ground)
-        self._stack += stands.ends
+        options, fork_state = self.options, self._fork_state
+        stands = await build_dependencies(options) if fork_state is None else fork_dependencies(fork_state)
+        self._stack += stands.closers
         self.clock, self.store, self.ids, table = stands.clock, stands.store, stands.ids, stands.table
-        self._known, self._token = stands.known, stands.token
-        self.hub = WatchBroadcaster(self.store, self.clock.gauge)
-        shown = WatchBroadcaster(self.store, self.clock.gauge, kept=True) if self.store.deferred else self.hub
-        scheduler = await make_scheduler(options, self.profile, self.store, still=ground is not None)
-        self._meters = Meters(scheduler)
+        self._users_by_token, self._token = stands.known, stands.token
+        self.hub = WatchBroadcaster(self.store, self.clock.task_counter)
+        shown = WatchBroadcaster(self.store, self.clock.task_counter, kept=True) if self.store.deferred else self.hub
+        scheduler = await create_scheduler(options, self.profile, self.store, still=fork_state is not None)
+        self._meters = ClusterMetrics(scheduler)
         binder = None
         if scheduler is not None and self.profile.api.bind_on_create:
             binder = MeteredBinder(scheduler, self._meters.scheduling)
         low, high = options.node_ports.start, options.node_ports.stop - 1
-        allocators = Allocators(self.ids, str(options.service_network), (low, high))
-        announce = self._announce if binder is not None else None
-        self.journal = Journal(self.clock, was_undone=self.store.was_undone) if ground is None else ground.journal
+        allocators = ServiceAllocators(self.ids, str(options.service_network), (low, high))
+        announce = self._record_scheduling_events if binder is not None else None
+        self.journal = (
+            Journal(self.clock, was_undone=self.store.was_rolled_back) if fork_state is None else fork_state.journal
+        )
         hooks = WriteHooks(
             allocators, binder, announce, self.ids, [self.journal], charges_quotas=self.profile.api.quota_in_admission
         )
@@ -153,28 +167,38 @@ class Cluster:
             authorizer=self._authorizer(),
         )
         place = options.store_place
-        self._forking = Forking(self._fork, self.registry, ground.room if ground else None)
-        self.registry.signing_key = ground.credentials.key if ground else await signing_key(self.store, place)
-        self._tape = RecordingBuffer(self.store, self.clock, self.registry.authorizer, lambda: placing_options(options))
-        self.faults = made_faults(options, self.clock)
+        self._forks = LazyForkResource(self._fork, self.registry, fork_state.quota if fork_state else None)
+        self.registry.signing_key = (
+            fork_state.credentials.key if fork_state else await ensure_signing_key(self.store, place)
+        )
+        self._recording_buffer = RecordingBuffer(
+            self.store, self.clock, self.registry.authorizer, lambda: placement_options(options)
+        )
+        self.faults = load_faults(options, self.clock)
         about = options, self.registry, hooks, scheduler
-        own = serve_own_types(Parts(*about, self._alone, self._tape, self._forking, self.faults, self.journal))
-        hooks.follow(self.store, self.clock)
-        self._ask_others(table)
+        own = register_virtual_resources(
+            SimApiDependencies(
+                *about, self._run_exclusive, self._recording_buffer, self._forks, self.faults, self.journal
+            )
+        )
+        hooks.watch(self.store, self.clock)
+        self._set_up_dynamic_admission(table)
         self.client = LocalClient(self.registry, self.hub)
-        self.recorder = make_recorder(self.client, self.clock)
+        self.recorder = create_recorder(self.client, self.clock)
         await self._start_server(shown)
         await self._bootstrap()
-        collector = self.client.of(AGGREGATOR, service_account("kube-system", AGGREGATOR))
-        self._aggregation = Aggregation(self.store, rules_writer(collector))
+        collector = self.client.with_identity(
+            AGGREGATION_MANAGER, service_account_user("kube-system", AGGREGATION_MANAGER)
+        )
+        self._aggregation = ClusterRoleAggregator(self.store, create_rules_writer(collector))
         if self.profile.controllers:
-            hooks.after(CLUSTER_ROLES, self._aggregation.follow)
+            hooks.add_post_write_hook(CLUSTER_ROLES, self._aggregation.sync)
         await self._repair()
         self.recorder.start()
         self._stack.append(self.recorder)
-        await self._start_duties(scheduler, table)
+        await self._start_components(scheduler, table)
         self._stack += [self._server, *own]  # clients go before loops and boards: these have much to do for them
-        await self.store.keep_time(self.clock.now())  # and with it all that was written so far
+        await self.store.persist_time(self.clock.now())  # and with it all that was written so far
         if options.kubeconfig is not None:
             write_kubeconfig(options.kubeconfig, self.access)
         self._ready = True
@@ -182,146 +206,160 @@ class Cluster:
     async def _bootstrap(self) -> None:
         """What every cluster has, from its start on; a fork has what its original had."""
         options = self.options
-        if self._ground is not None:
-            await relocate(self.client.of(API_SERVER), self.store, options.service_network, self.port)
+        if self._fork_state is not None:
+            await update_server_address(
+                self.client.with_identity(API_SERVER_MANAGER), self.store, options.service_network, self.port
+            )
             return
-        await bootstrap(self.client.of(API_SERVER), self.store, options.service_network, self.port)
+        await bootstrap(self.client.with_identity(API_SERVER_MANAGER), self.store, options.service_network, self.port)
         if "RBAC" in options.authorization_modes:
-            await make_roles(self.registry)
+            await ensure_default_roles(self.registry)
 
-    def _ask_others(self, table: ResourceTable) -> None:
+    def _set_up_dynamic_admission(self, table: ResourceTable) -> None:
         registry = self.registry
         webhooks = Dispatcher(table, self.store, registry.lookup, registry.authorizer, self.clock, self.ids)
         policies = AdmissionPolicies(self.store, table, registry.authorizer)
-        registry.dynamic.use(policies, webhooks=webhooks)
+        registry.dynamic_admission.register(policies, webhooks=webhooks)
         if self.profile.controllers:
-            self.hooks.after(POLICIES, policy_status(registry))
+            self.hooks.add_post_write_hook(POLICIES, create_status_updater(registry))
         self._stack.append(webhooks)
 
-    def _announce(self, pod: dict[str, object]) -> None:
+    def _record_scheduling_events(self, pod: dict[str, object]) -> None:
         from kube32_controllers.scheduler import creation_events
 
         for event in creation_events(pod):
             self.recorder.record(event)
 
-    async def _start_server(self, hub: WatchBroadcaster) -> None:
-        """hub: of the watchers outside."""
-        options, ground = self.options, self._ground
+    async def _start_server(self, broadcaster: WatchBroadcaster) -> None:
+        """broadcaster: of the watchers outside."""
+        options, fork_state = self.options, self._fork_state
         context, ca = (
-            await tls_of(options, self.store) if ground is None else (ground.credentials.context, ground.credentials.ca)
+            await build_server_tls(options, self.store)
+            if fork_state is None
+            else (fork_state.credentials.context, fork_state.credentials.ca)
         )
         self._context = context
-        refusals = RejectionCounter() if ground is None else ground.door.refusals
-        traffic, inflight = Traffic(), Inflight(options.limits)
-        told = self._leads, refusals.counts, inflight.seated
-        metrics = Metrics(self.store, hub, self.clock, traffic, self._meters, *told)
-        computed = COMPUTED if self.profile.api.computed_endpoints else ()
-        definitions, trouble = CustomDefinitions(self.store), lambda: self.store.trouble
+        rejections = RejectionCounter() if fork_state is None else fork_state.handler.rejections
+        traffic, inflight = RequestMetrics(), InflightLimiter(options.limits)
+        told = self._is_leader, rejections.counts, inflight.counts
+        metrics = MetricsCollector(self.store, broadcaster, self.clock, traffic, self._meters, *told)
+        computed = COMPUTED_RESOURCES if self.profile.api.computed_endpoints else ()
+        definitions, trouble = StoreCRDSource(self.store), lambda: self.store.health_error
         parts = self.registry.table, metrics.text, lambda: self._ready, definitions, computed, trouble
-        documents = Documents(*parts, needs_store=self.store.optimistic)
-        tokens = Tokens(self._known, self.clock.now, self.registry.lookup, self.registry.signing_key)
-        certificates = ClientCertificates() if options.client_ca_file is not None else None
-        authenticator = Authenticator(tokens, certificates, origins_of(options))
-        handler = Handler(
+        documents = NonResourceHandler(*parts, needs_store=self.store.optimistic)
+        tokens = BearerTokenAuthenticator(
+            self._users_by_token, self.clock.now, self.registry.lookup, self.registry.signing_key
+        )
+        certificates = X509Authenticator() if options.client_ca_file is not None else None
+        authenticator = Authenticator(tokens, certificates, build_origin_filter(options))
+        handler = ApiHandler(
             self.registry,
-            hub,
+            broadcaster,
             authenticator,
             documents,
             options.limits,
-            refusals,
+            rejections,
             traffic,
             inflight,
             middleware=[partial(with_faults, self.faults)],
-            audit=RecordingSink(self._tape, self.registry),
+            audit=RecordingSink(self._recording_buffer, self.registry),
         )
         self._streams = handler.streams
-        self._customs = CustomTypes(self.registry, self._streams.end_of)
-        self.hooks.after(DEFINITIONS, self._customs.follow)
+        self._custom_types = CRDController(self.registry, self._streams.stop_for_resource)
+        self.hooks.add_post_write_hook(CRD_RESOURCE, self._custom_types.sync)
         if self.store.optimistic:
-            self.store.subscribe(self._customs.hear, [DEFINITIONS])
-        self._unfinished = UnfinishedTypes(self.store, self.clock, self._customs.go_on_with)
+            self.store.subscribe(self._custom_types.handle_event, [CRD_RESOURCE])
+        self._unfinished = CRDRecovery(self.store, self.clock, self._custom_types.resume)
         if self.store.deferred:
-            self.store.subscribe(self._unfinished.hear, [DEFINITIONS])
+            self.store.subscribe(self._unfinished.handle_event, [CRD_RESOURCE])
         self._stack.append(self._unfinished)
-        await self._customs.begin()
-        server = self._server = ApiServer(handler, self.clock, options.limits) if ground is None else ground.server
+        await self._custom_types.start()
+        server = self._server = (
+            ApiServer(handler, self.clock, options.limits) if fork_state is None else fork_state.server
+        )
         self._stack.append(server)
-        if ground is None:
+        if fork_state is None:
             await server.start(options.host, options.port, context)
         else:
-            ground.door.use(handler)
+            fork_state.handler.set_handler(handler)
         check_exposure(options, server.addresses)
         self.port = server.port
         scheme = "https" if context is not None else "http"
-        host = bracketed(options.host)
+        host = format_url_host(options.host)
         self.url = f"{scheme}://{host}:{self.port}"
         documents.discovery.address = f"{host}:{self.port}"
-        self.access = Access(f"{scheme}://{reachable(options.host)}:{self.port}", self._token, ca)
+        self.access = Access(f"{scheme}://{client_host(options.host)}:{self.port}", self._token, ca)
 
     def _authorizer(self) -> Authorizer:
         """Who has a token or a certificate may do everything, whatever roles say, unless it is asked what he may do."""
         options = self.options
         all_may = not options.authorization_mode
-        known = [user.name for user in (self._known or {}).values()] if all_may else []
-        return make_authorizer(options.authorization_modes, self.store, known, certified=all_may)
+        known = [user.name for user in (self._users_by_token or {}).values()] if all_may else []
+        return build_authorizer(options.authorization_modes, self.store, known, certified=all_may)
 
-    async def _start_duties(self, scheduler: Scheduler | None, table: ResourceTable) -> None:
+    async def _start_components(self, scheduler: Scheduler | None, table: ResourceTable) -> None:
         """Loops and boards: now, or when this process leads."""
         options, ca = self.options, (self.access.ca or b"").decode()
         key = self.registry.signing_key
 
-        def make(recorder: Recorder) -> tuple[ControllerManager, LocalKubelets]:
+        def make(recorder: EventRecorder) -> tuple[ControllerManager, LocalKubelets]:
             parts = options, scheduler, table, self.store, self.client, recorder, self.clock
-            loops = ControllerManager(*parts, ca, key, self._meters)
-            resumes = self._ground is not None
-            return loops, LocalKubelets(options, self.store, self.client, self.clock, self.ids, resumes=resumes)
+            manager = ControllerManager(*parts, ca, key, self._meters)
+            resumes = self._fork_state is not None
+            return manager, LocalKubelets(options, self.store, self.client, self.clock, self.ids, resumes=resumes)
 
         if options.elects:
             parts = self.store, self.client, self.clock, self.ids, self.recorder, self.port
-            self.candidate = Candidate(options.election, *parts, self._take_over, self._unfinished.look_after, make)
+            self.candidate = LeaderCandidate(
+                options.election, *parts, self._on_started_leading, self._unfinished.run, make
+            )
             self.candidate.start()
             self._stack.append(self.candidate)
             return
-        self.loops, boards = make(self.recorder)
-        if self._ground is not None:
-            dormant = Dormant(self.loops, boards, self.store, self.clock)
+        self.loops, kubelets = make(self.recorder)
+        if self._fork_state is not None:
+            dormant = LazyComponents(self.loops, kubelets, self.store, self.clock)
             self._stack.append(dormant)
             dormant.start()
             return
         self.loops.start()
         self._stack.append(self.loops)
-        self._stack.append(boards)
-        await boards.start()
+        self._stack.append(kubelets)
+        await kubelets.start()
 
-    async def _alone(self, work: Callable[[], Awaitable[T]]) -> T:
+    async def _run_exclusive(self, work: Callable[[], Awaitable[T]]) -> T:
         """Where others share the store, no loops may see half of a snapshot; here there is no turn for them."""
         return await (work() if self.candidate is None else self.candidate.alone(work))
 
-    def _leads(self) -> bool | None:
-        return None if self.candidate is None else self.candidate.elector.leading
+    def _is_leader(self) -> bool | None:
+        return None if self.candidate is None else self.candidate.elector.is_leader
 
-    async def _take_over(self) -> None:
+    async def _on_started_leading(self) -> None:
         """The beginning of a term."""
-        await self._customs.begin()
-        await bootstrap(self.client.of(API_SERVER), self.store, self.options.service_network, self.port)
+        await self._custom_types.start()
+        await bootstrap(
+            self.client.with_identity(API_SERVER_MANAGER), self.store, self.options.service_network, self.port
+        )
         await self._repair()
 
     async def _repair(self) -> None:
         """What an earlier run, or another process, has left half done; and where the API server is from now on."""
         if self.profile.controllers:
-            await self._aggregation.begin()
-            await catch_up(self.registry)  # it knows the custom types now
+            await self._aggregation.start()
+            await sync_all(self.registry)  # it knows the custom types now
         now = self.clock.timestamp()
         await self.hooks.repair(now)
-        await make_endpoints(self.store, self.ids, now, self.options.host, self.port)
+        await ensure_endpoints(self.store, self.ids, now, self.options.host, self.port)
 
     async def _fork(self, port: int) -> Fork[Cluster]:
         """A branch that has not begun."""
-        from kube32_sim.features.fork.fork import Credentials, fork
+        from kube32_sim.features.fork.fork import Credentials, create_fork
 
-        credentials = Credentials(self._known, self._token, self.registry.signing_key, self._context, self.access.ca)
-        parts = self.options, self.store, self.clock, self.ids, self.journal, credentials, self._forking.room, port
-        return await fork(*parts, lambda options, ground: Cluster(options, ground=ground))
+        credentials = Credentials(
+            self._users_by_token, self._token, self.registry.signing_key, self._context, self.access.ca
+        )
+        parts = self.options, self.store, self.clock, self.ids, self.journal, credentials, self._forks.quota, port
+        return await create_fork(*parts, lambda options, fork_state: Cluster(options, ground=fork_state))
 
     @asynccontextmanager
     async def fork(self, name: str = "", port: int = 0) -> AsyncIterator[Cluster]:
@@ -329,17 +367,17 @@ class Cluster:
 
         name: by which it is listed, or a generated one.  Raises ApiError for one that cannot be.
         """
-        async with self._forking.forked(name, port) as branch:
-            yield await branch.wake()
+        async with self._forks.temporary_fork(name, port) as branch:
+            yield await branch.ensure_started()
 
     async def stop(self) -> None:
         """Stop everything, the last started first."""
         while self._stack:
             await self._stack.pop().stop()
 
-    def watchers(self, storage: Storage | None = None) -> int:
+    def watchers(self, group_resource: GroupResource | None = None) -> int:
         """How many watches and followed logs clients outside have open: of a type, or in all."""
-        return len(self._streams) if storage is None else self._streams.about(storage)
+        return len(self._streams) if group_resource is None else self._streams.about(group_resource)
 
     # time
 
@@ -353,7 +391,7 @@ class Cluster:
         duration: Go's (`"330s"`), a number of seconds, or a timedelta.  Raises ClockNotVirtualError on a real clock,
         ValueError.
         """
-        await self.store.keep_time(await self.clock.advance(seconds_of(duration)))
+        await self.store.persist_time(await self.clock.advance(to_seconds(duration)))
 
     async def run_until(
         self, condition: Callable[[], T | Awaitable[T]], limit: str | float | timedelta, what: str = "the condition"
@@ -363,16 +401,16 @@ class Cluster:
         On a virtual clock time stands at the moment when it became true.  Raises TimeoutError, which names `what`, when
         it is not true by the limit.
         """
-        until = self.clock.now() + seconds_of(limit)
+        until = self.clock.now() + to_seconds(limit)
         await self.settle()
         while True:
             answer = condition()
             found = await answer if isawaitable(answer) else answer
             if found:
-                await self.store.keep_time(self.clock.now())
+                await self.store.persist_time(self.clock.now())
                 return found
             if not await self.clock.step(until):
-                raise TimeoutError(f"{what} is not true within {format_duration(seconds_of(limit))}; it is {found!r}")
+                raise TimeoutError(f"{what} is not true within {format_duration(to_seconds(limit))}; it is {found!r}")
 
     async def __aenter__(self) -> Cluster:
         await self.start()
@@ -384,13 +422,13 @@ class Cluster:
         await self.stop()
 
     def __enter__(self) -> BlockingCluster:
-        from kube32_sim.cluster.sync import entered
+        from kube32_sim.cluster.sync import start_blocking
 
-        self._entered = entered(self)
-        return self._entered
+        self._blocking = start_blocking(self)
+        return self._blocking
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        if self._entered is not None:
-            self._entered.close()
+        if self._blocking is not None:
+            self._blocking.close()

@@ -14,14 +14,14 @@ from typing import TYPE_CHECKING
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.apimachinery.util.clock import Clock, RealClock, VirtualClock
-from kube32_sim.apimachinery.util.hosts import served_hosts
-from kube32_sim.apimachinery.util.ids import Ids
+from kube32_sim.apimachinery.util.hosts import certificate_hosts
+from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.apiserver.authentication.authenticator import read_tokens, token_to_show
-from kube32_sim.apiserver.authentication.client_certificates import prepare
+from kube32_sim.apiserver.authentication.authenticator import read_tokens, select_kubeconfig_token
+from kube32_sim.apiserver.authentication.client_certificates import configure_tls
 from kube32_sim.apiserver.server import tls
-from kube32_sim.apiserver.server.exposure import warn_of_readers
-from kube32_sim.cluster.credentials import administrator_token, own_authority, reached
+from kube32_sim.apiserver.server.exposure import warn_if_world_readable
+from kube32_sim.cluster.credentials import ensure_admin_token, ensure_ca, last_revision
 from kube32_sim.cluster.store_factory import open_store
 from kube32_sim.cluster.wiring import Stoppable
 from kube32_sim.options import ServeOptions
@@ -37,19 +37,19 @@ log = logging.getLogger(__name__)
 class ClusterDependencies:
     """known: the tokens that are known, or None for an open server.  token: an administrator's, for the kubeconfig.
 
-    ends: what is to be stopped last.
+    closers: what is to be stopped last.
     """
 
     clock: Clock
     store: Store
-    ids: Ids
+    ids: IdGenerator
     table: ResourceTable
     known: dict[bytes, User] | None
     token: str
-    ends: Sequence[Stoppable] = ()
+    closers: Sequence[Stoppable] = ()
 
 
-class _Closing:
+class _StoreCloser:
     """The end of a store, with the time that a virtual clock has reached."""
 
     def __init__(self, store: Store, clock: Clock) -> None:
@@ -58,7 +58,7 @@ class _Closing:
     async def stop(self) -> None:
         try:
             if self._clock.mode == VirtualClock.mode:
-                await self._store.keep_time(self._clock.now())
+                await self._store.persist_time(self._clock.now())
         except StoreUnavailableError as error:
             log.error("the time is not kept: %s", error)
         await self._store.close()
@@ -70,13 +70,15 @@ async def build_dependencies(options: ServeOptions) -> ClusterDependencies:
     clock: Clock = VirtualClock() if virtual else RealClock()
     table = builtin_table()
     store = await open_store(options.store_place, table, clock, options.limits)
-    closing = _Closing(store, clock)
+    closing = _StoreCloser(store, clock)
     try:
         if options.store_place.kind == "sqlite":
-            warn_of_readers("--store", options.store_place.path)
+            warn_if_world_readable("--store", options.store_place.path)
         seed = options.seed if options.seed is not None else (0 if virtual else None)
-        known, token = await _tokens(options, store)
-        return ClusterDependencies(clock, store, Ids(seed, reached(store)), table, known, token, (closing,))
+        known, token = await _load_tokens(options, store)
+        return ClusterDependencies(
+            clock, store, IdGenerator(seed, last_revision(store)), table, known, token, (closing,)
+        )
     except BaseException:
         await closing.stop()
         raise
@@ -89,26 +91,26 @@ def fork_dependencies(state: ForkState) -> ClusterDependencies:
     )
 
 
-async def _tokens(options: ServeOptions, store: Store) -> tuple[dict[bytes, User] | None, str]:
+async def _load_tokens(options: ServeOptions, store: Store) -> tuple[dict[bytes, User] | None, str]:
     if options.token_file is not None:
         tokens = read_tokens(options.token_file)
-        return tokens, token_to_show(tokens, options).decode()
+        return tokens, select_kubeconfig_token(tokens, options).decode()
     if options.tls:
-        token = await administrator_token(store)
+        token = await ensure_admin_token(store)
         return {token.encode(): ADMIN}, token
     return None, ""
 
 
-async def tls_of(options: ServeOptions, store: Store) -> tuple[ssl.SSLContext | None, bytes | None]:
+async def build_server_tls(options: ServeOptions, store: Store) -> tuple[ssl.SSLContext | None, bytes | None]:
     """(None without TLS, the certificate by which clients know the server, PEM)."""
     context, ca = None, None
     if options.tls_self_signed:
         # the other side looks at its own clock, whatever time it is in here
         now = RealClock().now()
-        authority = await own_authority(store, now)
-        context, ca = tls.self_signed_context(served_hosts(options.host, options.allowed_hosts), now, authority)
+        authority = await ensure_ca(store, now)
+        context, ca = tls.self_signed_context(certificate_hosts(options.host, options.allowed_hosts), now, authority)
     elif options.tls_cert is not None and options.tls_key is not None:
         context, ca = tls.context_from_files(options.tls_cert, options.tls_key)
     if context is not None:
-        prepare(context, options.client_ca_file)
+        configure_tls(context, options.client_ca_file)
     return context, ca

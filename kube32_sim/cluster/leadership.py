@@ -1,7 +1,7 @@
 """What one replica at a time does: control loops, the events they tell, and the boards of `--nodes`.
 
 A process that has its store for itself does it from its start to its end.  Where several share one, each is a
-`Candidate`, and does it while it is the elected leader; the API is served by all of them all the time.
+`LeaderCandidate`, and does it while it is the elected leader; the API is served by all of them all the time.
 """
 
 from __future__ import annotations
@@ -15,22 +15,22 @@ from contextvars import Context, copy_context
 from typing import TYPE_CHECKING, TypeVar
 
 from kube32_sim.apimachinery.types import Work
-from kube32_sim.apimachinery.users import node
+from kube32_sim.apimachinery.users import node_user
 from kube32_sim.apimachinery.util.clock import Clock
-from kube32_sim.apimachinery.util.ids import Ids
+from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.client import LEASES
 from kube32_sim.client.runtime.controller import Emit
-from kube32_sim.client.runtime.leader_election import BORROWS, LeaderElector, Rules
-from kube32_sim.client.runtime.recorder import Recorder
-from kube32_sim.cluster.controller_manager import ControllerManager, make_recorder
+from kube32_sim.client.runtime.leader_election import BORROWER_SUFFIX, LeaderElectionConfig, LeaderElector
+from kube32_sim.client.runtime.recorder import EventRecorder
+from kube32_sim.cluster.controller_manager import ControllerManager, create_recorder
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.kubelet.kubelet import HeartbeatConfig
 from kube32_sim.kubelet.process import PROGRAM as KUBELET
 from kube32_sim.kubelet.process import KubeletGroup
 from kube32_sim.kubelet.resume import running_nodes
-from kube32_sim.options import Election, ServeOptions
+from kube32_sim.options import LeaderElectionOptions, ServeOptions
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 
@@ -40,9 +40,9 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 T = TypeVar("T")
-Begin = Callable[[], Awaitable[None]]
+StartHook = Callable[[], Awaitable[None]]
 
-NODE_STORAGE = ("", "nodes")
+NODE_RESOURCE = ("", "nodes")
 _RUNS_AS = RUNS_AS.encode()
 PROGRAM = "kube32-sim"
 """The field manager of the Lease, and the component whose events tell who leads."""
@@ -52,15 +52,22 @@ class LocalKubelets:
     """The boards of `--nodes`, and those of nodes that came with a snapshot: in an earlier run, or since."""
 
     def __init__(
-        self, options: ServeOptions, store: Store, client: LocalClient, clock: Clock, ids: Ids, *, resumes: bool = False
+        self,
+        options: ServeOptions,
+        store: Store,
+        client: LocalClient,
+        clock: Clock,
+        ids: IdGenerator,
+        *,
+        resumes: bool = False,
     ) -> None:
         """resumes: others have run the boards up to now, and these go on with what they have left, of all nodes that
         were run by any (`kubelet/resume`).
         """
-        self._resumes = resumes
+        self._resuming = resumes
         self._options, self._store, self._client, self._clock, self._ids = options, store, client, clock, ids
-        self._boards: KubeletGroup | None = None
-        self._coming: dict[str, None] = {}
+        self._kubelets: KubeletGroup | None = None
+        self._pending: dict[str, None] = {}
         """Names of nodes that boards are to be started for."""
         self._context = Context()
         """Of the term: what a store tells of is told in the store's own, and what follows is still the leader's."""
@@ -71,89 +78,98 @@ class LocalKubelets:
         """Answers when all are registered, or were refused that, which they try again."""
         self._context = copy_context()
         if self._options.boards:
-            await self._made().start()
-        if self._resumes:
-            await self._made().resume(running_nodes(self._store, self._clock.now()))
-        self._unsubscribe = self._store.subscribe(self._heard, [NODE_STORAGE])
-        self._coming.update((stored.name, None) for stored in self._store.list(NODE_STORAGE) if _is_played(stored))
-        await self._play()
+            await self._ensure_group().start()
+        if self._resuming:
+            await self._ensure_group().resume(running_nodes(self._store, self._clock.now()))
+        self._unsubscribe = self._store.subscribe(self._on_event, [NODE_RESOURCE])
+        self._pending.update((stored.name, None) for stored in self._store.list(NODE_RESOURCE) if _has_runs_as(stored))
+        await self._start_pending()
 
     async def stop(self) -> None:
         self._unsubscribe()
-        self._coming.clear()
+        self._pending.clear()
         for task in self._starting:
             task.cancel()
         await asyncio.gather(*self._starting, return_exceptions=True)
-        if self._boards is not None:
-            await self._boards.stop()
+        if self._kubelets is not None:
+            await self._kubelets.stop()
 
-    def _made(self) -> KubeletGroup:
-        if self._boards is None:
+    def _ensure_group(self) -> KubeletGroup:
+        if self._kubelets is None:
             options, client = self._options, self._client
-            pace = HeartbeatConfig(options.node_lease_duration_seconds, options.node_status_update_frequency)
-            node_types = resolve_profile(options).load_node_types()
-            self._boards = KubeletGroup(
-                lambda name: client.of(KUBELET, node(name)), self._clock, self._ids, options.boards, pace, node_types
+            heartbeat_config = HeartbeatConfig(
+                options.node_lease_duration_seconds, options.node_status_update_frequency
             )
-        return self._boards
+            node_types = resolve_profile(options).load_node_types()
+            self._kubelets = KubeletGroup(
+                lambda name: client.with_identity(KUBELET, node_user(name)),
+                self._clock,
+                self._ids,
+                options.boards,
+                heartbeat_config,
+                node_types,
+            )
+        return self._kubelets
 
-    def _heard(self, event: Event) -> None:
-        if event.type == "DELETED" or not _is_played(event.stored):
+    def _on_event(self, event: Event) -> None:
+        if event.type == "DELETED" or not _has_runs_as(event.stored):
             return
-        if event.previous is None or not _is_played(event.previous):
-            if not self._coming:
-                task = self._context.run(self._clock.spawn, self._play(), "boards of loaded nodes")
+        if event.previous is None or not _has_runs_as(event.previous):
+            if not self._pending:
+                task = self._context.run(self._clock.spawn, self._start_pending(), "boards of loaded nodes")
                 self._starting.add(task)
                 task.add_done_callback(self._starting.discard)
-            self._coming[event.stored.name] = None
+            self._pending[event.stored.name] = None
 
-    async def _play(self) -> None:
-        while self._coming:
-            names, self._coming = self._coming, {}
-            there = (self._store.get(NODE_STORAGE, name) for name in names)
-            await self._made().play(stored.object() for stored in there if stored is not None)
+    async def _start_pending(self) -> None:
+        while self._pending:
+            names, self._pending = self._pending, {}
+            there = (self._store.get(NODE_RESOURCE, name) for name in names)
+            await self._ensure_group().start_imported(stored.object() for stored in there if stored is not None)
 
 
-def _is_played(stored: StoredObject) -> bool:
+def _has_runs_as(stored: StoredObject) -> bool:
     return _RUNS_AS in stored.raw
 
 
-class Dormant:
+class LazyComponents:
     """Loops and boards of a fork: they begin when its time moves or something is written, for until then they have
     nothing to do.
     """
 
-    def __init__(self, loops: ControllerManager, boards: LocalKubelets, store: Store, clock: Clock) -> None:
-        self._loops, self._boards, self._store, self._clock = loops, boards, store, clock
-        self._uncall: Callable[[], None] = lambda: None
+    def __init__(self, manager: ControllerManager, kubelets: LocalKubelets, store: Store, clock: Clock) -> None:
+        self._controllers, self._kubelets, self._store, self._clock = manager, kubelets, store, clock
+        self._cancel_timer: Callable[[], None] = lambda: None
         self._unsubscribe: Callable[[], None] = lambda: None
-        self._beginning: asyncio.Task[None] | None = None
+        self._start_task: asyncio.Task[None] | None = None
 
     def start(self) -> None:
-        self._uncall = self._clock.call_at(self._clock.now(), self._begin)  # at the first advance, before all else
-        self._unsubscribe = self._store.subscribe(lambda event: self._begin())
+        self._cancel_timer = self._clock.call_at(
+            self._clock.now(), self._activate
+        )  # at the first advance, before all else
+        self._unsubscribe = self._store.subscribe(lambda event: self._activate())
 
-    def _begin(self) -> None:
-        self._forget()
-        if self._beginning is None:
-            self._beginning = self._clock.spawn(self._run(), "loops and boards of a fork")
+    def _activate(self) -> None:
+        self._cancel_triggers()
+        if self._start_task is None:
+            self._start_task = self._clock.spawn(self._run(), "loops and boards of a fork")
 
-    def _forget(self) -> None:
-        self._uncall()
+    def _cancel_triggers(self) -> None:
+        self._cancel_timer()
         self._unsubscribe()
-        self._uncall = self._unsubscribe = lambda: None
+        self._cancel_timer = self._unsubscribe = lambda: None
 
     async def _run(self) -> None:
-        self._loops.start()
-        await self._boards.start()
+        self._controllers.start()
+        await self._kubelets.start()
 
     async def stop(self) -> None:
-        self._forget()
-        if self._beginning is not None:
-            self._beginning.cancel()
-            await asyncio.gather(self._beginning, return_exceptions=True)
-            await self._boards.stop()
-            await self._loops.stop()
+        self._cancel_triggers()
+        if self._start_task is not None:
+            self._start_task.cancel()
+            await asyncio.gather(self._start_task, return_exceptions=True)
+            await self._kubelets.stop()
+            await self._controllers.stop()
 
 
 class LeaderTerm:
@@ -164,41 +180,41 @@ class LeaderTerm:
 
     def __init__(
         self,
-        loops: ControllerManager,
-        boards: LocalKubelets,
-        recorder: Recorder,
-        begin: Begin,
+        manager: ControllerManager,
+        kubelets: LocalKubelets,
+        recorder: EventRecorder,
+        begin: StartHook,
         more: Work,
         clock: Clock,
     ) -> None:
         """begin: what is to be done before anything else.  more: what goes on beside the loops."""
-        self._loops, self._boards, self._recorder, self._clock = loops, boards, recorder, clock
-        self._begin, self._more = begin, more
-        self._going: asyncio.Task[None] | None = None
+        self._controllers, self._kubelets, self._recorder, self._clock = manager, kubelets, recorder, clock
+        self._on_start, self._background = begin, more
+        self._background_task: asyncio.Task[None] | None = None
 
     async def start(self) -> None:
-        await self._begin()
+        await self._on_start()
         self._recorder.start()
-        self._going = self._clock.spawn(self._more(), "what a leader looks after")
-        self._loops.start()
-        await self._boards.start()
+        self._background_task = self._clock.spawn(self._background(), "what a leader looks after")
+        self._controllers.start()
+        await self._kubelets.start()
 
     async def stop(self) -> None:
         """Everything is stopped, whatever becomes of the rest; then what went wrong is raised."""
         async with AsyncExitStack() as stack:  # last in, first out
             stack.push_async_callback(self._recorder.stop)
-            stack.push_async_callback(self._stop_going)
-            stack.push_async_callback(self._loops.stop)
-            stack.push_async_callback(self._boards.stop)
+            stack.push_async_callback(self._stop_background)
+            stack.push_async_callback(self._controllers.stop)
+            stack.push_async_callback(self._kubelets.stop)
 
-    async def _stop_going(self) -> None:
-        if self._going is not None:
-            self._going.cancel()
-            await asyncio.gather(self._going, return_exceptions=True)
+    async def _stop_background(self) -> None:
+        if self._background_task is not None:
+            self._background_task.cancel()
+            await asyncio.gather(self._background_task, return_exceptions=True)
 
 
-def rules_of(election: Election) -> Rules:
-    return Rules(
+def election_config(election: LeaderElectionOptions) -> LeaderElectionConfig:
+    return LeaderElectionConfig(
         election.leader_elect_resource_namespace,
         election.leader_elect_resource_name,
         int(election.leader_elect_lease_duration),
@@ -207,35 +223,37 @@ def rules_of(election: Election) -> Rules:
     )
 
 
-class Candidate:
+class LeaderCandidate:
     """This process among those that share a store."""
 
     def __init__(
         self,
-        election: Election,
+        election: LeaderElectionOptions,
         store: Store,
         client: LocalClient,
         clock: Clock,
-        ids: Ids,
-        recorder: Recorder,
+        ids: IdGenerator,
+        recorder: EventRecorder,
         port: int,
-        begin: Begin,
+        begin: StartHook,
         more: Work,
-        make: Callable[[Recorder], tuple[ControllerManager, LocalKubelets]],
+        make: Callable[[EventRecorder], tuple[ControllerManager, LocalKubelets]],
     ) -> None:
         """recorder: of this process, for who leads.  port: where it listens, by which people know it.
 
         begin, more, make: of each term (see `LeaderTerm`).
         """
         self._store, self._client, self._clock, self._recorder, self._ids = store, client, clock, recorder, ids
-        self._begin, self._more, self._make = begin, more, make
-        self._rules = rules_of(election)
+        self._on_start, self._background, self._factory = begin, more, make
+        self._config = election_config(election)
         identity = f"{socket.gethostname()}:{port}_{ids.uid()}"
-        self.elector = LeaderElector(client.of(PROGRAM), clock, ids, self._rules, identity, self._term, self._tell)
+        self.elector = LeaderElector(
+            client.with_identity(PROGRAM), clock, ids, self._config, identity, self._create_term, self._record_event
+        )
         self._unsubscribe: Callable[[], None] = lambda: None
 
     def start(self) -> None:
-        self._unsubscribe = self._store.subscribe(self._heard, [(LEASES.group, LEASES.plural)])
+        self._unsubscribe = self._store.subscribe(self._on_event, [(LEASES.group, LEASES.plural)])
         self.elector.start()
 
     async def stop(self) -> None:
@@ -244,25 +262,25 @@ class Candidate:
 
     async def alone(self, work: Callable[[], Awaitable[T]]) -> T:
         """Do something while no replica runs loops or boards; raises Unavailable where that cannot be."""
-        identity = f"{self.elector.identity}_{self._ids.suffix()}{BORROWS}"
-        client, clock, ids = self._client.of(PROGRAM), self._clock, self._ids
-        return await LeaderElector(client, clock, ids, self._rules, identity, self._term).borrow(work)
+        identity = f"{self.elector.identity}_{self._ids.suffix()}{BORROWER_SUFFIX}"
+        client, clock, ids = self._client.with_identity(PROGRAM), self._clock, self._ids
+        return await LeaderElector(client, clock, ids, self._config, identity, self._create_term).borrow(work)
 
-    def _heard(self, event: Event) -> None:
-        if event.stored.key == f"{self._rules.namespace}/{self._rules.name}":
-            self.elector.heard(event.stored.object())
+    def _on_event(self, event: Event) -> None:
+        if event.stored.key == f"{self._config.namespace}/{self._config.name}":
+            self.elector.handle_lease_update(event.stored.object())
 
-    async def _term(self) -> LeaderTerm:
-        recorder = make_recorder(self._client, self._clock)
-        return LeaderTerm(*self._make(recorder), recorder, self._begin, self._more, self._clock)
+    async def _create_term(self) -> LeaderTerm:
+        recorder = create_recorder(self._client, self._clock)
+        return LeaderTerm(*self._factory(recorder), recorder, self._on_start, self._background, self._clock)
 
-    def _tell(self, message: str) -> None:
+    def _record_event(self, message: str) -> None:
         """As client-go does: in the log, and as an event about the Lease."""
         log.info("%s", message)
         about = {
             "kind": "Lease",
             "apiVersion": "coordination.k8s.io/v1",
-            "namespace": self._rules.namespace,
-            "name": self._rules.name,
+            "namespace": self._config.namespace,
+            "name": self._config.name,
         }
         self._recorder.record(Emit(about, "Normal", "LeaderElection", message, PROGRAM))

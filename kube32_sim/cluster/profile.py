@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from kube32_sim.options import LOOPS, ServeOptions
+from kube32_sim.options import CONTROLLER_NAMES, ServeOptions
 from kube32_sim.scheduler import kube32
 from kube32_sim.scheduler.framework import PluginSet, load_plugin_set
 
@@ -51,15 +51,15 @@ class Profile:
 
 
 def _load_builtin_node_types() -> Mapping[str, NodeType]:
-    from kube32_sim.kubelet.node_types import profiles
+    from kube32_sim.kubelet.node_types import builtin_node_types
 
-    return profiles()
+    return builtin_node_types()
 
 
 KUBE32 = Profile(
     name="kube32",
     api=ApiRules(bind_on_create=True, computed_endpoints=True, taint_new_nodes=False, quota_in_admission=False),
-    controllers=frozenset(LOOPS),
+    controllers=frozenset(CONTROLLER_NAMES),
     scheduler_plugins=kube32.PLUGINS,
     load_node_types=_load_builtin_node_types,
 )

@@ -6,12 +6,12 @@ from typing import Any
 
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.util.clock import Clock
-from kube32_sim.options import DEFAULT_LIMITS, Limits, StorePlace
+from kube32_sim.options import DEFAULT_LIMITS, Limits, StoreConfig
 from kube32_sim.storage.interface import Store, StoreError, StoreUnavailableError
 from kube32_sim.storage.memory import MemoryStore
 
 
-async def open_store(place: StorePlace, table: ResourceTable, clock: Clock, limits: Limits = DEFAULT_LIMITS) -> Store:
+async def open_store(place: StoreConfig, table: ResourceTable, clock: Clock, limits: Limits = DEFAULT_LIMITS) -> Store:
     """A store with everything that was kept in it.  A virtual clock goes on from the time that it had reached.
 
     limits: of the history.  Raises StoreError.
@@ -37,10 +37,10 @@ async def open_store(place: StorePlace, table: ResourceTable, clock: Clock, limi
     raise StoreError(f"--store: {place.kind} is not supported")
 
 
-def cannot_start(error: StoreUnavailableError, place: StorePlace) -> StoreError:
+def startup_error(error: StoreUnavailableError, place: StoreConfig) -> StoreError:
     """What there is to say of a store that could be opened, but not written as much as a start needs to."""
     if place.kind != "sqlite":
         return StoreError(error.message)
-    from kube32_sim.storage.sqlite.journal import TRIED_AGAIN
+    from kube32_sim.storage.sqlite.journal import RETRY_HINT
 
-    return StoreError(f"--store: {error.message.removesuffix(TRIED_AGAIN)}; make room, or name another file")
+    return StoreError(f"--store: {error.message.removesuffix(RETRY_HINT)}; make room, or name another file")

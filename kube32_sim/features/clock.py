@@ -7,24 +7,24 @@ from collections.abc import Awaitable, Callable, Iterable
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import END, Clock, ClockNotVirtualError, rfc3339, rfc3339_micro
+from kube32_sim.apimachinery.util.clock import MAX_TIME, Clock, ClockNotVirtualError, rfc3339, rfc3339_micro
 from kube32_sim.apimachinery.util.durations import parse_duration
-from kube32_sim.apimachinery.util.ids import Ids
+from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import CLOCKS
 
 NAME = "cluster"
-DURATION = "spec.duration"
+DURATION_FIELD = "spec.duration"
 
 
-class Clocks:
+class ClockResource:
     """An `apiserver.registry.virtual_resources.VirtualResource` with one object.  keep: called with the time that an
     advance has reached, before it is told."""
 
-    def __init__(self, clock: Clock, ids: Ids, keep: Callable[[float], Awaitable[None]]) -> None:
+    def __init__(self, clock: Clock, ids: IdGenerator, keep: Callable[[float], Awaitable[None]]) -> None:
         self._clock = clock
-        self._keep = keep
+        self._persist = keep
         self._metadata = {"name": NAME, "uid": ids.uid(), "creationTimestamp": clock.timestamp()}
         self._under_way: set[asyncio.Task[float]] = set()
         self._stopped = False
@@ -35,15 +35,15 @@ class Clocks:
     def _status(self, now: float) -> JsonObject:
         return {"mode": self._clock.mode, "now": rfc3339_micro(now)}
 
-    async def post(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
+    async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         """Advance the clock.  Advances take turns; time stands still again as soon as nobody waits for this one."""
         metadata = obj.get("metadata") or {}
         if metadata.get("name", NAME) != NAME:
             raise errors.bad_request("name in URL does not match name in ClockAdvance object")
-        seconds = self._seconds(obj.get("spec") or {})
+        seconds = self._parse_duration(obj.get("spec") or {})
         if self._clock.mode != "Virtual":
             raise errors.conflict(GROUP, CLOCKS.plural, NAME, str(ClockNotVirtualError()))
-        now = self._clock.now() + seconds if asked.dry_run else await self._advance(seconds)
+        now = self._clock.now() + seconds if request.dry_run else await self._advance(seconds)
         return {
             "kind": "ClockAdvance",
             "apiVersion": API_VERSION,
@@ -52,16 +52,16 @@ class Clocks:
             "status": self._status(now),
         }
 
-    def _seconds(self, spec: JsonObject) -> float:
+    def _parse_duration(self, spec: JsonObject) -> float:
         duration = spec.get("duration", "")
         if not duration:
-            raise _invalid(errors.required(DURATION, "how far to advance, such as 330s"))
+            raise _invalid(errors.required(DURATION_FIELD, "how far to advance, such as 330s"))
         try:
             seconds = parse_duration(duration)
         except ValueError as error:
-            raise _invalid(errors.invalid_value(DURATION, duration, str(error))) from None
-        if self._clock.now() + seconds > END:
-            raise _too_far(duration)
+            raise _invalid(errors.invalid_value(DURATION_FIELD, duration, str(error))) from None
+        if self._clock.now() + seconds > MAX_TIME:
+            raise _out_of_range_error(duration)
         return seconds
 
     async def _advance(self, seconds: float) -> float:
@@ -71,10 +71,10 @@ class Clocks:
         self._under_way.add(work)
         try:
             reached = await work
-            await self._keep(reached)
+            await self._persist(reached)
             return reached
         except ValueError:  # another advance came first
-            raise _too_far(f"{seconds:g}s") from None
+            raise _out_of_range_error(f"{seconds:g}s") from None
         except asyncio.CancelledError:
             if self._stopped:
                 stands = f"the clock stands at {rfc3339_micro(self._clock.now())}"
@@ -94,5 +94,7 @@ def _invalid(error: errors.FieldError) -> errors.ApiError:
     return errors.invalid(GROUP, "ClockAdvance", NAME, [error])
 
 
-def _too_far(duration: str) -> errors.ApiError:
-    return _invalid(errors.invalid_value(DURATION, duration, f"the clock goes no further than {rfc3339(END)}"))
+def _out_of_range_error(duration: str) -> errors.ApiError:
+    return _invalid(
+        errors.invalid_value(DURATION_FIELD, duration, f"the clock goes no further than {rfc3339(MAX_TIME)}")
+    )

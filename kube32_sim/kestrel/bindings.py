@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from kube32_sim.kestrel.affinity import AffinityIndex, Relations
+from kube32_sim.kestrel.affinity import AffinityIndex, PodAffinityInfo
 from kube32_sim.kestrel.models import Node, PodSpec
 from kube32_sim.kestrel.nodes import NodeTable
 from kube32_sim.kestrel.policies import SchedulingPolicy
@@ -23,7 +23,7 @@ class Pod:
 
     name: str
     spec: PodSpec
-    relations: Relations
+    relations: PodAffinityInfo
     seq: int = 0
     node: Node | None = None
 
@@ -33,7 +33,7 @@ def cheapest_first(pod: Pod) -> tuple[int, int]:
     return pod.spec.priority, -pod.seq
 
 
-def dearest_first(pod: Pod) -> tuple[int, int]:
+def highest_priority_first(pod: Pod) -> tuple[int, int]:
     """Order in which pods get their place back or a new one: highest priority first, of those the oldest."""
     return -pod.spec.priority, pod.seq
 
@@ -46,11 +46,11 @@ def eviction_order(pod: Pod) -> tuple[int, int]:
 class Bindings:
     """table: the nodes, with what pods leave free.  affinity: who is bound where, as far as affinity asks."""
 
-    def __init__(self, profile: SchedulingPolicy) -> None:
-        self.table = NodeTable(profile)
+    def __init__(self, policy: SchedulingPolicy) -> None:
+        self.table = NodeTable(policy)
         self.affinity = AffinityIndex()
         self._pods_on: dict[str, dict[str, Pod]] = {}
-        self._cheapest_first: dict[str, list[Pod]] = {}
+        self._sorted_pods: dict[str, list[Pod]] = {}
 
     def add_node(self, node: Node) -> None:
         self.table.put(node)
@@ -72,32 +72,32 @@ class Bindings:
     def drop_node(self, name: str) -> None:
         """Of a node that no pod is on."""
         assert not self._pods_on.pop(name)
-        self._cheapest_first.pop(name, None)
+        self._sorted_pods.pop(name, None)
         self.table.drop(name)
 
     def pods_on(self, node: str) -> dict[str, Pod]:
         """The pods bound to a node, by name."""
         return self._pods_on[node]
 
-    def cheapest_first(self, node: str) -> list[Pod]:
+    def lowest_priority_first(self, node: str) -> list[Pod]:
         """The same in the order in which preemption removes them; not to be changed."""
-        found = self._cheapest_first.get(node)
+        found = self._sorted_pods.get(node)
         if found is None:
-            found = self._cheapest_first[node] = sorted(self._pods_on[node].values(), key=cheapest_first)
+            found = self._sorted_pods[node] = sorted(self._pods_on[node].values(), key=cheapest_first)
         return found
 
     def enter(self, pod: Pod, node: Node) -> None:
         pod.node = node
         self._pods_on[node.name][pod.name] = pod
-        self._cheapest_first.pop(node.name, None)
+        self._sorted_pods.pop(node.name, None)
         self.affinity.add(pod.relations, node)
         self.table.take(node, pod.spec.request.amounts)
 
-    def leave(self, pod: Pod) -> None:
+    def unbind(self, pod: Pod) -> None:
         node = pod.node
         assert node is not None
         pod.node = None
         del self._pods_on[node.name][pod.name]
-        self._cheapest_first.pop(node.name, None)
+        self._sorted_pods.pop(node.name, None)
         self.affinity.remove(pod.relations, node)
-        self.table.give(node, pod.spec.request.amounts)
+        self.table.release(node, pod.spec.request.amounts)

@@ -8,15 +8,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
-from kube32_sim.kestrel.affinity import barrier
-from kube32_sim.kestrel.bindings import Bindings, Pod, dearest_first, eviction_order
+from kube32_sim.kestrel.affinity import build_affinity_filter
+from kube32_sim.kestrel.bindings import Bindings, Pod, eviction_order, highest_priority_first
 from kube32_sim.kestrel.models import Node, PodSpec
 from kube32_sim.kestrel.policies import KESTREL, SchedulingPolicy
-from kube32_sim.kestrel.preemption import Preemption
-from kube32_sim.kestrel.selection import Chooser
+from kube32_sim.kestrel.preemption import PreemptionEvaluator
+from kube32_sim.kestrel.selection import NodePicker
 
 
-class Outcome(NamedTuple):
+class SubmitResult(NamedTuple):
     """What became of a submit.  victims: in the order of their eviction; each has its new node, or none."""
 
     node: Node
@@ -29,18 +29,18 @@ class Cluster:
     Preconditions of its methods (a name is free, a pod exists) are the caller's to check.
     """
 
-    def __init__(self, profile: SchedulingPolicy = KESTREL) -> None:
-        self.profile = profile
-        self._bindings = Bindings(profile)
+    def __init__(self, policy: SchedulingPolicy = KESTREL) -> None:
+        self.profile = policy
+        self._bindings = Bindings(policy)
         self.table = self._bindings.table
         self.affinity = self._bindings.affinity
-        self.chooser = Chooser(self.table)
+        self.picker = NodePicker(self.table)
         self.pods: dict[str, Pod] = {}
         self.log: list[str] = []
         self.evictions = 0
         self._pending: dict[str, Pod] = {}
         self._binds = 0
-        self._preemption = Preemption(self._bindings, self.chooser)
+        self._preemption = PreemptionEvaluator(self._bindings, self.picker)
 
     # what there is
 
@@ -50,7 +50,7 @@ class Cluster:
 
     def pending(self) -> list[Pod]:
         """Evicted pods that wait for a place: by priority, then by age."""
-        return sorted(self._pending.values(), key=dearest_first)
+        return sorted(self._pending.values(), key=highest_priority_first)
 
     # what happens
 
@@ -62,14 +62,14 @@ class Cluster:
         pod = self.pods[name] = Pod(name, spec, self.affinity.relations(spec))
         self._bind(pod, node)
 
-    def submit(self, name: str, spec: PodSpec) -> Outcome | None:
+    def submit(self, name: str, spec: PodSpec) -> SubmitResult | None:
         """Bind a new pod, evicting others where it has to and may; None, and no trace, where it fits nowhere."""
         pod = Pod(name, spec, self.affinity.relations(spec))
         node = self.find(pod)
         if node is not None:
             self.pods[name] = pod
             self._bind(pod, node)
-            return Outcome(node)
+            return SubmitResult(node)
         if not (self.profile.preemption and spec.preempts):
             return None
         found = self._preemption.preempt_for(pod)
@@ -77,11 +77,11 @@ class Cluster:
             return None
         node, victims = found
         self.pods[name] = pod
-        return Outcome(node, self._preempt(pod, node, victims))
+        return SubmitResult(node, self._preempt(pod, node, victims))
 
     def delete(self, pod: Pod) -> None:
         if pod.node is not None:
-            self._bindings.leave(pod)
+            self._bindings.unbind(pod)
         else:
             del self._pending[pod.name]
         del self.pods[pod.name]
@@ -100,7 +100,9 @@ class Cluster:
 
     def find(self, pod: Pod) -> Node | None:
         """The best feasible node, as things are: filter, then score."""
-        found = self.chooser.choose(pod.spec.request, barrier(pod.relations) if self.profile.affinity else None)
+        found = self.picker.choose(
+            pod.spec.request, build_affinity_filter(pod.relations) if self.profile.affinity else None
+        )
         return None if found is None else found[1]
 
     # how it happens
@@ -116,11 +118,11 @@ class Cluster:
         """Evict, bind, and place the victims again where they fit without evicting others; answers them."""
         victims = sorted(victims, key=eviction_order)
         for victim in victims:
-            self._bindings.leave(victim)
+            self._bindings.unbind(victim)
             self.log.append(f"evict {victim.name} {node.name} for {pod.name}")
         self.evictions += len(victims)
         self._bind(pod, node)
-        for victim in sorted(victims, key=dearest_first):
+        for victim in sorted(victims, key=highest_priority_first):
             place = self.find(victim)
             if place is not None:
                 self._bind(victim, place)

@@ -1,7 +1,7 @@
 """The nodes' figures as columns of numbers: one request is asked of all nodes at once.
 
-Rows are in the order of names, so that the first of the best rows is the one that `score.rank` puts first.  Numbers are
-64-bit integers; where they might not do, nothing is asked here (`Columns.can_answer`).
+Rows are in the order of names, so that the first of the best rows is the one that `score.rank_key` puts first.  Numbers
+are 64-bit integers; where they might not do, nothing is asked here (`NodeColumns.supports`).
 """
 
 from __future__ import annotations
@@ -14,41 +14,47 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-from kube32_sim.kestrel.affinity import Barrier
-from kube32_sim.kestrel.filters import MISMATCH, UNTOLERATED, WRONG_NAME, percentages, untolerated
+from kube32_sim.kestrel.affinity import AffinityFilter
+from kube32_sim.kestrel.filters import (
+    REASON_NODE_NAME,
+    REASON_NODE_SELECTOR,
+    REASON_TAINT,
+    find_untolerated_taint,
+    free_percentages,
+)
 from kube32_sim.kestrel.models import ZONE, Node, Request, Taint
 from kube32_sim.kestrel.nodes import NodeTable
 from kube32_sim.kestrel.score import mean, percent_of
 
-LARGEST = 2**54
+MAX_SAFE_AMOUNT = 2**54
 """The difference of two figures up to this can be multiplied by 100 in 64 bits, and two of those be added.
 
 Where a request does not fit, what would be left may be anything below 0; such nodes are struck out by their mask.
 `candidates` adds up what pods take on one node, which is no more than its capacity.
 """
-LEAST = np.iinfo(np.int64).min
-FEW = 8
+INFEASIBLE_SCORE = np.iinfo(np.int64).min
+MAX_INSERTED_ROWS = 8
 """So many nodes at a time are given rows between the others; for more, all rows are made anew."""
-KEPT = 512
+MAX_CACHED_MASKS = 512
 """For how many selectors and tolerations together, and for how many labels, the answers of all nodes are kept."""
 
 Mask = NDArray[np.bool_]
-Numbers = NDArray[np.int64]
+IntArray = NDArray[np.int64]
 
 
-def are_small(amounts: Iterable[int]) -> bool:
-    return all(-LARGEST <= amount <= LARGEST for amount in amounts)
+def in_safe_range(amounts: Iterable[int]) -> bool:
+    return all(-MAX_SAFE_AMOUNT <= amount <= MAX_SAFE_AMOUNT for amount in amounts)
 
 
-class Columns:
+class NodeColumns:
     """names: of the rows.  rows: by name.  free: a column for each fitted resource."""
 
     _zone_of: NDArray[np.intp]
-    _capacity: list[Numbers]
+    _capacity: list[IntArray]
     _barred: Mask
     _taints_of: NDArray[np.intp]
     _with_label: dict[tuple[str, str], Mask]
-    _statics: dict[tuple[Any, ...], Mask]
+    _static_masks: dict[tuple[Any, ...], Mask]
 
     def __init__(self, table: NodeTable) -> None:
         self._table = table
@@ -57,8 +63,8 @@ class Columns:
         self.layout = -1
         self.names: list[str] = []
         self.rows: dict[str, int] = {}
-        self.free: list[Numbers] = []
-        self._last: Numbers = np.zeros(0, np.int64)
+        self.free: list[IntArray] = []
+        self._last: IntArray = np.zeros(0, np.int64)
         """What nodes scored when one was chosen last."""
         self._large: set[str] = set()
 
@@ -70,7 +76,7 @@ class Columns:
         if table.position == self._position:
             return
         changed = table.changed_since(self._position)
-        if changed is None or not self._make_room(changed):
+        if changed is None or not self._insert_rows(changed):
             self._build()
         else:
             nodes, rows = table.nodes, self.rows
@@ -78,13 +84,13 @@ class Columns:
                 self._write(rows[name], nodes[name])
         self._position = table.position
 
-    def _make_room(self, changed: Iterable[str]) -> bool:
+    def _insert_rows(self, changed: Iterable[str]) -> bool:
         """Rows for nodes that are new among those that changed; False where more than a few came, or some went."""
         table = self._table
         if self.layout == table.layout:
             return True
         added = sorted(name for name in changed if name not in self.rows)
-        if len(added) > FEW or table.layout - self.layout != len(added):
+        if len(added) > MAX_INSERTED_ROWS or table.layout - self.layout != len(added):
             return False
         self.layout = table.layout
         places = [bisect_left(self.names, name) for name in added]
@@ -95,7 +101,7 @@ class Columns:
         self._barred = np.insert(self._barred, places, False)
         self._taints_of = np.insert(self._taints_of, places, 0)
         self._with_label = {item: np.insert(mask, places, False) for item, mask in self._with_label.items()}
-        self._statics.clear()
+        self._static_masks.clear()
         for name in added:
             row = bisect_left(self.names, name)
             self.names.insert(row, name)
@@ -118,13 +124,13 @@ class Columns:
         self._taints: dict[tuple[Taint, ...], int] = {}
         self._taints_of = np.zeros(len(nodes), np.intp)
         self._with_label = {}
-        self._statics = {}
+        self._static_masks = {}
         self._facts: list[tuple[Any, ...]] = [()] * len(nodes)
         for row, node in enumerate(nodes):
             self._write(row, node)
 
     def _write(self, row: int, node: Node) -> None:
-        if not (are_small(node.free) and are_small(node.capacity)):
+        if not (in_safe_range(node.free) and in_safe_range(node.capacity)):
             self._large.add(node.name)
             return
         self._large.discard(node.name)
@@ -137,7 +143,7 @@ class Columns:
 
     def _write_facts(self, row: int, node: Node) -> None:
         self._without.pop(node.name, None)
-        for column, place in zip(self._capacity, self._profile.scored_places, strict=True):
+        for column, place in zip(self._capacity, self._profile.scored_indexes, strict=True):
             column[row] = max(node.capacity[place], 1)
             if node.capacity[place] <= 0:
                 self._without[node.name] = node
@@ -145,60 +151,60 @@ class Columns:
         self._taints_of[row] = self._taints.setdefault(node.taints, len(self._taints))
         for (key, value), mask in self._with_label.items():
             mask[row] = node.labels.get(key) == value
-        self._statics.clear()
+        self._static_masks.clear()
 
     # asking
 
-    def can_answer(self, request: Request) -> bool:
+    def supports(self, request: Request) -> bool:
         """Whether a request can be asked here: all numbers are small enough."""
-        return not self._large and are_small(request.amounts)
+        return not self._large and in_safe_range(request.amounts)
 
-    def choose(self, request: Request, barrier: Barrier | None = None) -> tuple[int, Node] | None:
+    def choose(self, request: Request, barrier: AffinityFilter | None = None) -> tuple[int, Node] | None:
         """(score, node) of the best node for a request; None where it fits nowhere."""
         scores = self._last = self._scores_of_feasible(request, barrier)
         row = int(scores.argmax())
         best = int(scores[row])
-        return None if best == LEAST else (best, self._table.nodes[self.names[row]])
+        return None if best == INFEASIBLE_SCORE else (best, self._table.nodes[self.names[row]])
 
     def second(self) -> tuple[int, str] | None:
         """(score, name) of the node after the best one; only once after `choose` has found one."""
         scores = self._last
-        scores[int(scores.argmax())] = LEAST
+        scores[int(scores.argmax())] = INFEASIBLE_SCORE
         row = int(scores.argmax())
-        return None if scores[row] == LEAST else (int(scores[row]), self.names[row])
+        return None if scores[row] == INFEASIBLE_SCORE else (int(scores[row]), self.names[row])
 
-    def tied(self, request: Request, score: int, barrier: Barrier | None = None) -> list[str]:
+    def tied(self, request: Request, score: int, barrier: AffinityFilter | None = None) -> list[str]:
         """The feasible nodes of a score, sorted."""
         return [self.names[row] for row in np.flatnonzero(self._scores_of_feasible(request, barrier) == score)]
 
-    def _scores_of_feasible(self, request: Request, barrier: Barrier | None) -> Numbers:
-        """Of each node, LEAST where it is not feasible."""
+    def _scores_of_feasible(self, request: Request, barrier: AffinityFilter | None) -> IntArray:
+        """Of each node, INFEASIBLE_SCORE where it is not feasible."""
         bad = self._static(request).copy()
         if barrier is not None:
-            self._close(bad, barrier)
-        for place, least, _ in request.checks:
-            bad |= self.free[place] < least
+            self._apply_affinity(bad, barrier)
+        for place, minimum, _ in request.checks:
+            bad |= self.free[place] < minimum
         scores = self._scores(request)
-        scores[bad] = LEAST
+        scores[bad] = INFEASIBLE_SCORE
         return scores
 
-    def _scores(self, request: Request) -> Numbers:
-        (first, second), amounts = self._profile.scored_places, request.amounts
+    def _scores(self, request: Request) -> IntArray:
+        (first, second), amounts = self._profile.scored_indexes, request.amounts
         left = self.free[first] - amounts[first], self.free[second] - amounts[second]
-        scores: Numbers = mean(percent_of(left[0], self._capacity[0]), percent_of(left[1], self._capacity[1]))
+        scores: IntArray = mean(percent_of(left[0], self._capacity[0]), percent_of(left[1], self._capacity[1]))
         for name, node in self._without.items():
-            scores[self.rows[name]] = mean(*percentages(self._profile, request, node))
+            scores[self.rows[name]] = mean(*free_percentages(self._profile, request, node))
         return scores
 
-    def reasons(self, request: Request, barrier: Barrier | None = None) -> Counter[str]:
+    def reasons(self, request: Request, barrier: AffinityFilter | None = None) -> Counter[str]:
         """How many nodes fail, by the reason: that of the first filter that a node fails."""
         reasons = Counter(self._table.barred)
         left = ~self._barred
         for reason, fails in self._static_filters(request):
             reasons[reason] += int(np.count_nonzero(left & fails))
             left &= ~fails
-        for place, least, reason in request.checks:
-            short = left & (self.free[place] < least)
+        for place, minimum, reason in request.checks:
+            short = left & (self.free[place] < minimum)
             reasons[reason] += int(np.count_nonzero(short))
             left &= ~short
         if barrier is not None:
@@ -213,50 +219,50 @@ class Columns:
     def _static(self, request: Request) -> Mask:
         """Which nodes fail the filters that do not depend on the pods on them; kept, not to be changed."""
         key = request[2:]
-        found = self._statics.get(key)
+        found = self._static_masks.get(key)
         if found is None:
-            if len(self._statics) >= KEPT:
-                self._statics.clear()
+            if len(self._static_masks) >= MAX_CACHED_MASKS:
+                self._static_masks.clear()
             found = self._barred.copy()
             for _, fails in self._static_filters(request):
                 found |= fails
-            self._statics[key] = found
+            self._static_masks[key] = found
         return found
 
     def _static_filters(self, request: Request) -> Iterator[tuple[str, Mask]]:
         """(reason, which nodes fail) of `filters.static_reason`, in its order, but for nodes that are barred."""
         if request.node_name:
-            yield WRONG_NAME, ~self.mask_of(name for name in [request.node_name] if name in self.rows)
+            yield REASON_NODE_NAME, ~self.mask_of(name for name in [request.node_name] if name in self.rows)
         for item in request.selector:
-            yield MISMATCH, ~self._labelled(item)
+            yield REASON_NODE_SELECTOR, ~self._label_mask(item)
         if self._profile.taints and self._taints.keys() != {()}:
-            fails = [untolerated(taints, request.tolerations) is not None for taints in self._taints]
-            yield UNTOLERATED, np.array(fails, np.bool_)[self._taints_of]
+            fails = [find_untolerated_taint(taints, request.tolerations) is not None for taints in self._taints]
+            yield REASON_TAINT, np.array(fails, np.bool_)[self._taints_of]
 
-    def _labelled(self, item: tuple[str, str]) -> Mask:
+    def _label_mask(self, item: tuple[str, str]) -> Mask:
         found = self._with_label.get(item)
         if found is None:
-            if len(self._with_label) >= KEPT:
+            if len(self._with_label) >= MAX_CACHED_MASKS:
                 self._with_label.clear()
-            found = self._with_label[item] = self.mask_of(self._table.labelled([item]))
+            found = self._with_label[item] = self.mask_of(self._table.label_candidates([item]))
         return found
 
-    def _close(self, bad: Mask, barrier: Barrier) -> None:
+    def _apply_affinity(self, bad: Mask, barrier: AffinityFilter) -> None:
         for topology, hosts, _ in barrier.blocked:
             if topology == ZONE:
                 bad |= self._in_zones(hosts.zones)
             else:
                 bad[self._rows_of(hosts.nodes())] = True
-        self._close_unmet(bad, barrier)
+        self._apply_required_affinity(bad, barrier)
 
-    def _close_unmet(self, bad: Mask, barrier: Barrier) -> None:
-        for topology, hosts in barrier.needed:
+    def _apply_required_affinity(self, bad: Mask, barrier: AffinityFilter) -> None:
+        for topology, hosts in barrier.required:
             if topology == ZONE:
                 bad |= ~self._in_zones(hosts.zones)
             else:
                 bad |= ~self.mask_of(hosts.nodes())
 
-    def beyond_help(self, barrier: Barrier) -> Mask:
+    def unresolvable_mask(self, barrier: AffinityFilter) -> Mask:
         """Nodes closed by pods that are not all on the node itself: removing pods there does not open them."""
         bad = np.zeros(len(self.names), np.bool_)
         for topology, hosts, _ in barrier.blocked:
@@ -265,7 +271,7 @@ class Columns:
                 alone = [self.rows[next(iter(nodes))] for nodes in hosts.zones.values() if len(nodes) == 1]
                 closed[alone] = False
                 bad |= closed
-        self._close_unmet(bad, barrier)
+        self._apply_required_affinity(bad, barrier)
         return bad
 
     def _in_zones(self, zones: Mapping[str, object]) -> Mask:

@@ -10,11 +10,11 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from kube32_sim.kestrel.models import NODE, ZONE, Labels, Node, PodSpec, Term, fit
+from kube32_sim.kestrel.models import NODE, ZONE, Labels, Node, PodSpec, Term, build_request
 
-_WORD = 2**64 - 1
-_SEED_FACTOR, _SEED_STEP = 2862933555777941757, 3037000493
-_FACTOR, _STEP = 6364136223846793005, 1442695040888963407
+_UINT64_MASK = 2**64 - 1
+_SEED_MULTIPLIER, _SEED_INCREMENT = 2862933555777941757, 3037000493
+_MULTIPLIER, _INCREMENT = 6364136223846793005, 1442695040888963407
 
 
 class InvalidParamsError(ValueError):
@@ -45,20 +45,20 @@ class PodParams:
     priorities: tuple[int, ...]
 
 
-def node_params(value: Any) -> NodeParams:
-    _fields(value, {"count": 0, "zones": 1, "cpu": 1, "mem": 1})
+def parse_node_params(value: Any) -> NodeParams:
+    _validate_fields(value, {"count": 0, "zones": 1, "cpu": 1, "mem": 1})
     return NodeParams(**value)
 
 
-def pod_params(value: Any) -> PodParams:
-    _fields(value, {"count": 0, "seed": 0, "groups": 1, "cpu": 1, "mem": 1}, "priorities")
+def parse_pod_params(value: Any) -> PodParams:
+    _validate_fields(value, {"count": 0, "seed": 0, "groups": 1, "cpu": 1, "mem": 1}, "priorities")
     priorities = value["priorities"]
     if type(priorities) is not list or not priorities or not all(type(one) is int for one in priorities):
         raise InvalidParamsError("priorities: not a list of at least one int")
     return PodParams(**{**value, "priorities": tuple(priorities)})
 
 
-def _fields(value: Any, least: dict[str, int], *others: str) -> None:
+def _validate_fields(value: Any, least: dict[str, int], *others: str) -> None:
     if type(value) is not dict or value.keys() != {"prefix", *least, *others}:
         raise InvalidParamsError(f"not an object of exactly {', '.join(('prefix', *least, *others))}")
     if type(value["prefix"]) is not str or not value["prefix"]:
@@ -68,31 +68,31 @@ def _fields(value: Any, least: dict[str, int], *others: str) -> None:
             raise InvalidParamsError(f"{name}: not an int of at least {bound}")
 
 
-def nodes(params: NodeParams) -> Iterator[Node]:
+def generate_nodes(params: NodeParams) -> Iterator[Node]:
     room = (params.cpu, params.mem)
     for index in range(params.count):
         yield Node(f"{params.prefix}-{index}", f"zone-{index % params.zones}", {}, (), room, room)
 
 
-def pods(params: PodParams) -> Iterator[tuple[str, PodSpec]]:
+def generate_pods(params: PodParams) -> Iterator[tuple[str, PodSpec]]:
     """(name, spec) of each pod.  Four draws a pod: its group, cpu, mem, and which of the priorities."""
-    draw = Draws(params.seed).draw
+    draw = LcgRandom(params.seed).draw
     groups = GroupTerms(params.prefix)
     for index in range(params.count):
-        labels, affinity, anti = groups.of(draw(params.groups))
+        labels, affinity, anti = groups.for_group(draw(params.groups))
         amounts = (1 + draw(params.cpu), 1 + draw(params.mem))
         priority = params.priorities[draw(len(params.priorities))]
-        yield f"{params.prefix}-{index}", PodSpec(fit(amounts), priority, labels, affinity, anti)
+        yield f"{params.prefix}-{index}", PodSpec(build_request(amounts), priority, labels, affinity, anti)
 
 
-class Draws:
+class LcgRandom:
     """A linear congruential generator of 64 bits, of which the upper 31 are used."""
 
     def __init__(self, seed: int) -> None:
-        self._state = (seed * _SEED_FACTOR + _SEED_STEP) & _WORD
+        self._state = (seed * _SEED_MULTIPLIER + _SEED_INCREMENT) & _UINT64_MASK
 
     def draw(self, below: int) -> int:
-        self._state = (self._state * _FACTOR + _STEP) & _WORD
+        self._state = (self._state * _MULTIPLIER + _INCREMENT) & _UINT64_MASK
         return (self._state >> 33) % below
 
 
@@ -101,16 +101,16 @@ class GroupTerms:
 
     def __init__(self, prefix: str) -> None:
         self._prefix = prefix
-        self._made: dict[int, tuple[Labels, tuple[Term, ...], tuple[Term, ...]]] = {}
+        self._cache: dict[int, tuple[Labels, tuple[Term, ...], tuple[Term, ...]]] = {}
 
-    def of(self, group: int) -> tuple[Labels, tuple[Term, ...], tuple[Term, ...]]:
+    def for_group(self, group: int) -> tuple[Labels, tuple[Term, ...], tuple[Term, ...]]:
         """(labels, affinity terms, anti-affinity terms)."""
-        found = self._made.get(group)
+        found = self._cache.get(group)
         if found is None:
             own = (("app", f"{self._prefix}-g{group}"),)
             anti = {1: (Term(own, ZONE),), 2: (Term(own, NODE),)}.get(group % 4, ())
             affinity = (Term(own, ZONE),) if group % 4 == 3 else ()
-            found = self._made[group] = (own, affinity, anti)
+            found = self._cache[group] = (own, affinity, anti)
         return found
 
 

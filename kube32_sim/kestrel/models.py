@@ -40,11 +40,12 @@ class Term(NamedTuple):
     topology: str
 
 
-class Check(NamedTuple):
-    """place: of a fitted resource.  least: what must be free of it.  reason: what a node lacks that has less."""
+class ResourceCheck(NamedTuple):
+    """resource_index: of a fitted resource.  minimum: what must be free of it.  reason: what a node lacks that has
+    less."""
 
-    place: int
-    least: int
+    resource_index: int
+    minimum: int
     reason: str
 
 
@@ -56,16 +57,16 @@ class Request(NamedTuple):
     """
 
     amounts: Amounts
-    checks: tuple[Check, ...]
+    checks: tuple[ResourceCheck, ...]
     selector: Labels = ()
     tolerations: tuple[Toleration, ...] = ()
     node_name: str = ""
 
 
-def fit(amounts: Amounts, selector: Labels = (), tolerations: tuple[Toleration, ...] = ()) -> Request:
+def build_request(amounts: Amounts, selector: Labels = (), tolerations: tuple[Toleration, ...] = ()) -> Request:
     """The request of a pod of the profile `kestrel` for (cpu, mem): both have to fit."""
     cpu, mem = amounts
-    checks = (Check(0, cpu, "Insufficient cpu"), Check(1, mem, "Insufficient memory"))
+    checks = (ResourceCheck(0, cpu, "Insufficient cpu"), ResourceCheck(1, mem, "Insufficient memory"))
     return Request(amounts, checks, selector, tolerations)
 
 
@@ -97,7 +98,7 @@ class PodSpec:
     preempts: bool = True
 
 
-class Cost(NamedTuple):
+class PreemptionCost(NamedTuple):
     """Of preempting on a node; the smallest is the best.  priority: of the dearest victim.  victims: how many."""
 
     priority: int

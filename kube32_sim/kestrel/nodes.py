@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 from kube32_sim.kestrel.models import Amounts, Node
 from kube32_sim.kestrel.policies import SchedulingPolicy
 
-KEPT = 1024
+JOURNAL_SLACK = 1024
 """Changes that the journal keeps at least, beside some for each node, half of them for sure."""
 
 
@@ -22,31 +22,31 @@ class NodeTable:
     layout: counts additions and removals of nodes, and moves to another zone; it stands still while figures change.
     """
 
-    def __init__(self, profile: SchedulingPolicy) -> None:
-        self.profile = profile
+    def __init__(self, policy: SchedulingPolicy) -> None:
+        self.profile = policy
         self.nodes: dict[str, Node] = {}
         self.barred: Counter[str] = Counter()
         self.layout = 0
-        self._labelled: dict[tuple[str, str], set[str]] = {}
+        self._by_label: dict[tuple[str, str], set[str]] = {}
         self._journal: list[str] = []
-        self._forgotten = 0
+        self._journal_offset = 0
 
     @property
     def position(self) -> int:
         """How many changes there have been; it stands still while nothing that matters changes."""
-        return self._forgotten + len(self._journal)
+        return self._journal_offset + len(self._journal)
 
     def changed_since(self, position: int) -> Iterable[str] | None:
         """Names of the nodes that changed after a position; None where that is no longer known."""
-        if position < self._forgotten:
+        if position < self._journal_offset:
             return None
-        return dict.fromkeys(self._journal[position - self._forgotten :])
+        return dict.fromkeys(self._journal[position - self._journal_offset :])
 
     def _touch(self, name: str) -> None:
-        if len(self._journal) > 4 * len(self.nodes) + KEPT:
+        if len(self._journal) > 4 * len(self.nodes) + JOURNAL_SLACK:
             half = len(self._journal) // 2
             del self._journal[:half]
-            self._forgotten += half
+            self._journal_offset += half
         self._journal.append(name)
 
     def put(self, node: Node) -> None:
@@ -66,7 +66,7 @@ class NodeTable:
             self.layout += 1
             self._touch(name)
 
-    def give(self, node: Node, amounts: Amounts) -> None:
+    def release(self, node: Node, amounts: Amounts) -> None:
         """More is free on a node: a pod has left it."""
         node.free = tuple(map(int.__add__, node.free, amounts))
         self._touch(node.name)
@@ -81,15 +81,15 @@ class NodeTable:
             if old.barred:
                 self.barred[old.barred] -= 1
             for item in old.labels.items():
-                self._labelled[item].discard(old.name)
-                if not self._labelled[item]:
-                    del self._labelled[item]
+                self._by_label[item].discard(old.name)
+                if not self._by_label[item]:
+                    del self._by_label[item]
         if new is not None:
             if new.barred:
                 self.barred[new.barred] += 1
             for item in new.labels.items():
-                self._labelled.setdefault(item, set()).add(new.name)
+                self._by_label.setdefault(item, set()).add(new.name)
 
-    def labelled(self, selector: Sequence[tuple[str, str]]) -> set[str]:
+    def label_candidates(self, selector: Sequence[tuple[str, str]]) -> set[str]:
         """Nodes that have the rarest of the labels: all that can match a selector of at least one are among them."""
-        return min((self._labelled.get(item, set()) for item in selector), key=len)
+        return min((self._by_label.get(item, set()) for item in selector), key=len)

@@ -15,7 +15,7 @@ from kube32_sim.kestrel.cluster import Cluster
 from kube32_sim.kestrel.generator import InvalidParamsError, fingerprint
 from kube32_sim.kestrel.specs import InvalidSpecError, parse_node, parse_pod
 
-Progress = Callable[[int], None]
+ProgressCallback = Callable[[int], None]
 """Told how many pods, nodes or other operations have been worked on since it was last told."""
 
 INVALID_ARGUMENTS = "error: invalid arguments"
@@ -25,8 +25,8 @@ NODE_EXISTS, POD_EXISTS = "error: node exists", "error: pod exists"
 NO_NODE, NO_POD = "error: no such node", "error: no such pod"
 UNSCHEDULABLE = "error: unschedulable"
 
-DIGITS = 4000
-STEP = 256
+DIGITS_PER_CHUNK = 4000
+PROGRESS_INTERVAL = 256
 """Pods of a bulk operation between two reports of progress."""
 
 
@@ -34,37 +34,37 @@ class OperationError(Exception):
     """An operation that changes nothing; the message is its result."""
 
 
-def run(operations: Sequence[Any], progress: Progress | None = None) -> list[Any]:
+def run(operations: Sequence[Any], progress: ProgressCallback | None = None) -> list[Any]:
     """One result for each operation, in order: plain JSON values, errors as strings `error: …`.
 
     operations: what `json.loads` gives; left as it is.
     """
-    replay = Replay(progress or (lambda done: None))
+    replay = OperationRunner(progress or (lambda done: None))
     return [replay.perform(operation) for operation in operations]
 
 
-def size(operations: Sequence[Any]) -> int:
+def count_steps(operations: Sequence[Any]) -> int:
     """How much `run` will report as progress in all."""
-    return sum(_size(operation) for operation in operations)
+    return sum(_operation_steps(operation) for operation in operations)
 
 
-def _size(operation: Any) -> int:
+def _operation_steps(operation: Any) -> int:
     """What will be refused counts as one."""
     if isinstance(operation, list) and len(operation) == 2:
         try:
             if operation[0] == "bulk_nodes":
-                return max(1, generator.node_params(operation[1]).count)
+                return max(1, generator.parse_node_params(operation[1]).count)
             if operation[0] == "bulk_submit":
-                return max(1, generator.pod_params(operation[1]).count)
+                return max(1, generator.parse_pod_params(operation[1]).count)
         except InvalidParamsError:
             return 1
     return 1
 
 
-class Replay:
+class OperationRunner:
     """The operations, each a method of its name."""
 
-    def __init__(self, progress: Progress) -> None:
+    def __init__(self, progress: ProgressCallback) -> None:
         self._cluster = Cluster()
         self._progress = progress
 
@@ -81,7 +81,7 @@ class Replay:
             result = work(self, *arguments)
         except OperationError as refused:
             result = str(refused)
-        if work not in BULK:
+        if work not in BULK_OPERATIONS:
             self._progress(1)
         return result
 
@@ -142,23 +142,23 @@ class Replay:
 
     def bulk_nodes(self, value: Any) -> int:
         try:
-            params = generator.node_params(value)
+            params = generator.parse_node_params(value)
         except InvalidParamsError:
             raise OperationError(INVALID_ARGUMENTS) from None
-        if _any_taken(params.prefix, params.count, self._cluster.table.nodes):
+        if _any_name_exists(params.prefix, params.count, self._cluster.table.nodes):
             raise OperationError(NODE_EXISTS)
-        for node in generator.nodes(params):
+        for node in generator.generate_nodes(params):
             self._cluster.add_node(node)
         self._progress(max(1, params.count))
         return params.count
 
     def bulk_submit(self, value: Any) -> dict[str, Any]:
         try:
-            params = generator.pod_params(value)
+            params = generator.parse_pod_params(value)
         except InvalidParamsError:
             raise OperationError(INVALID_ARGUMENTS) from None
         cluster = self._cluster
-        if _any_taken(params.prefix, params.count, cluster.pods):
+        if _any_name_exists(params.prefix, params.count, cluster.pods):
             raise OperationError(POD_EXISTS)
         evictions = cluster.evictions
         results = self._submit_all(params)
@@ -169,20 +169,20 @@ class Replay:
             "evictions": cluster.evictions - evictions,
             "pending": len(cluster.pending()),
             "digest": fingerprint(results),
-            "final": fingerprint((name, self._end(name, result)) for name, result in results),
+            "final": fingerprint((name, self._final_location(name, result)) for name, result in results),
         }
 
     def _submit_all(self, params: generator.PodParams) -> list[tuple[str, str]]:
         results = []
-        for done, (name, spec) in enumerate(generator.pods(params), 1):
+        for done, (name, spec) in enumerate(generator.generate_pods(params), 1):
             outcome = self._cluster.submit(name, spec)
             results.append((name, outcome.node.name if outcome is not None else UNSCHEDULABLE))
-            if done % STEP == 0:
-                self._progress(STEP)
-        self._progress(params.count % STEP if params.count else 1)
+            if done % PROGRESS_INTERVAL == 0:
+                self._progress(PROGRESS_INTERVAL)
+        self._progress(params.count % PROGRESS_INTERVAL if params.count else 1)
         return results
 
-    def _end(self, name: str, result: str) -> str:
+    def _final_location(self, name: str, result: str) -> str:
         return "-" if result == UNSCHEDULABLE else self.where(name)
 
     def _pod(self, name: Any) -> Pod:
@@ -192,18 +192,18 @@ class Replay:
         return pod
 
 
-BULK = (Replay.bulk_nodes, Replay.bulk_submit)
+BULK_OPERATIONS = (OperationRunner.bulk_nodes, OperationRunner.bulk_submit)
 OPERATIONS: dict[str, tuple[Callable[..., Any], int]] = {
-    "add_node": (Replay.add_node, 2),
-    "submit": (Replay.submit, 2),
-    "delete_pod": (Replay.delete_pod, 1),
-    "where": (Replay.where, 1),
-    "node_status": (Replay.node_status, 1),
-    "events": (Replay.events, 1),
-    "pending": (Replay.pending, 0),
-    "retry_pending": (Replay.retry_pending, 0),
-    "bulk_nodes": (Replay.bulk_nodes, 1),
-    "bulk_submit": (Replay.bulk_submit, 1),
+    "add_node": (OperationRunner.add_node, 2),
+    "submit": (OperationRunner.submit, 2),
+    "delete_pod": (OperationRunner.delete_pod, 1),
+    "where": (OperationRunner.where, 1),
+    "node_status": (OperationRunner.node_status, 1),
+    "events": (OperationRunner.events, 1),
+    "pending": (OperationRunner.pending, 0),
+    "retry_pending": (OperationRunner.retry_pending, 0),
+    "bulk_nodes": (OperationRunner.bulk_nodes, 1),
+    "bulk_submit": (OperationRunner.bulk_submit, 1),
 }
 """By name: the method, and how many arguments it takes."""
 
@@ -213,13 +213,14 @@ def _check_name(name: Any) -> None:
         raise OperationError(INVALID_ARGUMENTS)
 
 
-def _any_taken(prefix: str, count: int, names: dict[str, Any]) -> bool:
+def _any_name_exists(prefix: str, count: int, names: dict[str, Any]) -> bool:
     """Whether one of the names `<prefix>-0` … `<prefix>-<count - 1>` is there."""
     if count <= len(names):
         return any(f"{prefix}-{index}" in names for index in range(count))
     start = len(prefix) + 1
     return any(
-        name.startswith(f"{prefix}-") and _is_index(name[start:]) and _number(name[start:]) < count for name in names
+        name.startswith(f"{prefix}-") and _is_index(name[start:]) and _parse_big_int(name[start:]) < count
+        for name in names
     )
 
 
@@ -228,10 +229,10 @@ def _is_index(text: str) -> bool:
     return text.isascii() and text.isdigit() and (text == "0" or text[0] != "0")
 
 
-def _number(text: str) -> int:
+def _parse_big_int(text: str) -> int:
     """`int(text)` of digits, also where there are more than Python converts at once."""
     number = 0
-    for start in range(0, len(text), DIGITS):
-        digits = text[start : start + DIGITS]
+    for start in range(0, len(text), DIGITS_PER_CHUNK):
+        digits = text[start : start + DIGITS_PER_CHUNK]
         number = number * 10 ** len(digits) + int(digits)
     return number

@@ -30,7 +30,7 @@ class SchedulingPolicy:
     defaults: Mapping[str, int] = field(default_factory=lambda: MappingProxyType({}))
 
     @cached_property
-    def scored_places(self) -> tuple[int, int]:
+    def scored_indexes(self) -> tuple[int, int]:
         """Where the scored resources are among the fitted ones."""
         first, second = self.scored
         return self.fitted.index(first), self.fitted.index(second)

@@ -11,7 +11,7 @@ from heapq import heapify, heappop, heappush
 from kube32_sim.kestrel.filters import evaluate
 from kube32_sim.kestrel.models import Node, Request
 from kube32_sim.kestrel.nodes import NodeTable
-from kube32_sim.kestrel.score import rank
+from kube32_sim.kestrel.score import rank_key
 
 
 class Ranking:
@@ -24,7 +24,7 @@ class Ranking:
         self.position = -1
         self._table = table
         self._request = request
-        self._verdicts: dict[str, int | str] = {}
+        self._results: dict[str, int | str] = {}
         self._reasons: Counter[str] = Counter()
         self._heap: list[tuple[int, str]] = []
 
@@ -32,7 +32,7 @@ class Ranking:
         """(score, node) of the best node; None where the request fits nowhere."""
         if self._table.position != self.position:
             self._catch_up()
-        heap, verdicts = self._heap, self._verdicts
+        heap, verdicts = self._heap, self._results
         while heap:
             minus, name = heap[0]
             if verdicts.get(name) == -minus:
@@ -42,7 +42,7 @@ class Ranking:
 
     def second(self) -> tuple[int, str] | None:
         """(score, name) of the node after the best one; only right after `best` has found one."""
-        heap, verdicts = self._heap, self._verdicts
+        heap, verdicts = self._heap, self._results
         if len(heap) > 2:
             found = min(heap[1], heap[2])  # the second of a heap is one of these
             if verdicts.get(found[1]) == -found[0] and found != heap[0]:
@@ -70,26 +70,26 @@ class Ranking:
         self.position = self._table.position
 
     def _build(self) -> None:
-        profile, request = self._table.profile, self._request
-        self._verdicts = {name: evaluate(profile, request, node) for name, node in self._table.nodes.items()}
-        self._reasons = Counter(verdict for verdict in self._verdicts.values() if isinstance(verdict, str))
-        self._order()
+        policy, request = self._table.profile, self._request
+        self._results = {name: evaluate(policy, request, node) for name, node in self._table.nodes.items()}
+        self._reasons = Counter(verdict for verdict in self._results.values() if isinstance(verdict, str))
+        self._rebuild_heap()
 
-    def _order(self) -> None:
-        self._heap = [rank(name, value) for name, value in self._verdicts.items() if not isinstance(value, str)]
+    def _rebuild_heap(self) -> None:
+        self._heap = [rank_key(name, value) for name, value in self._results.items() if not isinstance(value, str)]
         heapify(self._heap)
 
     def _update(self, name: str) -> None:
-        old = self._verdicts.pop(name, None)
+        old = self._results.pop(name, None)
         if isinstance(old, str):
             self._reasons[old] -= 1
         node = self._table.nodes.get(name)
         if node is None:
             return
-        new = self._verdicts[name] = evaluate(self._table.profile, self._request, node)
+        new = self._results[name] = evaluate(self._table.profile, self._request, node)
         if isinstance(new, str):
             self._reasons[new] += 1
         elif new != old:
-            heappush(self._heap, rank(name, new))
-            if len(self._heap) > 2 * len(self._verdicts) + 64:
-                self._order()
+            heappush(self._heap, rank_key(name, new))
+            if len(self._heap) > 2 * len(self._results) + 64:
+                self._rebuild_heap()

@@ -29,6 +29,6 @@ def percent(free: int, capacity: int) -> int:
     return share
 
 
-def rank(name: str, value: int) -> tuple[int, str]:
+def rank_key(name: str, value: int) -> tuple[int, str]:
     """Sort key of a scored node: the best one is the smallest (highest score, ties by smallest name)."""
     return (-value, name)

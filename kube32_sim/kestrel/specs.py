@@ -17,10 +17,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from kube32_sim.kestrel.models import TOPOLOGIES, Amounts, Labels, Node, PodSpec, Taint, Term, Toleration, fit
+from kube32_sim.kestrel.models import TOPOLOGIES, Amounts, Labels, Node, PodSpec, Taint, Term, Toleration, build_request
 
-EFFECTS = ("NoSchedule", "NoExecute")
-PREEMPTION = ("PreemptLowerPriority", "Never")
+TAINT_EFFECTS = ("NoSchedule", "NoExecute")
+PREEMPTION_POLICIES = ("PreemptLowerPriority", "Never")
 _NODE_KEYS, _NODE_REQUIRED = frozenset(("cpu", "mem", "zone", "labels", "taints")), ("cpu", "mem", "zone")
 _POD_KEYS = frozenset(("requests", "limits", "priority", "selector", "labels", "tolerations", "affinity", "preemption"))
 
@@ -30,60 +30,61 @@ class InvalidSpecError(ValueError):
 
 
 def parse_node(name: str, spec: Any) -> Node:
-    fields = _object(spec, "spec", _NODE_KEYS, _NODE_REQUIRED)
-    room = (_int(fields["cpu"], "cpu", 1), _int(fields["mem"], "mem", 1))
-    zone = _text(fields["zone"], "zone", empty=False)
-    labels = dict(_labels(fields, "labels"))
-    taints = tuple(map(_taint, _list(fields, "taints")))
+    fields = _require_object(spec, "spec", _NODE_KEYS, _NODE_REQUIRED)
+    room = (_require_int(fields["cpu"], "cpu", 1), _require_int(fields["mem"], "mem", 1))
+    zone = _require_str(fields["zone"], "zone", empty=False)
+    labels = dict(_parse_labels(fields, "labels"))
+    taints = tuple(map(_parse_taint, _get_list(fields, "taints")))
     return Node(name, zone, labels, taints, room, room)
 
 
 def parse_pod(spec: Any) -> PodSpec:
-    fields = _object(spec, "spec", _POD_KEYS, ("requests",))
-    amounts = _requests(fields["requests"])
+    fields = _require_object(spec, "spec", _POD_KEYS, ("requests",))
+    amounts = _parse_requests(fields["requests"])
     _check_limits(fields, amounts)
-    priority = _int(fields["priority"], "priority", None) if "priority" in fields else 0
-    selector, labels = _labels(fields, "selector"), _labels(fields, "labels")
-    tolerations = tuple(map(_toleration, _list(fields, "tolerations")))
-    affinity = _object(fields.get("affinity", {}), "affinity", frozenset(("pod_affinity", "pod_anti_affinity")))
+    priority = _require_int(fields["priority"], "priority", None) if "priority" in fields else 0
+    selector, labels = _parse_labels(fields, "selector"), _parse_labels(fields, "labels")
+    tolerations = tuple(map(_parse_toleration, _get_list(fields, "tolerations")))
+    affinity = _require_object(fields.get("affinity", {}), "affinity", frozenset(("pod_affinity", "pod_anti_affinity")))
     return PodSpec(
-        fit(amounts, selector, tolerations),
+        build_request(amounts, selector, tolerations),
         priority,
         labels,
-        tuple(map(_term, _list(affinity, "pod_affinity"))),
-        tuple(map(_term, _list(affinity, "pod_anti_affinity"))),
-        _one_of(fields.get("preemption", PREEMPTION[0]), "preemption", PREEMPTION) == PREEMPTION[0],
+        tuple(map(_parse_term, _get_list(affinity, "pod_affinity"))),
+        tuple(map(_parse_term, _get_list(affinity, "pod_anti_affinity"))),
+        _require_one_of(fields.get("preemption", PREEMPTION_POLICIES[0]), "preemption", PREEMPTION_POLICIES)
+        == PREEMPTION_POLICIES[0],
     )
 
 
-def _requests(value: Any) -> Amounts:
-    requests = _object(value, "requests", frozenset(("cpu", "mem")), ("cpu", "mem"))
-    return _int(requests["cpu"], "requests.cpu", 0), _int(requests["mem"], "requests.mem", 0)
+def _parse_requests(value: Any) -> Amounts:
+    requests = _require_object(value, "requests", frozenset(("cpu", "mem")), ("cpu", "mem"))
+    return _require_int(requests["cpu"], "requests.cpu", 0), _require_int(requests["mem"], "requests.mem", 0)
 
 
 def _check_limits(fields: dict[str, Any], amounts: Amounts) -> None:
-    limits = _object(fields.get("limits", {}), "limits", frozenset(("cpu", "mem")))
-    for name, least in zip(("cpu", "mem"), amounts, strict=True):
+    limits = _require_object(fields.get("limits", {}), "limits", frozenset(("cpu", "mem")))
+    for name, minimum in zip(("cpu", "mem"), amounts, strict=True):
         if name in limits:
-            _int(limits[name], f"limits.{name}", least)
+            _require_int(limits[name], f"limits.{name}", minimum)
 
 
-def _taint(value: Any) -> Taint:
-    fields = _object(value, "taints", frozenset(("key", "value", "effect")), ("key", "effect"))
+def _parse_taint(value: Any) -> Taint:
+    fields = _require_object(value, "taints", frozenset(("key", "value", "effect")), ("key", "effect"))
     return Taint(
-        _text(fields["key"], "taints.key", empty=False),
-        _text(fields.get("value", ""), "taints.value"),
-        _one_of(fields["effect"], "taints.effect", EFFECTS),
+        _require_str(fields["key"], "taints.key", empty=False),
+        _require_str(fields.get("value", ""), "taints.value"),
+        _require_one_of(fields["effect"], "taints.effect", TAINT_EFFECTS),
     )
 
 
-def _toleration(value: Any) -> Toleration:
-    fields = _object(value, "tolerations", frozenset(("key", "operator", "value", "effect")))
+def _parse_toleration(value: Any) -> Toleration:
+    fields = _require_object(value, "tolerations", frozenset(("key", "operator", "value", "effect")))
     toleration = Toleration(
-        _text(fields.get("key", ""), "tolerations.key"),
-        _one_of(fields.get("operator", "Equal"), "tolerations.operator", ("Equal", "Exists")),
-        _text(fields.get("value", ""), "tolerations.value"),
-        _one_of(fields.get("effect", ""), "tolerations.effect", ("", *EFFECTS)),
+        _require_str(fields.get("key", ""), "tolerations.key"),
+        _require_one_of(fields.get("operator", "Equal"), "tolerations.operator", ("Equal", "Exists")),
+        _require_str(fields.get("value", ""), "tolerations.value"),
+        _require_one_of(fields.get("effect", ""), "tolerations.effect", ("", *TAINT_EFFECTS)),
     )
     if toleration.operator == "Equal" and not toleration.key:
         raise InvalidSpecError("tolerations.key: may be empty with operator Exists only")
@@ -92,12 +93,12 @@ def _toleration(value: Any) -> Toleration:
     return toleration
 
 
-def _term(value: Any) -> Term:
-    fields = _object(value, "affinity", frozenset(("match", "topology")), ("match", "topology"))
-    return Term(_labels(fields, "match"), _one_of(fields["topology"], "topology", TOPOLOGIES))
+def _parse_term(value: Any) -> Term:
+    fields = _require_object(value, "affinity", frozenset(("match", "topology")), ("match", "topology"))
+    return Term(_parse_labels(fields, "match"), _require_one_of(fields["topology"], "topology", TOPOLOGIES))
 
 
-def _object(value: Any, field: str, keys: frozenset[str], required: tuple[str, ...] = ()) -> dict[str, Any]:
+def _require_object(value: Any, field: str, keys: frozenset[str], required: tuple[str, ...] = ()) -> dict[str, Any]:
     if type(value) is not dict:
         raise InvalidSpecError(f"{field}: not an object")
     if not value.keys() <= keys:
@@ -108,33 +109,33 @@ def _object(value: Any, field: str, keys: frozenset[str], required: tuple[str, .
     return value
 
 
-def _list(fields: dict[str, Any], key: str) -> list[Any]:
+def _get_list(fields: dict[str, Any], key: str) -> list[Any]:
     value = fields.get(key, [])
     if type(value) is not list:
         raise InvalidSpecError(f"{key}: not a list")
     return value
 
 
-def _labels(fields: dict[str, Any], key: str) -> Labels:
+def _parse_labels(fields: dict[str, Any], key: str) -> Labels:
     value = fields.get(key, {})
     if type(value) is not dict or not all(type(text) is str for text in value.values()):
         raise InvalidSpecError(f"{key}: not an object of strings")
     return tuple(sorted(value.items()))
 
 
-def _int(value: Any, field: str, least: int | None) -> int:
-    if type(value) is not int or (least is not None and value < least):
+def _require_int(value: Any, field: str, minimum: int | None) -> int:
+    if type(value) is not int or (minimum is not None and value < minimum):
         raise InvalidSpecError(f"{field}: not an int, or too small")  # the bound may have too many digits to be printed
     return value
 
 
-def _text(value: Any, field: str, *, empty: bool = True) -> str:
+def _require_str(value: Any, field: str, *, empty: bool = True) -> str:
     if type(value) is not str or not (value or empty):
         raise InvalidSpecError(f"{field}: not a {'' if empty else 'non-empty '}string")
     return value
 
 
-def _one_of(value: Any, field: str, allowed: tuple[str, ...]) -> str:
+def _require_one_of(value: Any, field: str, allowed: tuple[str, ...]) -> str:
     if type(value) is not str or value not in allowed:
         raise InvalidSpecError(f"{field}: none of {', '.join(map(repr, allowed))}")
     return value

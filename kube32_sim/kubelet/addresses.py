@@ -13,23 +13,26 @@ from __future__ import annotations
 import zlib
 from collections.abc import Container
 
-from kube32_sim.kubelet.node_types import boards, machines
+from kube32_sim.kubelet.node_types import load_board_types, load_machine_types
 
-BLOCKS = 32768
+BOARD_CIDR_COUNT = 32768
 """How many /24s there are in 10.128.0.0/9."""
-MACHINE_BLOCKS = 16384
+MACHINE_CIDR_COUNT = 16384
 """How many there are in 100.64.0.0/10."""
 
 
-def node_number(name: str) -> int:
+def node_cidr_index(name: str) -> int:
     """Which block a node has: 0 … 32767, a machine one of the next 16384."""
     family = name.rstrip("0123456789")
     number = int(name[len(family) :][-9:] or 0)
-    for first, size, kinds in ((0, BLOCKS, boards()), (BLOCKS, MACHINE_BLOCKS, machines())):
+    for first, size, kinds in (
+        (0, BOARD_CIDR_COUNT, load_board_types()),
+        (BOARD_CIDR_COUNT, MACHINE_CIDR_COUNT, load_machine_types()),
+    ):
         families = [f"{kind}-" for kind in kinds]
         if family in families:
             return first + (families.index(family) * (size // len(families)) + number) % size
-    return (zlib.crc32(family.encode()) + number) % BLOCKS
+    return (zlib.crc32(family.encode()) + number) % BOARD_CIDR_COUNT
 
 
 def node_ip(number: int) -> str:
@@ -37,13 +40,13 @@ def node_ip(number: int) -> str:
 
 
 def pod_cidr(number: int) -> str:
-    if number >= BLOCKS:
-        machine = number - BLOCKS
+    if number >= BOARD_CIDR_COUNT:
+        machine = number - BOARD_CIDR_COUNT
         return f"100.{64 + machine // 256}.{machine % 256}.0/24"
     return f"10.{128 + number // 256}.{number % 256}.0/24"
 
 
-def pod_ip(number: int, taken: Container[str]) -> str:
+def allocate_pod_ip(number: int, taken: Container[str]) -> str:
     """The lowest address of a node's block that no pod has; past 254 pods they share the last one."""
     prefix = pod_cidr(number).removesuffix("0/24")
     free = (f"{prefix}{host}" for host in range(1, 255))

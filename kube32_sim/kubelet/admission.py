@@ -14,16 +14,16 @@ from typing import Any
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.requests import Amounts, declared, pod_totals
-from kube32_sim.kubelet.node_types import COUNTED, HARDWARE, KIB, PSRAM, NodeType
+from kube32_sim.apis.core.pod.requests import Amounts, container_requests_or_limits, pod_totals
+from kube32_sim.kubelet.node_types import COUNTED_RESOURCES, HARDWARE_PREFIX, KIB, PSRAM, NodeType
 
-Unit = tuple[str, int]
+DeviceUnit = tuple[str, int]
 
 GPIO = "esp32.io/gpio"
 RMT = ("esp32.io/rmt-tx", "esp32.io/rmt-rx")
-IN_KIB = ("memory", PSRAM)
+KIB_RESOURCES = ("memory", PSRAM)
 ALIASES = {"esp.io/psram": PSRAM}
-IGNORED = ("cpu", "ephemeral-storage", "pods")
+IGNORED_RESOURCES = ("cpu", "ephemeral-storage", "pods")
 """Never a reason to refuse a pod: a board has no more to say about them than the scheduler."""
 
 
@@ -41,29 +41,29 @@ def pod_requests(pod: JsonObject) -> Amounts:
 
 
 def _container_requests(container: JsonObject) -> Amounts:
-    wanted = dict(declared(container))
+    wanted = dict(container_requests_or_limits(container))
     for alias, name in ALIASES.items():
         if alias in wanted:
             wanted.setdefault(name, wanted.pop(alias))
-    return {name: _amount(name, text) for name, text in wanted.items()}
+    return {name: _parse_amount(name, text) for name, text in wanted.items()}
 
 
-def _amount(name: str, text: Any) -> int:
+def _parse_amount(name: str, text: Any) -> int:
     """Whole units, of memory whole KiB; what cannot be read counts 0."""
     try:
         value = quantity.value(str(text))
     except quantity.QuantityError:
         return 0
-    return -(-value // KIB) * KIB if name in IN_KIB else value
+    return -(-value // KIB) * KIB if name in KIB_RESOURCES else value
 
 
 @lru_cache(maxsize=1024)
-def named_unit(resource: str) -> Unit | None:
+def parse_device_unit(resource: str) -> DeviceUnit | None:
     """The counted resource that a named one is a unit of, and its number: `esp32.io/gpio-5` is ("esp32.io/gpio", 5).
 
     A bus may have a word before its number (`esp32.io/i2c-bus-0` is `esp32.io/i2c-0`).  -1: a unit that there is not.
     """
-    for counted in COUNTED:
+    for counted in COUNTED_RESOURCES:
         if resource.startswith(f"{counted}-"):
             words = "" if counted == GPIO else "(?:[a-z]+-)?"
             number = re.fullmatch(rf"{words}(0|[1-9][0-9]{{0,3}})", resource[len(counted) + 1 :])
@@ -71,7 +71,7 @@ def named_unit(resource: str) -> Unit | None:
     return None
 
 
-def usage(requests: Iterable[Amounts]) -> Amounts:
+def sum_requests(requests: Iterable[Amounts]) -> Amounts:
     """What several pods take together, as counts.
 
     A named bus takes one from the count of its kind beside what the pod asks for without naming it; named pins are
@@ -79,17 +79,17 @@ def usage(requests: Iterable[Amounts]) -> Amounts:
     """
     used: Amounts = {}
     for wanted in requests:
-        for name, amount in _counts(wanted).items():
+        for name, amount in _to_counts(wanted).items():
             used[name] = used.get(name, 0) + amount
     return used
 
 
-def _counts(wanted: Amounts) -> Amounts:
+def _to_counts(wanted: Amounts) -> Amounts:
     counts: Amounts = {}
     pins = 0
     for name, amount in wanted.items():
-        unit = named_unit(name)
-        if name.startswith(HARDWARE) or (unit and amount <= 0):
+        unit = parse_device_unit(name)
+        if name.startswith(HARDWARE_PREFIX) or (unit and amount <= 0):
             continue
         if unit is None:
             counts[name] = counts.get(name, 0) + amount
@@ -102,22 +102,22 @@ def _counts(wanted: Amounts) -> Amounts:
     return counts
 
 
-def free(profile: NodeType, requests: Iterable[Amounts]) -> Amounts:
+def compute_allocatable(node_type: NodeType, requests: Iterable[Amounts]) -> Amounts:
     """Return `status.allocatable`: constant on an ordinary node, net of `requests` (at least 0) on a board."""
-    rest = profile.allocatable()
-    if not profile.reports_free:
+    rest = node_type.allocatable()
+    if not node_type.reports_free:
         return rest
-    used = usage(requests)
+    used = sum_requests(requests)
     for name in rest:
-        if name not in IGNORED and name in used:
+        if name not in IGNORED_RESOURCES and name in used:
             rest[name] = max(0, rest[name] - used[name])
-    if profile.chip is None:
+    if node_type.chip is None:
         return rest
-    channels = max(0, profile.chip.rmt - sum(used.get(name, 0) for name in RMT))
+    channels = max(0, node_type.chip.rmt - sum(used.get(name, 0) for name in RMT))
     return rest | {name: min(rest[name], channels) for name in RMT}
 
 
-def admit(pod: JsonObject, profile: NodeType, running: Iterable[Amounts]) -> Rejection | None:
+def admit(pod: JsonObject, node_type: NodeType, running: Iterable[Amounts]) -> Rejection | None:
     """Whether the board takes a pod on beside those that run on it; None is yes.
 
     First, in order of the resources' names, capabilities the board lacks and named units that it does not have or that
@@ -126,42 +126,42 @@ def admit(pod: JsonObject, profile: NodeType, running: Iterable[Amounts]) -> Rej
     wanted, others = pod_requests(pod), list(running)
     for name in sorted(wanted):
         if wanted[name] > 0:
-            if name.startswith(HARDWARE):
-                refused = _shortage(name, wanted[name], 0, profile.capacity().get(name, 0))
-            elif (unit := named_unit(name)) is not None:
-                refused = _unit_shortage(name, unit, wanted, profile, others)
+            if name.startswith(HARDWARE_PREFIX):
+                refused = _check_capacity(name, wanted[name], 0, node_type.capacity().get(name, 0))
+            elif (unit := parse_device_unit(name)) is not None:
+                refused = _check_unit(name, unit, wanted, node_type, others)
             else:
                 refused = None
             if refused is not None:
                 return refused
-    return _counts_fit(_counts(wanted), profile, usage(others))
+    return _check_counts(_to_counts(wanted), node_type, sum_requests(others))
 
 
-def _unit_shortage(
-    name: str, unit: Unit, wanted: Amounts, profile: NodeType, others: Sequence[Amounts]
+def _check_unit(
+    name: str, unit: DeviceUnit, wanted: Amounts, node_type: NodeType, others: Sequence[Amounts]
 ) -> Rejection | None:
     """Nobody shares a unit, under whatever name: not with another pod, nor with another container."""
-    used = sum(1 for other in others if _of_unit(other, unit) > 0)
-    return _shortage(name, _of_unit(wanted, unit), used, int(_has_unit(profile, *unit)))
+    used = sum(1 for other in others if _requested_units(other, unit) > 0)
+    return _check_capacity(name, _requested_units(wanted, unit), used, int(_has_unit(node_type, *unit)))
 
 
-def _of_unit(wanted: Amounts, unit: Unit) -> int:
-    return sum(amount for name, amount in wanted.items() if amount > 0 and named_unit(name) == unit)
+def _requested_units(wanted: Amounts, unit: DeviceUnit) -> int:
+    return sum(amount for name, amount in wanted.items() if amount > 0 and parse_device_unit(name) == unit)
 
 
-def _counts_fit(wanted: Amounts, profile: NodeType, used: Amounts) -> Rejection | None:
-    allocatable = profile.allocatable()
+def _check_counts(wanted: Amounts, node_type: NodeType, used: Amounts) -> Rejection | None:
+    allocatable = node_type.allocatable()
     for name in sorted(wanted):
-        if wanted[name] > 0 and name not in IGNORED and not name.startswith(HARDWARE):
-            refused = _shortage(name, wanted[name], used.get(name, 0), allocatable.get(name, 0))
+        if wanted[name] > 0 and name not in IGNORED_RESOURCES and not name.startswith(HARDWARE_PREFIX):
+            refused = _check_capacity(name, wanted[name], used.get(name, 0), allocatable.get(name, 0))
             if refused is not None:
                 return refused
     asked = [name for name in RMT if wanted.get(name, 0) > 0]
     requested, taken = (sum(amounts.get(name, 0) for name in RMT) for amounts in (wanted, used))
-    return _shortage(asked[0], requested, taken, profile.chip.rmt) if asked and profile.chip else None
+    return _check_capacity(asked[0], requested, taken, node_type.chip.rmt) if asked and node_type.chip else None
 
 
-def _shortage(name: str, requested: int, used: int, capacity: int) -> Rejection | None:
+def _check_capacity(name: str, requested: int, used: int, capacity: int) -> Rejection | None:
     if requested + used <= capacity:
         return None
     numbers = f"requested: {requested}, used: {used}, capacity: {capacity}"
@@ -169,11 +169,11 @@ def _shortage(name: str, requested: int, used: int, capacity: int) -> Rejection 
     return Rejection(f"OutOf{name}", message)
 
 
-def _has_unit(profile: NodeType, counted: str, number: int) -> bool:
+def _has_unit(node_type: NodeType, counted: str, number: int) -> bool:
     """Pins go by their number; everything else is counted from 0, but UARTs from 1, as UART0 is the console."""
-    if profile.chip is None:
+    if node_type.chip is None:
         return False
     if counted == GPIO:
-        return number in profile.chip.pins
+        return number in node_type.chip.pins
     first = 1 if counted == "esp32.io/uart" else 0
-    return first <= number < first + profile.capacity()[counted]
+    return first <= number < first + node_type.capacity()[counted]

@@ -14,13 +14,13 @@ import orjson
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import reports_free
+from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.requests import Amounts
-from kube32_sim.apis.core.pod.state import finished, is_unsettled
+from kube32_sim.apis.core.pod.state import is_finished, is_unsettled
 from kube32_sim.apis.sim.annotations import RUNS_AS
-from kube32_sim.kubelet.admission import IGNORED, pod_requests, usage
-from kube32_sim.kubelet.node_object import kind_of
-from kube32_sim.kubelet.node_types import NodeType, profiles
+from kube32_sim.kubelet.admission import IGNORED_RESOURCES, pod_requests, sum_requests
+from kube32_sim.kubelet.node_object import node_type_name
+from kube32_sim.kubelet.node_types import NodeType, builtin_node_types
 
 
 @dataclass(frozen=True)
@@ -31,7 +31,7 @@ class ImportedNodeType(NodeType):
     """
 
     total: Mapping[str, int] = field(default_factory=dict)
-    for_pods: Mapping[str, int] = field(default_factory=dict)
+    allocatable_amounts: Mapping[str, int] = field(default_factory=dict)
     is_board: bool = False
 
     @property
@@ -42,42 +42,42 @@ class ImportedNodeType(NodeType):
         return dict(self.total)
 
     def allocatable(self) -> Amounts:
-        return dict(self.for_pods)
+        return dict(self.allocatable_amounts)
 
 
-def description(node: JsonObject, pods: Iterable[JsonObject] = ()) -> str:
+def format_runs_as(node: JsonObject, pods: Iterable[JsonObject] = ()) -> str:
     """Return the runs-as annotation: a node type, or the allocatable resources of the empty node as JSON.
 
     Args:
         node: The Node object.
         pods: The pods bound to it. Only read for an external board, which has already subtracted those that run.
     """
-    kind = kind_of(node)
+    kind = node_type_name(node)
     if kind:
         return kind
     status = node.get("status") or {}
     capacity = status.get("capacity") or {}
     allocatable = dict(status.get("allocatable") or capacity)
-    if reports_free(node):
-        running = (pod for pod in pods if not finished(pod) and not is_unsettled(pod.get("status") or {}))
-        for name, used in usage(map(pod_requests, running)).items():
-            if name in allocatable and name not in IGNORED:
+    if reports_free_resources(node):
+        running = (pod for pod in pods if not is_finished(pod) and not is_unsettled(pod.get("status") or {}))
+        for name, used in sum_requests(map(pod_requests, running)).items():
+            if name in allocatable and name not in IGNORED_RESOURCES:
                 total = quantity.value(allocatable[name]) + used
                 allocatable[name] = str(min(total, quantity.value(capacity[name])) if name in capacity else total)
     return orjson.dumps(allocatable).decode()
 
 
-def profile_of(node: JsonObject) -> NodeType | None:
+def annotated_node_type(node: JsonObject) -> NodeType | None:
     """As what a node is run by its annotation; None where it has none that can be read."""
-    return described_by((node["metadata"].get("annotations") or {}).get(RUNS_AS, ""), node)
+    return parse_runs_as((node["metadata"].get("annotations") or {}).get(RUNS_AS, ""), node)
 
 
-def described_by(text: str, node: JsonObject) -> NodeType | None:
+def parse_runs_as(text: str, node: JsonObject) -> NodeType | None:
     """As what a node is run by such a description; None where it cannot be read."""
-    known = profiles().get(text)
+    known = builtin_node_types().get(text)
     if known is not None:
         return known
-    for_pods = _figures(text)
+    for_pods = _parse_amounts(text)
     if for_pods is None:
         return None
     status = node.get("status") or {}
@@ -93,15 +93,15 @@ def described_by(text: str, node: JsonObject) -> NodeType | None:
         cores=0,
         memory=0,
         system=0,
-        storage=0,
+        group_resource=0,
         host_ip=_host_ip(status),
-        is_board=reports_free(node),
+        is_board=reports_free_resources(node),
         total=total or for_pods,
-        for_pods={name: amount for name, amount in for_pods.items() if name not in IGNORED},
+        allocatable_amounts={name: amount for name, amount in for_pods.items() if name not in IGNORED_RESOURCES},
     )
 
 
-def _figures(text: str) -> Amounts | None:
+def _parse_amounts(text: str) -> Amounts | None:
     try:
         return {name: quantity.value(amount) for name, amount in orjson.loads(text).items()}
     except (ValueError, AttributeError, TypeError):

@@ -1,6 +1,6 @@
 """The kubelet of one simulated board.
 
-Three tasks follow and renew; they only note what they see and wake the fourth, `_work`, which does everything else,
+Three tasks follow and renew; they only note what they see and wake the fourth, `_run_top`, which does everything else,
 one thing at a time: pods first, then the report on the node, so that what the report counts as running is written
 down already.  The Node and its Lease are `NodeStatusManager`'s, the pods `PodManager`'s.
 
@@ -16,67 +16,68 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
-from kube32_sim.apimachinery.util.ids import Ids
-from kube32_sim.apis.sim.annotations import NO_FAULT, Fault
+from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apis.sim.annotations import NO_FAULT, NodeFault
 from kube32_sim.client import PODS, Client, UnreachableError, WatchEvent
-from kube32_sim.client.runtime.recorder import Recorder
+from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.kubelet.node_status import NodeStatusManager
 from kube32_sim.kubelet.node_types import NodeType
-from kube32_sim.kubelet.pod_manager import FIRST_RETRY, LONGEST_RETRY, Entry, PodManager
-from kube32_sim.kubelet.retry import attempt, follow
+from kube32_sim.kubelet.pod_manager import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY, PodEntry, PodManager
+from kube32_sim.kubelet.retry import list_and_watch, try_call
 
-RENEWALS = 3
+RENEWALS_PER_LEASE = 3
 """How often a lease is renewed while it lasts."""
-STRIDE = 8
+YIELD_EVERY = 8
 """Pods that are tended before others have a turn: a machine may have thousands that are due at once."""
 
 BOOT_SECONDS = 3.0
 """From a reset until the board is heard again: ESP-IDF's second-stage bootloader and start, Wi-Fi, DHCP and TLS."""
 
 
-class Resets:
+class BrownoutSchedule:
     """The reset and boot schedule of a board with a brownout fault. `off` is the time of the last reset."""
 
     def __init__(self) -> None:
-        self.off = 0.0
+        self.reset_at = 0.0
         self._next: float | None = None
-        self._booted: float | None = None
+        self._boot_done_at: float | None = None
 
     @property
-    def boots(self) -> bool:
-        return self._booted is not None
+    def booting(self) -> bool:
+        return self._boot_done_at is not None
 
-    def due(self) -> float | None:
+    def next_due(self) -> float | None:
         """When there is something to do next."""
-        return self._booted if self._booted is not None else self._next
+        return self._boot_done_at if self._boot_done_at is not None else self._next
 
-    def changed(self, fault: Fault, now: float) -> None:
+    def changed(self, fault: NodeFault, now: float) -> None:
         """The board has another fault: one that boots goes on with that, unless it is switched off."""
         self._next = now if fault.kind == "brownout" else None
         if fault.kind == "stopped":
-            self._booted = None
+            self._boot_done_at = None
 
-    def begin(self, fault: Fault, now: float) -> bool:
+    def try_reset(self, fault: NodeFault, now: float) -> bool:
         """Whether the chip is reset now."""
-        if self._booted is not None or self._next is None or now < self._next:
+        if self._boot_done_at is not None or self._next is None or now < self._next:
             return False
-        self.off, self._booted, self._next = now, now + BOOT_SECONDS, now + fault.seconds
+        self.reset_at, self._boot_done_at, self._next = now, now + BOOT_SECONDS, now + fault.seconds
         return True
 
-    def end(self, now: float) -> bool:
+    def try_finish_boot(self, now: float) -> bool:
         """Whether it has booted now."""
-        if self._booted is None or now < self._booted:
+        if self._boot_done_at is None or now < self._boot_done_at:
             return False
-        self._booted = None
+        self._boot_done_at = None
         return True
 
 
 @dataclass(frozen=True, slots=True)
 class HeartbeatConfig:
-    """lease: seconds that a node's Lease lasts.  report: seconds between two reports when nothing changes."""
+    """lease_seconds: seconds that a node's Lease lasts.  report_interval: seconds between two reports when nothing
+    changes."""
 
-    lease: int = 15
-    report: float = 10.0
+    lease_seconds: int = 15
+    report_interval: float = 10.0
 
 
 class Kubelet:
@@ -89,42 +90,50 @@ class Kubelet:
     """
 
     def __init__(
-        self, client: Client, clock: Clock, ids: Ids, name: str, profile: NodeType, pace: HeartbeatConfig | None = None
+        self,
+        client: Client,
+        clock: Clock,
+        ids: IdGenerator,
+        name: str,
+        node_type: NodeType,
+        heartbeat_config: HeartbeatConfig | None = None,
     ) -> None:
         self.name = name
-        self._pace = pace or HeartbeatConfig()
-        self._renew_every = self._pace.lease / RENEWALS
-        self._mine = f"spec.nodeName={name}"
-        self._recorder = Recorder(client, clock, host=name)
+        self._heartbeat = heartbeat_config or HeartbeatConfig()
+        self._renew_every = self._heartbeat.lease_seconds / RENEWALS_PER_LEASE
+        self._pod_selector = f"spec.nodeName={name}"
+        self._recorder = EventRecorder(client, clock, host=name)
         self._client = client
         self._clock = clock
         self._ids = ids
         self._wake, self._renewal = clock.signal(), clock.signal()
-        self._node = NodeStatusManager(client, clock, self._recorder, name, profile, self._wake.set, self._pace.lease)
-        self._pods = PodManager(client, clock, self._recorder, name, profile)
-        self._report_at, self._report_pause = 0.0, FIRST_RETRY
+        self._node = NodeStatusManager(
+            client, clock, self._recorder, name, node_type, self._wake.set, self._heartbeat.lease_seconds
+        )
+        self._pods = PodManager(client, clock, self._recorder, name, node_type)
+        self._report_at, self._report_backoff = 0.0, INITIAL_RETRY_DELAY
         self._told = False
         """Whether the last report arrived, or none was needed."""
         self._renew_at = 0.0
-        self._unset_renewal: Callable[[], None] = lambda: None
-        self._unset_alarm: Callable[[], None] = lambda: None
+        self._cancel_renewal: Callable[[], None] = lambda: None
+        self._cancel_timer: Callable[[], None] = lambda: None
         self._fault, self._fault_since = NO_FAULT, 0.0
-        self._resets = Resets()
-        self._resumes = False
-        self.registered, self.tried = asyncio.Event(), asyncio.Event()
-        self.refusal = ""
+        self._resets = BrownoutSchedule()
+        self._resuming = False
+        self.registered, self.registration_attempted = asyncio.Event(), asyncio.Event()
+        self.registration_error = ""
         self._tasks: list[asyncio.Task[None]] = []
 
     def start(self, *, resumes: bool = False) -> None:
         """resumes: the Node, its Lease and its pods are as a board has left them a moment ago: none of it is written
         anew, and everything falls due when it would have.
         """
-        self._resumes = resumes
+        self._resuming = resumes
         self._recorder.start()
-        self._spawn(self._work(), "work")
+        self._spawn(self._sync_loop(), "work")
 
     async def stop(self) -> None:
-        self._unset_renewal()
+        self._cancel_renewal()
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
@@ -134,29 +143,29 @@ class Kubelet:
     def _spawn(self, work: Coroutine[Any, Any, None], what: str) -> None:
         self._tasks.append(self._clock.spawn(work, f"board {self.name}: {what}"))
 
-    async def _work(self) -> None:
-        pause = FIRST_RETRY
-        while not await attempt(self._try_to_register, f"registering board {self.name}"):
+    async def _sync_loop(self) -> None:
+        pause = INITIAL_RETRY_DELAY
+        while not await try_call(self._try_to_register, f"registering board {self.name}"):
             await self._clock.sleep(pause)
-            pause = min(LONGEST_RETRY, pause * 2)
-        self.refusal = ""
+            pause = min(MAX_RETRY_DELAY, pause * 2)
+        self.registration_error = ""
         self.registered.set()
-        self.tried.set()
-        if not self._resumes:
-            self._report_at = self._clock.now() + self._first(self._pace.report)
+        self.registration_attempted.set()
+        if not self._resuming:
+            self._report_at = self._clock.now() + self._jitter(self._heartbeat.report_interval)
         self._spawn(self._renew(), "lease")
-        self._spawn(self._node.follow(self._register), "node")
-        self._spawn(self._follow_pods(), "pods")
+        self._spawn(self._node.watch(self._register), "node")
+        self._spawn(self._watch_pods(), "pods")
         while True:
             await self._wait_for_work()
             if self._node.fault != self._fault:
                 await self._fault_changed(self._node.fault)
-            await self._look_at_voltage()
-            for number, entry in enumerate(self._pods.due() if self._runs else (), 1):
+            await self._check_brownout()
+            for number, entry in enumerate(self._pods.due() if self._running else (), 1):
                 if self._node.fault != self._fault:
                     break  # it has changed while a slow board was late
-                await self._tend(entry)
-                if number % STRIDE == 0:
+                await self._sync_pod(entry)
+                if number % YIELD_EVERY == 0:
                     await yield_to_loop()
             await self._report()
 
@@ -166,26 +175,29 @@ class Kubelet:
         except UnreachableError:
             raise
         except Exception as error:
-            self.refusal = str(error)
-            self.tried.set()
+            self.registration_error = str(error)
+            self.registration_attempted.set()
             raise
 
     async def _register(self) -> None:
         """The pods first: what runs already, from before the agent was restarted, is not free."""
-        pods = await self._client.list(PODS, field_selector=self._mine)
+        pods = await self._client.list(PODS, field_selector=self._pod_selector)
         self._pods.replace_all(pods.items)
         self._pods.resume_all()
-        if self._resumes:
+        if self._resuming:
             known = await self._node.resume(self._pods.free())
             if known is not None:
                 reported, renewed = known
                 self._told = reported > 0
-                self._report_at, self._renew_at = reported + self._pace.report, renewed + self._renew_every
+                self._report_at, self._renew_at = (
+                    reported + self._heartbeat.report_interval,
+                    renewed + self._renew_every,
+                )
                 return
-            self._resumes = False
+            self._resuming = False
         await self._node.register(self._pods.free())
 
-    def _first(self, interval: float) -> float:
+    def _jitter(self, interval: float) -> float:
         """A first interval that is shorter by chance, so that boards started together do not all keep in step.
 
         There are few lengths, for what falls due at the same moment costs a virtual clock less.
@@ -193,22 +205,22 @@ class Kubelet:
         return interval * (5 + self._ids.integer(5)) / 10
 
     async def _renew(self) -> None:
-        if not self._resumes or self._renew_at <= self._clock.now():
-            self._renew_at = self._clock.now() + self._first(self._renew_every)
-        self._resumes = False
-        self._unset_renewal = self._clock.call_at(self._renew_at, self._time_to_renew)
+        if not self._resuming or self._renew_at <= self._clock.now():
+            self._renew_at = self._clock.now() + self._jitter(self._renew_every)
+        self._resuming = False
+        self._cancel_renewal = self._clock.call_at(self._renew_at, self._on_renew_timer)
         while True:
             await self._renewal.wait()
-            await attempt(self._node.renew, f"renewing the lease of {self.name}")
+            await try_call(self._node.renew, f"renewing the lease of {self.name}")
 
-    def _time_to_renew(self) -> None:
-        if not self._node.renew_at_once():
+    def _on_renew_timer(self) -> None:
+        if not self._node.renew_nowait():
             self._renewal.set()
         now = self._clock.now()
         self._renew_at = min(max(self._renew_at, now - self._renew_every), now) + self._renew_every
-        self._unset_renewal = self._clock.call_at(self._renew_at, self._time_to_renew)
+        self._cancel_renewal = self._clock.call_at(self._renew_at, self._on_renew_timer)
 
-    async def _follow_pods(self) -> None:
+    async def _watch_pods(self) -> None:
         async def listed(pods: list[JsonObject]) -> None:
             self._pods.replace_all(pods)
             self._wake.set()
@@ -217,73 +229,75 @@ class Kubelet:
             self._pods.on_event(event)
             self._wake.set()
 
-        await follow(self._client, self._clock, PODS, self._mine, listed, changed)
+        await list_and_watch(self._client, self._clock, PODS, self._pod_selector, listed, changed)
 
     @property
-    def _runs(self) -> bool:
-        return self._fault.kind != "stopped" and not self._resets.boots
+    def _running(self) -> bool:
+        return self._fault.kind != "stopped" and not self._resets.booting
 
-    async def _look_at_voltage(self) -> None:
+    async def _check_brownout(self) -> None:
         """A brownout resets the chip, which boots then."""
         now = self._clock.now()
-        if self._resets.begin(self._fault, now):
+        if self._resets.try_reset(self._fault, now):
             self._pods.halt()
-            self._node.boots = True
-        if self._resets.end(now):
-            self._pods.reset(self._resets.off)
-            self._pods.look_at_all()
-            await attempt(self._node.booted, f"booting {self.name}")
+            self._node.booting = True
+        if self._resets.try_finish_boot(now):
+            self._pods.reset(self._resets.reset_at)
+            self._pods.requeue_all()
+            await try_call(self._node.on_boot, f"booting {self.name}")
 
-    async def _fault_changed(self, fault: Fault) -> None:
+    async def _fault_changed(self, fault: NodeFault) -> None:
         """A board is cut off or switched off, or back: then it catches up at once."""
         before, since = self._fault, self._fault_since
         self._fault, self._fault_since = fault, self._clock.now()
         if before.kind == "stopped":
             self._pods.power_cycle(since)
         self._resets.changed(fault, self._clock.now())
-        self._node.boots = self._resets.boots
-        self._pods.look_at_all()
-        await attempt(self._node.renew, f"renewing the lease of {self.name}")
+        self._node.booting = self._resets.booting
+        self._pods.requeue_all()
+        await try_call(self._node.renew, f"renewing the lease of {self.name}")
 
     async def _wait_for_work(self) -> None:
-        due = self._resets.due()
-        pods_due = self._pods.next_due() if self._runs else None
+        due = self._resets.next_due()
+        pods_due = self._pods.next_due() if self._running else None
         if due is None or (pods_due is not None and pods_due < due):
             due = pods_due
         at = self._report_at if due is None else min(due, self._report_at)
-        self._unset_alarm = self._clock.call_at(at, lambda: self._time_to_work(due))
+        self._cancel_timer = self._clock.call_at(at, lambda: self._on_sync_timer(due))
         try:
             await self._wake.wait()
         finally:
-            self._unset_alarm()
+            self._cancel_timer()
 
-    def _time_to_work(self, due: float | None) -> None:
+    def _on_sync_timer(self, due: float | None) -> None:
         """It is time for pods, a reset, or a report, to which nothing has changed, or this were called off."""
         now = self._clock.now()
-        if (due is not None and due <= now) or not (self._told and self._node.report_at_once()):
+        if (due is not None and due <= now) or not (self._told and self._node.report_nowait()):
             self._wake.set()
             return
-        self._report_at = now + self._pace.report
+        self._report_at = now + self._heartbeat.report_interval
         at = self._report_at if due is None else min(due, self._report_at)
-        self._unset_alarm = self._clock.call_at(at, lambda: self._time_to_work(due))
+        self._cancel_timer = self._clock.call_at(at, lambda: self._on_sync_timer(due))
 
-    async def _tend(self, entry: Entry) -> None:
-        await self._node.lag()
+    async def _sync_pod(self, entry: PodEntry) -> None:
+        await self._node.simulate_latency()
         silent = self._node.silent
-        if await attempt(lambda: self._pods.sync(entry, silent=silent), f"pod on {self.name}"):
-            entry.pause = FIRST_RETRY
+        if await try_call(lambda: self._pods.sync(entry, silent=silent), f"pod on {self.name}"):
+            entry.backoff = INITIAL_RETRY_DELAY
         else:
-            entry.look_again(self._clock.now() + entry.pause)
-            entry.pause = min(LONGEST_RETRY, entry.pause * 2)
+            entry.requeue(self._clock.now() + entry.backoff)
+            entry.backoff = min(MAX_RETRY_DELAY, entry.backoff * 2)
 
     async def _report(self) -> None:
         free, now = self._pods.free(), self._clock.now()
-        waits = now < self._report_at <= now + self._pace.report  # longer only after the clock was set back
+        waits = (
+            now < self._report_at <= now + self._heartbeat.report_interval
+        )  # longer only after the clock was set back
         if waits and free == self._node.reported:
             return
-        self._told = await attempt(lambda: self._node.report(free), f"reporting board {self.name}")
+        self._told = await try_call(lambda: self._node.report(free), f"reporting board {self.name}")
         if self._told:
-            self._report_at, self._report_pause = now + self._pace.report, FIRST_RETRY
+            self._report_at, self._report_backoff = now + self._heartbeat.report_interval, INITIAL_RETRY_DELAY
         else:
-            self._report_at = now + self._report_pause
-            self._report_pause = min(LONGEST_RETRY, self._report_pause * 2)
+            self._report_at = now + self._report_backoff
+            self._report_backoff = min(MAX_RETRY_DELAY, self._report_backoff * 2)

@@ -12,12 +12,12 @@ from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time, rfc3339, rfc3339_micro
 from kube32_sim.kubelet import addresses
-from kube32_sim.kubelet.node_types import HARDWARE, PSRAM, NodeType, profiles
+from kube32_sim.kubelet.node_types import HARDWARE_PREFIX, PSRAM, NodeType, builtin_node_types
 from kube32_sim.version import GIT_VERSION, PROVIDER, VERSION
 
 LEASE_NAMESPACE = "kube-node-lease"
-_AMOUNTS = ("capacity", "allocatable")
-BYTES = ("memory", "ephemeral-storage", PSRAM)
+_RESOURCE_FIELDS = ("capacity", "allocatable")
+BYTE_RESOURCES = ("memory", "ephemeral-storage", PSRAM)
 CONDITIONS = (
     ("MemoryPressure", "False", "KubeletHasSufficientMemory", "kubelet has sufficient memory available"),
     ("DiskPressure", "False", "KubeletHasNoDiskPressure", "kubelet has no disk pressure"),
@@ -26,22 +26,22 @@ CONDITIONS = (
 )
 
 
-def node_labels(name: str, profile: NodeType) -> dict[str, str]:
+def node_labels(name: str, node_type: NodeType) -> dict[str, str]:
     """Where a pod may ask to go: the usual labels, and of a board what it is, its chip and what it can do."""
     labels = {
         "kubernetes.io/hostname": name,
-        "kubernetes.io/arch": profile.arch,
-        "kubernetes.io/os": profile.os,
-        "node.kubernetes.io/instance-type": profile.instance_type,
+        "kubernetes.io/arch": node_type.arch,
+        "kubernetes.io/os": node_type.os,
+        "node.kubernetes.io/instance-type": node_type.instance_type,
     }
-    chip = profile.chip
+    chip = node_type.chip
     if chip is None:  # in an ordinary cluster the labels of before 1.14 are there still, and old charts select by them
-        return labels | {"beta.kubernetes.io/arch": profile.arch, "beta.kubernetes.io/os": profile.os}
-    labels |= {"esp32.io/board": profile.name, "esp32.io/chip": chip.name.lower()}
-    return labels | {HARDWARE + capability: "true" for capability in chip.hardware}
+        return labels | {"beta.kubernetes.io/arch": node_type.arch, "beta.kubernetes.io/os": node_type.os}
+    labels |= {"esp32.io/board": node_type.name, "esp32.io/chip": chip.name.lower()}
+    return labels | {HARDWARE_PREFIX + capability: "true" for capability in chip.hardware}
 
 
-def kind_of(node: JsonObject) -> str:
+def node_type_name(node: JsonObject) -> str:
     """The name of the profile that a board of ours gave a Node last; "" where none did.
 
     Its labels say so: the providerID is that of the first one for ever.
@@ -50,15 +50,15 @@ def kind_of(node: JsonObject) -> str:
     if not provider_id.startswith(PROVIDER):
         return ""
     told = _labels(node).get("node.kubernetes.io/instance-type")
-    by_label = (profile.name for profile in profiles().values() if profile.instance_type == told)
+    by_label = (node_type.name for node_type in builtin_node_types().values() if node_type.instance_type == told)
     kind = next(by_label, provider_id.removeprefix(PROVIDER).partition("/")[0])
-    return kind if kind in profiles() else ""
+    return kind if kind in builtin_node_types() else ""
 
 
-def label_changes(node: JsonObject, name: str, profile: NodeType) -> dict[str, str | None]:
+def label_changes(node: JsonObject, name: str, node_type: NodeType) -> dict[str, str | None]:
     """What a merge patch of a Node's labels has to say: the board's own, and no more those of another kind of board."""
-    there, wanted = _labels(node), node_labels(name, profile)
-    before = profiles().get(kind_of(node))
+    there, wanted = _labels(node), node_labels(name, node_type)
+    before = builtin_node_types().get(node_type_name(node))
     old = node_labels(name, before) if before is not None else {}
     gone = {label: None for label, value in old.items() if label not in wanted and there.get(label) == value}
     return {label: value for label, value in wanted.items() if there.get(label) != value} | gone
@@ -68,48 +68,48 @@ def _labels(node: JsonObject) -> JsonObject:
     return node["metadata"].get("labels") or {}
 
 
-def resources_gone(node: JsonObject, profile: NodeType) -> JsonObject:
+def stale_resources_patch(node: JsonObject, node_type: NodeType) -> JsonObject:
     """What only other kinds of boards have, of a Node that says it of itself: a strategic merge patch of its status."""
-    ours = {name for each in profiles().values() for name in each.capacity()} - profile.capacity().keys()
+    ours = {name for each in builtin_node_types().values() for name in each.capacity()} - node_type.capacity().keys()
     status = node.get("status") or {}
-    return {field: dict.fromkeys(ours & (status.get(field) or {}).keys()) for field in _AMOUNTS}
+    return {field: dict.fromkeys(ours & (status.get(field) or {}).keys()) for field in _RESOURCE_FIELDS}
 
 
-def node_object(name: str, profile: NodeType, free: Mapping[str, int], now: float) -> JsonObject:
+def build_node(name: str, node_type: NodeType, free: Mapping[str, int], now: float) -> JsonObject:
     """What a node registers itself with."""
-    cidr = addresses.pod_cidr(addresses.node_number(name))
+    cidr = addresses.pod_cidr(addresses.node_cidr_index(name))
     return {
         "apiVersion": "v1",
         "kind": "Node",
-        "metadata": {"name": name, "labels": node_labels(name, profile)},
-        "spec": {"podCIDR": cidr, "podCIDRs": [cidr], "providerID": f"{PROVIDER}{profile.name}/{name}"},
-        "status": node_status(name, profile, free, None, now),
+        "metadata": {"name": name, "labels": node_labels(name, node_type)},
+        "spec": {"podCIDR": cidr, "podCIDRs": [cidr], "providerID": f"{PROVIDER}{node_type.name}/{name}"},
+        "status": build_node_status(name, node_type, free, None, now),
     }
 
 
-def node_status(
-    name: str, profile: NodeType, free: Mapping[str, int], node: JsonObject | None, now: float
+def build_node_status(
+    name: str, node_type: NodeType, free: Mapping[str, int], node: JsonObject | None, now: float
 ) -> JsonObject:
     """The whole report.  `node`: the Node as it is, whose transition times are kept where a status stays the same."""
     return {
-        "capacity": amounts(profile.capacity()),
+        "capacity": format_amounts(node_type.capacity()),
         "addresses": [
-            {"type": "InternalIP", "address": addresses.node_ip(addresses.node_number(name))},
+            {"type": "InternalIP", "address": addresses.node_ip(addresses.node_cidr_index(name))},
             {"type": "Hostname", "address": name},
         ],
         "daemonEndpoints": {"kubeletEndpoint": {"Port": 10250}},
-        "nodeInfo": _with_boot(node_info(name, profile), node),
-        **heartbeat(free, node, now),
+        "nodeInfo": _preserve_boot_id(node_info(name, node_type), node),
+        **heartbeat_patch(free, node, now),
     }
 
 
-def heartbeat(free: Mapping[str, int], node: JsonObject | None, now: float) -> JsonObject:
+def heartbeat_patch(free: Mapping[str, int], node: JsonObject | None, now: float) -> JsonObject:
     """The part of the report that moves: what is free, and the conditions.  A strategic merge patch of status."""
     before = {
         condition.get("type"): condition for condition in ((node or {}).get("status") or {}).get("conditions") or ()
     }
     return {
-        "allocatable": amounts(free),
+        "allocatable": format_amounts(free),
         "conditions": [
             {
                 "type": kind,
@@ -117,14 +117,14 @@ def heartbeat(free: Mapping[str, int], node: JsonObject | None, now: float) -> J
                 "reason": reason,
                 "message": message,
                 "lastHeartbeatTime": rfc3339(now),
-                "lastTransitionTime": _since(before.get(kind), status, now),
+                "lastTransitionTime": _transition_time(before.get(kind), status, now),
             }
             for kind, status, reason, message in CONDITIONS
         ],
     }
 
 
-def last_report(node: JsonObject, free: Mapping[str, int]) -> str:
+def last_report_time(node: JsonObject, free: Mapping[str, int]) -> str:
     """The time of the board's last report, where the next one would say all the same; "" where others have written it.
 
     free: what is to be reported.
@@ -134,46 +134,46 @@ def last_report(node: JsonObject, free: Mapping[str, int]) -> str:
     told = next((one.get("lastHeartbeatTime") for one in conditions if one.get("type") == "Ready"), None)
     if not told:
         return ""
-    again = heartbeat(free, node, parse_time(told))
+    again = heartbeat_patch(free, node, parse_time(told))
     same = again["allocatable"].items() <= (status.get("allocatable") or {}).items()
     return told if same and all(condition in conditions for condition in again["conditions"]) else ""
 
 
-def _since(before: JsonObject | None, status: str, now: float) -> str:
+def _transition_time(before: JsonObject | None, status: str, now: float) -> str:
     if before is not None and before.get("status") == status and before.get("lastTransitionTime"):
         return str(before["lastTransitionTime"])
     return rfc3339(now)
 
 
-def amounts(values: Mapping[str, int]) -> dict[str, str]:
+def format_amounts(values: Mapping[str, int]) -> dict[str, str]:
     """Resource amounts as quantities: bytes in powers of two, everything else a plain number."""
     return {
         name: quantity.from_nanos(
-            value * quantity.NANO, quantity.BINARY_SI if name in BYTES else quantity.DECIMAL_SI
+            value * quantity.NANO, quantity.BINARY_SI if name in BYTE_RESOURCES else quantity.DECIMAL_SI
         ).text
         for name, value in values.items()
     }
 
 
-def node_info(name: str, profile: NodeType) -> JsonObject:
-    kind = profile.chip.name if profile.chip else profile.name
+def node_info(name: str, node_type: NodeType) -> JsonObject:
+    kind = node_type.chip.name if node_type.chip else node_type.name
     identity = hashlib.sha256(f"{kind}/{name}".encode()).hexdigest()
     uuid = _uuid(identity)
     return {
-        "architecture": profile.arch,
+        "architecture": node_type.arch,
         "bootID": uuid,
         "machineID": identity[:32],
         "systemUUID": uuid,
         "containerRuntimeVersion": f"{PROVIDER}{VERSION}",
-        "kernelVersion": profile.kernel,
+        "kernelVersion": node_type.kernel,
         "kubeProxyVersion": "",
         "kubeletVersion": GIT_VERSION,
-        "operatingSystem": profile.os,
-        "osImage": profile.os_image,
+        "operatingSystem": node_type.os,
+        "osImage": node_type.os_image,
     }
 
 
-def _with_boot(info: JsonObject, node: JsonObject | None) -> JsonObject:
+def _preserve_boot_id(info: JsonObject, node: JsonObject | None) -> JsonObject:
     """The boot that the Node told last, if it is the same machine: an agent that is started anew is no boot."""
     told = ((node or {}).get("status") or {}).get("nodeInfo") or {}
     same = told.get("bootID") and told.get("machineID") == info["machineID"]
@@ -189,7 +189,7 @@ def _uuid(identity: str) -> str:
     return f"{identity[:8]}-{identity[8:12]}-4{identity[13:16]}-8{identity[17:20]}-{identity[20:32]}"
 
 
-def lease_object(node: JsonObject, seconds: int, now: float) -> JsonObject:
+def build_lease(node: JsonObject, seconds: int, now: float) -> JsonObject:
     """A node's Lease, owned by the Node so that it goes with it."""
     meta = node["metadata"]
     owner = {"apiVersion": "v1", "kind": "Node", "name": meta["name"], "uid": meta["uid"]}

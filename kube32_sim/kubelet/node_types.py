@@ -1,4 +1,5 @@
-"""Profiles: the figures of `boards.toml` and `machines.toml` as values, and the resources they come to on a Node.
+"""Profiles: the figures of `boards.toml` and `load_machine_types.toml` as values, and the resources they come to on a
+Node.
 
 A board has a chip, of which a pod can use pins and buses; a machine has none: it is an ordinary node.  The data file of
 the boards has what a chip has, and says what becomes of the rest.
@@ -17,17 +18,25 @@ from typing import Any
 from kube32_sim.apimachinery import quantity
 
 KIB = 1024
-COUNTED = ("esp32.io/gpio", "esp32.io/i2c", "esp32.io/uart", "esp32.io/adc", "esp32.io/rmt-tx", "esp32.io/rmt-rx")
+COUNTED_RESOURCES = (
+    "esp32.io/gpio",
+    "esp32.io/i2c",
+    "esp32.io/uart",
+    "esp32.io/adc",
+    "esp32.io/rmt-tx",
+    "esp32.io/rmt-rx",
+)
 """Resources of which a board has a number, and single ones of which may be claimed by name."""
 PSRAM = "esp32.io/psram"
-HARDWARE = "hardware.kube32.io/"
+HARDWARE_PREFIX = "hardware.kube32.io/"
 MAX_PODS = 110
 """What a kubelet reports unless configured; nothing here refuses a pod for it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Chip:
-    """What a board has beside processor and memory.  psram is bytes; counts as `COUNTED` names them, without prefix.
+    """What a board has beside processor and memory.  psram is bytes; counts as `COUNTED_RESOURCES` names them, without
+    prefix.
 
     pins: which a pod may claim.  rmt: channels in all, where each may send or receive; no more can be given away.
     """
@@ -55,7 +64,7 @@ class Chip:
         }
         if self.psram:
             amounts[PSRAM] = self.psram
-        return amounts | {HARDWARE + name: 1 for name in self.hardware}
+        return amounts | {HARDWARE_PREFIX + name: 1 for name in self.hardware}
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,13 +83,13 @@ class NodeType:
     cores: int
     memory: int
     system: int
-    storage: int
+    group_resource: int
     chip: Chip | None = None
     host_ip: str = ""
     """The node's address; "": one by its name (`addresses`)."""
 
     @property
-    def described(self) -> bool:
+    def fully_specified(self) -> bool:
         """Whether it says all that the node tells of itself; else the Node does (`played`)."""
         return bool(self.cores)
 
@@ -94,7 +103,7 @@ class NodeType:
         amounts = {
             "cpu": self.cores,
             "memory": self.memory,
-            "ephemeral-storage": self.storage,
+            "ephemeral-storage": self.group_resource,
             "pods": MAX_PODS,
         }
         return amounts | (self.chip.resources() if self.chip else {})
@@ -105,28 +114,28 @@ class NodeType:
 
 
 @lru_cache
-def profiles() -> dict[str, NodeType]:
+def builtin_node_types() -> dict[str, NodeType]:
     """All profiles by name."""
-    return boards() | machines()
+    return load_board_types() | load_machine_types()
 
 
 @lru_cache
-def boards() -> dict[str, NodeType]:
+def load_board_types() -> dict[str, NodeType]:
     """Those with a chip."""
-    return {name: _board(name, row) for name, row in _table("boards.toml").items() if name != "capabilities"}
+    return {name: _parse_board(name, row) for name, row in _load_toml("boards.toml").items() if name != "capabilities"}
 
 
 @lru_cache
-def machines() -> dict[str, NodeType]:
+def load_machine_types() -> dict[str, NodeType]:
     """Those without: ordinary nodes."""
-    return {name: _machine(name, row) for name, row in _table("machines.toml").items()}
+    return {name: _parse_machine(name, row) for name, row in _load_toml("machines.toml").items()}
 
 
-def _table(file: str) -> dict[str, dict[str, Any]]:
+def _load_toml(file: str) -> dict[str, dict[str, Any]]:
     return tomllib.loads(Path(__file__).with_name(file).read_text(encoding="utf-8"))
 
 
-def _board(name: str, row: dict[str, Any]) -> NodeType:
+def _parse_board(name: str, row: dict[str, Any]) -> NodeType:
     return NodeType(
         name=name,
         instance_type=row["module"],
@@ -137,12 +146,12 @@ def _board(name: str, row: dict[str, Any]) -> NodeType:
         cores=row["cores"],
         memory=row["heap"] * KIB,
         system=row["system"] * KIB,
-        storage=row["flash"] * KIB,
-        chip=_chip(row),
+        group_resource=row["flash"] * KIB,
+        chip=_parse_chip(row),
     )
 
 
-def _chip(row: dict[str, Any]) -> Chip:
+def _parse_chip(row: dict[str, Any]) -> Chip:
     led_out = frozenset(row["chip-pins"]) - set(row["memory-pins"]) - set(row["absent-pins"])
     return Chip(
         name=row["chip"],
@@ -158,7 +167,7 @@ def _chip(row: dict[str, Any]) -> Chip:
     )
 
 
-def _machine(name: str, row: dict[str, Any]) -> NodeType:
+def _parse_machine(name: str, row: dict[str, Any]) -> NodeType:
     return NodeType(
         name=name,
         instance_type=row["instance-type"],
@@ -169,5 +178,5 @@ def _machine(name: str, row: dict[str, Any]) -> NodeType:
         cores=row["cores"],
         memory=quantity.value(row["memory"]),
         system=quantity.value(row["system"]),
-        storage=quantity.value(row["storage"]),
+        group_resource=quantity.value(row["storage"]),
     )

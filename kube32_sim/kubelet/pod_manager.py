@@ -14,56 +14,56 @@ from kube32_sim.apimachinery.meta import annotations_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.core.pod.requests import Amounts
-from kube32_sim.apis.sim.annotations import problems
+from kube32_sim.apis.sim.annotations import validate_sim_annotations
 from kube32_sim.client import PODS, Client, WatchEvent
-from kube32_sim.client.runtime.controller import Emit, reference
-from kube32_sim.client.runtime.recorder import Recorder
+from kube32_sim.client.runtime.controller import Emit, object_reference
+from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.kubelet import addresses
-from kube32_sim.kubelet.admission import admit, free, pod_requests
+from kube32_sim.kubelet.admission import admit, compute_allocatable, pod_requests
 from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.pod_lifecycle import (
-    Advanced,
+    AdvanceResult,
     PodLifecycleEvent,
     PodState,
     advance,
-    begin,
-    killing,
-    lose,
-    refuse,
-    reset,
+    fail_after_power_loss,
+    killing_events,
+    reject_pod,
+    restart_after_reset,
+    start_pod,
 )
-from kube32_sim.kubelet.pod_status import pod_status, resume, status_patch
+from kube32_sim.kubelet.pod_status import generate_pod_status, restore_pod_state, status_patch
 
 COMPONENT = "kubelet"
-Key = tuple[str, str]
+PodKey = tuple[str, str]
 
 
-FIRST_RETRY = 0.5
-LONGEST_RETRY = 10.0
+INITIAL_RETRY_DELAY = 0.5
+MAX_RETRY_DELAY = 10.0
 
 
 @dataclass(slots=True)
-class Entry:
-    """One pod.  due: when to look at it next, None until it changes.  untold: events still to be recorded.
+class PodEntry:
+    """One pod.  due: when to look at it next, None until it changes.  pending_events: events still to be recorded.
 
-    complaints: what is wrong with its annotations, as far as it has been noted.
-    pause: how long to wait should the API server not take what there is to tell.
+    warnings: what is wrong with its annotations, as far as it has been noted.
+    backoff: how long to wait should the API server not take what there is to tell.
     """
 
     pod: JsonObject
     requests: Amounts
     due: float | None = 0.0
-    life: PodState | None = None
+    state: PodState | None = None
     ip: str = ""
-    untold: list[PodLifecycleEvent] = field(default_factory=list)
-    complaints: list[str] = field(default_factory=list)
+    pending_events: list[PodLifecycleEvent] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
     deleted: bool = False
-    pause: float = FIRST_RETRY
+    backoff: float = INITIAL_RETRY_DELAY
 
     @property
-    def holds(self) -> bool:
+    def holds_resources(self) -> bool:
         """Whether it has a part of the board."""
-        return self.life is not None and not self.life.over
+        return self.state is not None and not self.state.is_terminal
 
     @property
     def reported(self) -> bool:
@@ -71,11 +71,16 @@ class Entry:
 
         The scheduler subtracts all other pods itself.
         """
-        life = self.life
+        state = self.state
         running = (self.pod.get("status") or {}).get("phase") == "Running"
-        return life is not None and not life.over and running and not any(c.waiting_until for c in life.containers)
+        return (
+            state is not None
+            and not state.is_terminal
+            and running
+            and not any(c.waiting_until for c in state.containers)
+        )
 
-    def look_again(self, at: float | None) -> None:
+    def requeue(self, at: float | None) -> None:
         """Be due at `at`, unless it is sooner already: the pod may have changed meanwhile."""
         if at is not None and (self.due is None or at < self.due):
             self.due = at
@@ -84,24 +89,26 @@ class Entry:
 class PodManager:
     """All pods bound to one board.  Only `tend` talks to the API server."""
 
-    def __init__(self, client: Client, clock: Clock, recorder: Recorder, name: str, profile: NodeType) -> None:
+    def __init__(self, client: Client, clock: Clock, recorder: EventRecorder, name: str, node_type: NodeType) -> None:
         self._client = client
         self._clock = clock
         self._recorder = recorder
-        self._profile = profile
-        self._number = addresses.node_number(name)
-        self._host_ip = profile.host_ip or addresses.node_ip(self._number)
-        self._entries: dict[Key, Entry] = {}
+        self._node_type = node_type
+        self._cidr_index = addresses.node_cidr_index(name)
+        self._host_ip = node_type.host_ip or addresses.node_ip(self._cidr_index)
+        self._entries: dict[PodKey, PodEntry] = {}
         self._addresses: set[str] = set()
 
     def free(self) -> Amounts:
         """What the board measures as left."""
-        return free(self._profile, (entry.requests for entry in self._entries.values() if entry.reported))
+        return compute_allocatable(
+            self._node_type, (entry.requests for entry in self._entries.values() if entry.reported)
+        )
 
     def next_due(self) -> float | None:
         return min((entry.due for entry in self._entries.values() if entry.due is not None), default=None)
 
-    def due(self) -> list[Entry]:
+    def due(self) -> list[PodEntry]:
         """Pods to look at now, in the order in which they came."""
         now = self._clock.now()
         return [entry for entry in self._entries.values() if entry.due is not None and entry.due <= now]
@@ -111,15 +118,15 @@ class PodManager:
         for key in self._entries.keys() - {_key(pod) for pod in pods}:
             self._forget(key)
         for pod in pods:
-            self._see(pod)
+            self._observe(pod)
 
     def resume_all(self) -> None:
         """Go on with the pods that run already."""
         for entry in self._entries.values():
-            if entry.life is None and resume(entry.pod, self._clock.now()) is not None:
-                self._take_on(entry)
+            if entry.state is None and restore_pod_state(entry.pod, self._clock.now()) is not None:
+                self._admit(entry)
 
-    def look_at_all(self) -> None:
+    def requeue_all(self) -> None:
         for entry in self._entries.values():
             entry.due = 0.0
 
@@ -130,27 +137,27 @@ class PodManager:
         that came meanwhile are new to it.
         """
         for entry in self._entries.values():
-            if entry.life is None:
+            if entry.state is None:
                 continue
-            entry.untold.clear()
+            entry.pending_events.clear()
             if (entry.pod.get("status") or {}).get("phase") not in ("Succeeded", "Failed"):
-                entry.life, lost = lose(entry.life, off, self._clock.now())
-                entry.untold.append(lost)
+                entry.state, lost = fail_after_power_loss(entry.state, off, self._clock.now())
+                entry.pending_events.append(lost)
 
     def halt(self) -> None:
         """Follow all up to now, when the chip is reset; what there was to tell is lost with its memory."""
         for entry in self._entries.values():
-            if entry.life is not None:
-                self._follow(entry, entry.life)
-                entry.untold.clear()
+            if entry.state is not None:
+                self._advance(entry, entry.state)
+                entry.pending_events.clear()
 
     def reset(self, off: float) -> None:
         """It has booted, having been reset at `off`: its pods go on as far as their policies have it so."""
         now = self._clock.now()
         for entry in self._entries.values():
-            if entry.life is not None:
-                entry.life, happenings = reset(entry.pod, entry.life, off, now)
-                entry.untold.extend(happenings)
+            if entry.state is not None:
+                entry.state, happenings = restart_after_reset(entry.pod, entry.state, off, now)
+                entry.pending_events.extend(happenings)
 
     def on_event(self, event: WatchEvent) -> None:
         pod = event.object
@@ -159,32 +166,32 @@ class PodManager:
             if entry is not None and _uid(entry.pod) == _uid(pod):
                 self._forget(_key(pod))
         elif entry is None or _revision(entry.pod) != _revision(pod):  # equal: the board's own write
-            self._see(pod)
+            self._observe(pod)
 
-    def _see(self, pod: JsonObject) -> None:
+    def _observe(self, pod: JsonObject) -> None:
         entry = self._entries.get(_key(pod))
         if entry is not None and _uid(entry.pod) != _uid(pod):
             self._forget(_key(pod))
             entry = None
         if entry is None:
-            entry = self._entries[_key(pod)] = Entry(pod, pod_requests(pod))
+            entry = self._entries[_key(pod)] = PodEntry(pod, pod_requests(pod))
         elif entry.pod["metadata"].get("generation") != pod["metadata"].get("generation"):
             entry.requests = pod_requests(pod)  # it was resized
-        if entry.life is not None and annotations_of(entry.pod) != annotations_of(pod):
-            self._follow(entry, entry.life)  # what it was told before holds until now
+        if entry.state is not None and annotations_of(entry.pod) != annotations_of(pod):
+            self._advance(entry, entry.state)  # what it was told before holds until now
         entry.pod, entry.due = pod, 0.0
 
-    def _follow(self, entry: Entry, life: PodState) -> Advanced:
+    def _advance(self, entry: PodEntry, state: PodState) -> AdvanceResult:
         """Its life up to now."""
-        step = advance(entry.pod, life, self._clock.now())
-        entry.life = step.life
-        entry.untold.extend(step.happenings)
+        step = advance(entry.pod, state, self._clock.now())
+        entry.state = step.state
+        entry.pending_events.extend(step.events)
         return step
 
-    def _forget(self, key: Key) -> None:
+    def _forget(self, key: PodKey) -> None:
         self._addresses.discard(self._entries.pop(key).ip)
 
-    async def sync(self, entry: Entry, *, silent: bool = False) -> None:
+    async def sync(self, entry: PodEntry, *, silent: bool = False) -> None:
         """Bring one pod up to date: its life, then what the API server knows of it.
 
         silent: the board is cut off; the pod goes on, and what there is to tell waits.
@@ -192,65 +199,67 @@ class PodManager:
         if self._entries.get(_key(entry.pod)) is not entry:
             return  # it has gone since it was due
         entry.due = None
-        if entry.life is None:
-            self._take_on(entry)
-        if entry.life is None:
+        if entry.state is None:
+            self._admit(entry)
+        if entry.state is None:
             if not silent:
                 await self._remove(entry)
             return
-        _complain(entry)
-        step = self._follow(entry, entry.life)
-        entry.look_again(step.requeue_at)
+        _warn_invalid_annotations(entry)
+        step = self._advance(entry, entry.state)
+        entry.requeue(step.requeue_at)
         if not silent:
-            await self._tell(entry, step.life, step.gone)
+            await self._publish(entry, step.state, step.can_delete)
 
-    def _take_on(self, entry: Entry) -> None:
+    def _admit(self, entry: PodEntry) -> None:
         """A pod that is new to the agent: it may run already, from before the agent was restarted.
 
         One that is being deleted is not started any more: it gets no life.
         """
         pod, now = entry.pod, self._clock.now()
-        entry.ip = self._address(pod)
-        entry.life = resume(pod, now)
-        if entry.life is not None:
-            entry.complaints = problems("Pod", pod["metadata"])  # the agent before has told them
-            entry.untold.extend(killing(pod, entry.life) if entry.life.stopping is not None else ())
-        if entry.life is not None or pod["metadata"].get("deletionTimestamp"):
+        entry.ip = self._allocate_ip(pod)
+        entry.state = restore_pod_state(pod, now)
+        if entry.state is not None:
+            entry.warnings = validate_sim_annotations("Pod", pod["metadata"])  # the agent before has told them
+            entry.pending_events.extend(
+                killing_events(pod, entry.state) if entry.state.stopping_since is not None else ()
+            )
+        if entry.state is not None or pod["metadata"].get("deletionTimestamp"):
             return
-        refused = admit(pod, self._profile, [other.requests for other in self._others(entry)])
-        entry.life, happenings = begin(pod, now) if refused is None else refuse(pod, now, refused)
-        entry.untold.extend(happenings)
+        refused = admit(pod, self._node_type, [other.requests for other in self._other_active_pods(entry)])
+        entry.state, happenings = start_pod(pod, now) if refused is None else reject_pod(pod, now, refused)
+        entry.pending_events.extend(happenings)
 
-    def _address(self, pod: JsonObject) -> str:
+    def _allocate_ip(self, pod: JsonObject) -> str:
         if pod["spec"].get("hostNetwork"):
             return self._host_ip
-        ip = (pod.get("status") or {}).get("podIP") or addresses.pod_ip(self._number, self._addresses)
+        ip = (pod.get("status") or {}).get("podIP") or addresses.allocate_pod_ip(self._cidr_index, self._addresses)
         self._addresses.add(ip)
         return str(ip)
 
-    def _others(self, entry: Entry) -> Iterator[Entry]:
-        return (other for other in self._entries.values() if other is not entry and other.holds)
+    def _other_active_pods(self, entry: PodEntry) -> Iterator[PodEntry]:
+        return (other for other in self._entries.values() if other is not entry and other.holds_resources)
 
-    async def _tell(self, entry: Entry, life: PodState, gone: bool) -> None:
+    async def _publish(self, entry: PodEntry, state: PodState, gone: bool) -> None:
         """Write the status where it differs, then the events, then remove a pod that has stopped."""
         if entry.deleted:
             return
         try:
-            await self._write_status(entry, life)
-            for told in entry.untold:
-                about = reference("v1", "Pod", entry.pod, told.field)
+            await self._write_status(entry, state)
+            for told in entry.pending_events:
+                about = object_reference("v1", "Pod", entry.pod, told.field)
                 self._recorder.record(Emit(about, told.type, told.reason, told.message, COMPONENT))
-            entry.untold.clear()
+            entry.pending_events.clear()
             if gone:
                 await self._remove(entry)
         except ApiError as error:
             if error.code != 404:
                 raise  # a conflict too: the newer pod comes by watch, or the next try sees it
 
-    async def _write_status(self, entry: Entry, life: PodState) -> None:
+    async def _write_status(self, entry: PodEntry, state: PodState) -> None:
         pod, meta = entry.pod, entry.pod["metadata"]
         old = pod.get("status") or {}
-        changes = status_patch(old, pod_status(pod, life, self._host_ip, entry.ip))
+        changes = status_patch(old, generate_pod_status(pod, state, self._host_ip, entry.ip))
         if not changes:
             return
         patch = {"metadata": {"uid": meta["uid"], "resourceVersion": meta["resourceVersion"]}, "status": changes}
@@ -258,7 +267,7 @@ class PodManager:
         if entry.pod is pod:
             entry.pod = written
 
-    async def _remove(self, entry: Entry) -> None:
+    async def _remove(self, entry: PodEntry) -> None:
         """The last word on a pod that has stopped; it may stay on for its finalizers."""
         meta = entry.pod["metadata"]
         options = {"gracePeriodSeconds": 0, "preconditions": {"uid": meta["uid"]}}
@@ -270,15 +279,15 @@ class PodManager:
         entry.deleted = True
 
 
-def _complain(entry: Entry) -> None:
+def _warn_invalid_annotations(entry: PodEntry) -> None:
     """Note what is newly wrong with the pod's annotations."""
-    found = problems("Pod", entry.pod["metadata"])
-    new = (problem for problem in found if problem not in entry.complaints)
-    entry.untold.extend(PodLifecycleEvent("Warning", "InvalidAnnotation", problem) for problem in new)
-    entry.complaints = found
+    found = validate_sim_annotations("Pod", entry.pod["metadata"])
+    new = (problem for problem in found if problem not in entry.warnings)
+    entry.pending_events.extend(PodLifecycleEvent("Warning", "InvalidAnnotation", problem) for problem in new)
+    entry.warnings = found
 
 
-def _key(pod: JsonObject) -> Key:
+def _key(pod: JsonObject) -> PodKey:
     return pod["metadata"]["namespace"], pod["metadata"]["name"]
 
 

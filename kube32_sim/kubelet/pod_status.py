@@ -13,14 +13,14 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
-from kube32_sim.kubelet.behavior import PodBehavior, behaviour_of
+from kube32_sim.kubelet.behavior import PodBehavior, parse_behavior
 from kube32_sim.kubelet.pod_lifecycle import (
-    BACK_OFF,
-    MAX_BACK_OFF,
+    INITIAL_BACKOFF,
+    MAX_BACKOFF,
     ContainerState,
     PodState,
     TerminatedState,
-    back_off_message,
+    backoff_message,
     is_sidecar,
 )
 
@@ -35,27 +35,31 @@ class Condition:
     message: str = ""
 
 
-def pod_status(pod: JsonObject, life: PodState, host_ip: str, pod_ip: str) -> JsonObject:
-    """The whole status: the pod's own with the kubelet's fields brought up to date.  `life` says what time it is."""
-    behaviour = behaviour_of(pod)
+def generate_pod_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: str) -> JsonObject:
+    """The whole status: the pod's own with the kubelet's fields brought up to date.  `state` says what time it is."""
+    behavior = parse_behavior(pod)
     spec, old = pod["spec"], pod.get("status") or {}
     specs = spec.get("initContainers") or ()
-    status: JsonObject = {**old, "phase": _phase(life), "startTime": rfc3339(life.started)}
-    if life.failed is not None:
-        status |= {"reason": life.failed.reason, "message": life.failed.message}
-    if not _started(life):
+    status: JsonObject = {**old, "phase": _phase(state), "startTime": rfc3339(state.started)}
+    if state.failure is not None:
+        status |= {"reason": state.failure.reason, "message": state.failure.message}
+    if not _has_started(state):
         return _with_generation(pod, status)
     status |= {"hostIP": host_ip, "hostIPs": [{"ip": host_ip}], "podIP": pod_ip, "podIPs": [{"ip": pod_ip}]}
     if specs:
         status["initContainerStatuses"] = [
-            _container_status(pod, spec, container, container.ended is not None or container.running is not None, life)
-            for spec, container in zip(specs, life.init, strict=True)
+            _container_status(
+                pod, spec, container, container.terminated is not None or container.running_since is not None, state
+            )
+            for spec, container in zip(specs, state.init, strict=True)
         ]
     status["containerStatuses"] = [
-        _container_status(pod, spec, container, _ready(container, behaviour, life), life)
-        for spec, container in zip(spec["containers"], life.containers, strict=True)
+        _container_status(pod, spec, container, _is_ready(container, behavior, state), state)
+        for spec, container in zip(spec["containers"], state.containers, strict=True)
     ]
-    status["conditions"] = _merge(pod, old.get("conditions") or [], _conditions(pod, life, behaviour), life.seen)
+    status["conditions"] = _merge_conditions(
+        pod, old.get("conditions") or [], _conditions(pod, state, behavior), state.seen
+    )
     return _with_generation(pod, status)
 
 
@@ -64,7 +68,7 @@ def status_patch(old: JsonObject, new: JsonObject) -> JsonObject:
     return {key: value for key, value in new.items() if old.get(key) != value}
 
 
-def resume(pod: JsonObject, now: float) -> PodState | None:
+def restore_pod_state(pod: JsonObject, now: float) -> PodState | None:
     """The life of a pod that runs (or has run) already, as its status tells; None for one that was never started.
 
     One that is being deleted stops since it was asked to, and not anew.
@@ -76,46 +80,54 @@ def resume(pod: JsonObject, now: float) -> PodState | None:
         return None
     inits = _by_name(status.get("initContainerStatuses"))
     meta = pod["metadata"]
-    end = _time(meta.get("deletionTimestamp"), now)
-    life = PodState(
-        started=_time(status.get("startTime"), now),
+    end = _parse_time_or(meta.get("deletionTimestamp"), now)
+    state = PodState(
+        started=_parse_time_or(status.get("startTime"), now),
         seen=now,
         init=tuple(
-            _resumed(container, inits.get(container["name"]), now, is_sidecar(container))
+            _restore_container(container, inits.get(container["name"]), now, is_sidecar(container))
             for container in spec.get("initContainers") or ()
         ),
         containers=tuple(
-            _resumed(container, statuses.get(container["name"]), now, True) for container in spec["containers"]
+            _restore_container(container, statuses.get(container["name"]), now, True)
+            for container in spec["containers"]
         ),
-        stopping=end - (meta.get("deletionGracePeriodSeconds") or 0) if "deletionTimestamp" in meta else None,
+        stopping_since=end - (meta.get("deletionGracePeriodSeconds") or 0) if "deletionTimestamp" in meta else None,
     )
-    return _finished(life, now) if phase in ("Succeeded", "Failed") else life
+    return _mark_finished(state, now) if phase in ("Succeeded", "Failed") else state
 
 
-def _finished(life: PodState, now: float) -> PodState:
+def _mark_finished(state: PodState, now: float) -> PodState:
     """Nothing of a pod in a final phase runs, whatever its container statuses say."""
     ended = tuple(
-        container if container.ended else ContainerState(container.name, ended=TerminatedState(0, life.started, now))
-        for container in life.containers
+        container
+        if container.terminated
+        else ContainerState(container.name, terminated=TerminatedState(0, state.started, now))
+        for container in state.containers
     )
-    return replace(life, init=tuple(replace(c, running=None) for c in life.init), containers=ended)
+    return replace(state, init=tuple(replace(c, running_since=None) for c in state.init), containers=ended)
 
 
-def _phase(life: PodState) -> str:
-    if life.failed is not None:
+def _phase(state: PodState) -> str:
+    if state.failure is not None:
         return "Failed"
-    if not life.over:
+    if not state.is_terminal:
         return "Running"
-    return "Failed" if any(c.ended is not None and c.ended.code != 0 for c in life.containers) else "Succeeded"
+    return (
+        "Failed" if any(c.terminated is not None and c.terminated.code != 0 for c in state.containers) else "Succeeded"
+    )
 
 
-def _started(life: PodState) -> bool:
+def _has_started(state: PodState) -> bool:
     """Not refused at admission."""
-    return any(c.running is not None or c.ended is not None or c.last is not None for c in life.containers)
+    return any(
+        c.running_since is not None or c.terminated is not None or c.last_terminated is not None
+        for c in state.containers
+    )
 
 
-def _ready(container: ContainerState, behaviour: PodBehavior, life: PodState) -> bool:
-    return container.running is not None and container.running + behaviour.ready_after <= life.seen
+def _is_ready(container: ContainerState, behavior: PodBehavior, state: PodState) -> bool:
+    return container.running_since is not None and container.running_since + behavior.ready_after <= state.seen
 
 
 def _with_generation(pod: JsonObject, status: JsonObject) -> JsonObject:
@@ -126,7 +138,7 @@ def _with_generation(pod: JsonObject, status: JsonObject) -> JsonObject:
 
 
 def _container_status(
-    pod: JsonObject, spec: JsonObject, container: ContainerState, ready: bool, life: PodState
+    pod: JsonObject, spec: JsonObject, container: ContainerState, ready: bool, state: PodState
 ) -> JsonObject:
     image = spec.get("image", "")
     status: JsonObject = {
@@ -135,32 +147,32 @@ def _container_status(
         "imageID": f"{image.partition('@')[0]}@sha256:{_digest(image)}",
         "ready": ready,
         "restartCount": container.restarts,
-        "started": container.running is not None,
-        "state": _state(pod, container, container.restarts),
+        "started": container.running_since is not None,
+        "state": _container_state(pod, container, container.restarts),
         "lastState": {},
         "containerID": _container_id(pod, container.name, container.restarts),
     }
-    if container.last is not None:
+    if container.last_terminated is not None:
         runs = container.restarts if container.waiting_until is not None else container.restarts - 1
-        status["lastState"] = {"terminated": _terminated(pod, container.name, container.last, runs)}
+        status["lastState"] = {"terminated": _terminated_status(pod, container.name, container.last_terminated, runs)}
     return status
 
 
-def _state(pod: JsonObject, container: ContainerState, runs: int) -> JsonObject:
-    if container.running is not None:
-        return {"running": {"startedAt": rfc3339(container.running)}}
-    if container.ended is not None:
-        return {"terminated": _terminated(pod, container.name, container.ended, runs)}
-    return {"waiting": {"reason": "CrashLoopBackOff", "message": back_off_message(pod, container)}}
+def _container_state(pod: JsonObject, container: ContainerState, runs: int) -> JsonObject:
+    if container.running_since is not None:
+        return {"running": {"startedAt": rfc3339(container.running_since)}}
+    if container.terminated is not None:
+        return {"terminated": _terminated_status(pod, container.name, container.terminated, runs)}
+    return {"waiting": {"reason": "CrashLoopBackOff", "message": backoff_message(pod, container)}}
 
 
-def _terminated(pod: JsonObject, name: str, ended: TerminatedState, run: int) -> JsonObject:
+def _terminated_status(pod: JsonObject, name: str, terminated: TerminatedState, run: int) -> JsonObject:
     return {
-        "exitCode": ended.code,
-        "reason": "Completed" if ended.code == 0 else "Error",
-        **({"message": ended.message} if ended.message else {}),
-        "startedAt": rfc3339(ended.started),
-        "finishedAt": rfc3339(ended.finished),
+        "exitCode": terminated.code,
+        "reason": "Completed" if terminated.code == 0 else "Error",
+        **({"message": terminated.message} if terminated.message else {}),
+        "startedAt": rfc3339(terminated.started),
+        "finishedAt": rfc3339(terminated.finished),
         "containerID": _container_id(pod, name, run),
     }
 
@@ -173,20 +185,20 @@ def _digest(*parts: str) -> str:
     return hashlib.sha256("/".join(parts).encode()).hexdigest()
 
 
-def _conditions(pod: JsonObject, life: PodState, behaviour: PodBehavior) -> Iterator[Condition]:
+def _conditions(pod: JsonObject, state: PodState, behavior: PodBehavior) -> Iterator[Condition]:
     """In the order in which a kubelet writes them.  Reasons and messages are a kubelet's."""
-    yield Condition("PodReadyToStartContainers", not life.over)
-    if life.over:
-        reason = "PodFailed" if _phase(life) == "Failed" else "PodCompleted"
+    yield Condition("PodReadyToStartContainers", not state.is_terminal)
+    if state.is_terminal:
+        reason = "PodFailed" if _phase(state) == "Failed" else "PodCompleted"
         yield Condition("Initialized", True, "" if reason == "PodFailed" else reason)
         yield Condition("Ready", False, reason)
         yield Condition("ContainersReady", False, reason)
         return
     yield Condition("Initialized", True)
-    unready = [c.name for c in life.containers if not _ready(c, behaviour, life)]
+    unready = [c.name for c in state.containers if not _is_ready(c, behavior, state)]
     message = f"containers with unready status: [{' '.join(unready)}]"
     containers = Condition("ContainersReady", not unready, *(("ContainersNotReady", message) if unready else ()))
-    gates = _closed_gates(pod)
+    gates = _readiness_gate_message(pod)
     if unready or not gates:
         yield replace(containers, type="Ready")
     else:
@@ -194,7 +206,7 @@ def _conditions(pod: JsonObject, life: PodState, behaviour: PodBehavior) -> Iter
     yield containers
 
 
-def _closed_gates(pod: JsonObject) -> str:
+def _readiness_gate_message(pod: JsonObject) -> str:
     """What is wrong with the pod's readiness gates; "" where nothing is."""
     gates = [gate.get("conditionType") for gate in pod["spec"].get("readinessGates") or ()]
     there = {c.get("type"): c.get("status") for c in (pod.get("status") or {}).get("conditions") or ()}
@@ -208,17 +220,19 @@ def _closed_gates(pod: JsonObject) -> str:
     return f"[{', '.join(complaints)}]" if len(complaints) > 1 else "".join(complaints)
 
 
-def _merge(pod: JsonObject, old: Sequence[JsonObject], wanted: Iterator[Condition], now: float) -> list[JsonObject]:
+def _merge_conditions(
+    pod: JsonObject, old: Sequence[JsonObject], wanted: Iterator[Condition], now: float
+) -> list[JsonObject]:
     """The wanted conditions, then those of others; lastTransitionTime moves only when the status flips."""
     before = {condition.get("type"): condition for condition in old}
     generation = pod["metadata"].get("generation")
-    merged = [_condition(before.pop(condition.type, None), condition, generation, now) for condition in wanted]
+    merged = [_build_condition(before.pop(condition.type, None), condition, generation, now) for condition in wanted]
     if "PodScheduled" not in before:  # bound by hand: as a kubelet does
-        merged.append(_condition(None, Condition("PodScheduled", True), generation, now))
+        merged.append(_build_condition(None, Condition("PodScheduled", True), generation, now))
     return merged + list(before.values())
 
 
-def _condition(old: JsonObject | None, wanted: Condition, generation: Any, now: float) -> JsonObject:
+def _build_condition(old: JsonObject | None, wanted: Condition, generation: Any, now: float) -> JsonObject:
     status = "True" if wanted.true else "False"
     same = old is not None and old.get("status") == status and old.get("lastTransitionTime")
     condition: JsonObject = {
@@ -241,44 +255,48 @@ def _by_name(statuses: Any) -> dict[str, JsonObject]:
     return {status["name"]: status for status in statuses or () if isinstance(status.get("name"), str)}
 
 
-def _time(text: Any, default: float) -> float:
+def _parse_time_or(text: Any, default: float) -> float:
     try:
         return parse_time(text) if isinstance(text, str) else default
     except ValueError:
         return default
 
 
-def _resumed(spec: JsonObject, status: JsonObject | None, now: float, runs_on: bool) -> ContainerState:
+def _restore_container(spec: JsonObject, status: JsonObject | None, now: float, runs_on: bool) -> ContainerState:
     """A container as its status tells.  One that no status speaks of was started just now (or is done, by init)."""
     name = spec["name"]
     if status is None:
         return (
-            ContainerState(name, running=now) if runs_on else ContainerState(name, ended=TerminatedState(0, now, now))
+            ContainerState(name, running_since=now)
+            if runs_on
+            else ContainerState(name, terminated=TerminatedState(0, now, now))
         )
     state = status.get("state") or {}
     restarts = int(status.get("restartCount") or 0)
-    last = _ended((status.get("lastState") or {}).get("terminated"), now)
-    container = ContainerState(name, last=last, restarts=restarts, back_off=_waited(restarts) if restarts else None)
+    last = _parse_terminated((status.get("lastState") or {}).get("terminated"), now)
+    container = ContainerState(
+        name, last_terminated=last, restarts=restarts, backoff=_restart_backoff(restarts) if restarts else None
+    )
     if state.get("terminated"):
-        return replace(container, ended=_ended(state["terminated"], now))
+        return replace(container, terminated=_parse_terminated(state["terminated"], now))
     if state.get("waiting") and last is not None:
-        wait = _waited(restarts + 1)
-        return replace(container, back_off=wait, waiting_until=last.finished + wait)
-    return replace(container, running=_time((state.get("running") or {}).get("startedAt"), now))
+        wait = _restart_backoff(restarts + 1)
+        return replace(container, backoff=wait, waiting_until=last.finished + wait)
+    return replace(container, running_since=_parse_time_or((state.get("running") or {}).get("startedAt"), now))
 
 
-def _ended(terminated: Any, now: float) -> TerminatedState | None:
+def _parse_terminated(terminated: Any, now: float) -> TerminatedState | None:
     if not terminated:
         return None
-    started = _time(terminated.get("startedAt"), now)
+    started = _parse_time_or(terminated.get("startedAt"), now)
     return TerminatedState(
         int(terminated.get("exitCode") or 0),
         started,
-        _time(terminated.get("finishedAt"), now),
+        _parse_time_or(terminated.get("finishedAt"), now),
         terminated.get("message") or "",
     )
 
 
-def _waited(restart: int) -> float:
+def _restart_backoff(restart: int) -> float:
     """How long the restart of that number waits, after runs that were all short."""
-    return 0.0 if restart < 2 else min(MAX_BACK_OFF, BACK_OFF * 2.0 ** min(restart - 2, 10))
+    return 0.0 if restart < 2 else min(MAX_BACKOFF, INITIAL_BACKOFF * 2.0 ** min(restart - 2, 10))

@@ -10,20 +10,20 @@ from contextlib import AbstractAsyncContextManager, suppress
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, RealClock, VirtualClock, yield_to_loop
-from kube32_sim.apimachinery.util.ids import Ids
+from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.client import CLOCKS, Client, UnreachableError
 from kube32_sim.client.kubeconfig import Access
-from kube32_sim.kubelet.imported_nodes import profile_of
-from kube32_sim.kubelet.kubelet import RENEWALS, HeartbeatConfig, Kubelet
-from kube32_sim.kubelet.node_types import NodeType, profiles
+from kube32_sim.kubelet.imported_nodes import annotated_node_type
+from kube32_sim.kubelet.kubelet import RENEWALS_PER_LEASE, HeartbeatConfig, Kubelet
+from kube32_sim.kubelet.node_types import NodeType, builtin_node_types
 
-START_EVERY = 0.003
+START_INTERVAL = 0.003
 """Seconds between two boards of a process, so that a thousand do not all register in one moment."""
 
-RESUMED = 4
+RESUME_BATCH_SIZE = 4
 """Boards that go on in one turn."""
 
-PATIENCE = 5.0
+REGISTRATION_TIMEOUT = 5.0
 """Seconds of real time in which another board should have come, where boards are waited for that may never come."""
 
 PROGRAM = "kubelet"
@@ -39,39 +39,43 @@ class KubeletGroup:
         self,
         client_of: Callable[[str], Client],
         clock: Clock,
-        ids: Ids,
+        ids: IdGenerator,
         boards: Sequence[tuple[str, str]],
-        pace: HeartbeatConfig | None = None,
+        heartbeat_config: HeartbeatConfig | None = None,
         node_types: Mapping[str, NodeType] | None = None,
     ) -> None:
-        node_types = node_types or profiles()
-        self._client_of = client_of
+        node_types = node_types or builtin_node_types()
+        self._client_factory = client_of
         self._clock = clock
         self._ids = ids
-        self._pace = pace
-        self._boards = [self._board(name, node_types[profile]) for name, profile in boards]
+        self._heartbeat = heartbeat_config
+        self._kubelets = [self._create_kubelet(name, node_types[profile]) for name, profile in boards]
 
-    def _board(self, name: str, profile: NodeType) -> Kubelet:
-        return Kubelet(self._client_of(name), self._clock, self._ids, name, profile, self._pace)
+    def _create_kubelet(self, name: str, node_type: NodeType) -> Kubelet:
+        return Kubelet(self._client_factory(name), self._clock, self._ids, name, node_type, self._heartbeat)
 
     async def start(self) -> None:
         """Answers when all are registered; or have tried to, and go on trying."""
-        await self._begin(self._boards)
+        await self._start_kubelets(self._kubelets)
 
     @property
     def names(self) -> frozenset[str]:
-        return frozenset(board.name for board in self._boards)
+        return frozenset(kubelet.name for kubelet in self._kubelets)
 
-    async def play(self, nodes: Iterable[JsonObject]) -> int:
+    async def start_imported(self, nodes: Iterable[JsonObject]) -> int:
         """Run boards for nodes that came with a snapshot, and that none runs for yet; answers how many.
 
         When it answers is as with `start`.
         """
         there = self.names
-        found = [(node["metadata"]["name"], profile_of(node)) for node in nodes]
-        new = [self._board(name, profile) for name, profile in found if profile is not None and name not in there]
-        self._boards += new
-        await self._begin(new)
+        found = [(node["metadata"]["name"], annotated_node_type(node)) for node in nodes]
+        new = [
+            self._create_kubelet(name, node_type)
+            for name, node_type in found
+            if node_type is not None and name not in there
+        ]
+        self._kubelets += new
+        await self._start_kubelets(new)
         return len(new)
 
     async def resume(self, nodes: Iterable[tuple[str, NodeType]]) -> None:
@@ -79,79 +83,92 @@ class KubeletGroup:
 
         Answers when all have begun to: some at a time, for they may be many.
         """
-        for number, (name, profile) in enumerate(nodes, 1):
-            board = self._board(name, profile)
-            self._boards.append(board)
-            board.start(resumes=True)
-            if number % RESUMED == 0:
+        for number, (name, node_type) in enumerate(nodes, 1):
+            kubelet = self._create_kubelet(name, node_type)
+            self._kubelets.append(kubelet)
+            kubelet.start(resumes=True)
+            if number % RESUME_BATCH_SIZE == 0:
                 await yield_to_loop()
 
-    async def _begin(self, boards: Sequence[Kubelet]) -> None:
+    async def _start_kubelets(self, boards: Sequence[Kubelet]) -> None:
         """Who starts them must not depend on what others make of their writes: webhooks, policies, quotas."""
-        for board in boards:
-            board.start()
+        for kubelet in boards:
+            kubelet.start()
         with suppress(TimeoutError):
-            for board in boards:
-                if not board.tried.is_set():
-                    async with asyncio.timeout(PATIENCE):
-                        await board.tried.wait()
-        _tell_refused(boards)
+            for kubelet in boards:
+                if not kubelet.registration_attempted.is_set():
+                    async with asyncio.timeout(REGISTRATION_TIMEOUT):
+                        await kubelet.registration_attempted.wait()
+        _log_unregistered(boards)
 
-    async def tried(self) -> None:
+    async def wait_until_attempted(self) -> None:
         """Wait until all have been answered, and tell of those that were refused."""
-        for board in self._boards:
-            await board.tried.wait()
-        _tell_refused(self._boards)
+        for kubelet in self._kubelets:
+            await kubelet.registration_attempted.wait()
+        _log_unregistered(self._kubelets)
 
-    async def registered(self) -> None:
+    async def wait_until_registered(self) -> None:
         """Wait until all are."""
-        for board in self._boards:
-            await board.registered.wait()
+        for kubelet in self._kubelets:
+            await kubelet.registered.wait()
 
-    async def start_slowly(self) -> None:
+    async def start_staggered(self) -> None:
         """One after the other, without waiting for any of them."""
-        for board in self._boards:
-            board.start()
-            await self._clock.sleep(START_EVERY)
+        for kubelet in self._kubelets:
+            kubelet.start()
+            await self._clock.sleep(START_INTERVAL)
 
     async def stop(self) -> None:
-        await asyncio.gather(*(board.stop() for board in self._boards))
+        await asyncio.gather(*(kubelet.stop() for kubelet in self._kubelets))
 
 
-async def run_boards(servers: Sequence[Access], names: Sequence[str], profile: str, pace: HeartbeatConfig) -> None:
+async def run_kubelets(
+    servers: Sequence[Access], names: Sequence[str], profile: str, heartbeat_config: HeartbeatConfig
+) -> None:
     """Run boards over HTTP until cancelled.  A server that is not there (yet) is waited for.
 
     servers: one, or several of one cluster, of which another is used when one is lost.
     """
     clock = RealClock()
-    async with _connect(servers, clock, pace) as client:
-        boards = KubeletGroup(lambda _: client, clock, Ids(), [(name, profile) for name in names], pace)
-        log.info("boards of kind %s for %s: %s", profile, ", ".join(each.server for each in servers), _named(names))
-        await _look_at_server(client)
+    async with _connect(servers, clock, heartbeat_config) as client:
+        boards = KubeletGroup(
+            lambda _: client, clock, IdGenerator(), [(name, profile) for name in names], heartbeat_config
+        )
+        log.info(
+            "boards of kind %s for %s: %s",
+            profile,
+            ", ".join(each.server for each in servers),
+            _format_name_range(names),
+        )
+        await _warn_if_virtual_clock(client)
         try:
-            await boards.start_slowly()
-            await boards.tried()
-            await boards.registered()
-            log.info("registered: %s", _named(names))
+            await boards.start_staggered()
+            await boards.wait_until_attempted()
+            await boards.wait_until_registered()
+            log.info("registered: %s", _format_name_range(names))
             await asyncio.get_running_loop().create_future()
         finally:
             await boards.stop()
 
 
-def _tell_refused(boards: Sequence[Kubelet]) -> None:
-    missing = [board for board in boards if not board.registered.is_set()]
+def _log_unregistered(boards: Sequence[Kubelet]) -> None:
+    missing = [kubelet for kubelet in boards if not kubelet.registered.is_set()]
     if missing:
-        why = next((board.refusal for board in missing if board.refusal), "no answer yet")
+        reason = next(
+            (kubelet.registration_error for kubelet in missing if kubelet.registration_error), "no answer yet"
+        )
         log.warning(
             "%d of %d boards cannot register yet, and try again: %s: %s",
             len(missing),
             len(boards),
             missing[0].name,
-            why,
+            reason,
         )
 
 
-def _connect(servers: Sequence[Access], clock: Clock, pace: HeartbeatConfig) -> AbstractAsyncContextManager[Client]:
+def _connect(
+    servers: Sequence[Access], clock: Clock, heartbeat_config: HeartbeatConfig
+) -> AbstractAsyncContextManager[Client]:
     """Where there are several, a call may take as long as there is between two renewals of a lease.
 
     So there is still time for a renewal at the next server when the one in use has become silent.
@@ -161,11 +178,11 @@ def _connect(servers: Sequence[Access], clock: Clock, pace: HeartbeatConfig) -> 
 
     if len(servers) == 1:
         return HttpClient(servers[0], tells=True, program=PROGRAM)
-    timeout = pace.lease / RENEWALS
+    timeout = heartbeat_config.lease_seconds / RENEWALS_PER_LEASE
     return FailoverClient([HttpClient(access, timeout=timeout, program=PROGRAM) for access in servers], clock)
 
 
-async def _look_at_server(client: Client) -> None:
+async def _warn_if_virtual_clock(client: Client) -> None:
     """Warn of one whose clock is driven: these boards cannot keep up with it."""
     try:
         clock = await client.get(CLOCKS, "", "cluster")
@@ -178,5 +195,5 @@ async def _look_at_server(client: Client) -> None:
         )
 
 
-def _named(names: Sequence[str]) -> str:
+def _format_name_range(names: Sequence[str]) -> str:
     return names[0] if len(names) == 1 else f"{names[0]} … {names[-1]}"

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.sim.annotations import RUNS_AS
-from kube32_sim.kubelet.imported_nodes import described_by, description
-from kube32_sim.kubelet.node_object import LEASE_NAMESPACE, kind_of
-from kube32_sim.kubelet.node_status import fault_of
-from kube32_sim.kubelet.node_types import NodeType, profiles
+from kube32_sim.kubelet.imported_nodes import format_runs_as, parse_runs_as
+from kube32_sim.kubelet.node_object import LEASE_NAMESPACE, node_type_name
+from kube32_sim.kubelet.node_status import get_node_fault
+from kube32_sim.kubelet.node_types import NodeType, builtin_node_types
 from kube32_sim.storage.interface import Store
 
 NODES, PODS, LEASES = ("", "nodes"), ("", "pods"), ("coordination.k8s.io", "leases")
@@ -25,19 +25,21 @@ def running_nodes(store: Store, now: float) -> Iterator[tuple[str, NodeType]]:
     for stored in store.list(NODES):
         node = stored.object()
         played = RUNS_AS in (node["metadata"].get("annotations") or {})
-        if played or fault_of(node).kind or _is_renewed(store, stored.name, now):
-            profile = _profile(store, node)
-            if profile is not None:
-                yield stored.name, profile
+        if played or get_node_fault(node).kind or _has_valid_lease(store, stored.name, now):
+            node_type = _resolve_node_type(store, node)
+            if node_type is not None:
+                yield stored.name, node_type
 
 
-def _profile(store: Store, node: JsonObject) -> NodeType | None:
+def _resolve_node_type(store: Store, node: JsonObject) -> NodeType | None:
     annotations = node["metadata"].get("annotations") or {}
     pods = (stored.object() for stored in store.by_field(PODS, "spec.nodeName", node["metadata"]["name"]))
-    return profiles().get(kind_of(node)) or described_by(annotations.get(RUNS_AS) or description(node, pods), node)
+    return builtin_node_types().get(node_type_name(node)) or parse_runs_as(
+        annotations.get(RUNS_AS) or format_runs_as(node, pods), node
+    )
 
 
-def _is_renewed(store: Store, name: str, now: float) -> bool:
+def _has_valid_lease(store: Store, name: str, now: float) -> bool:
     stored = store.get(LEASES, f"{LEASE_NAMESPACE}/{name}")
     spec = stored.object().get("spec") or {} if stored is not None else {}
     try:

@@ -11,13 +11,13 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.client import Client, Resource, UnreachableError, WatchEvent
 
-FIRST_PAUSE = 0.25
-LONGEST_PAUSE = 10.0
+INITIAL_BACKOFF = 0.25
+MAX_BACKOFF = 10.0
 
 log = logging.getLogger(__name__)
 
 
-async def follow(
+async def list_and_watch(
     client: Client,
     clock: Clock,
     resource: Resource,
@@ -33,7 +33,7 @@ async def follow(
     raises, and is called again then.  A stream that the server ends is taken up where it ended.  Failures are waited
     out, twice as long each time.  heartbeats: as `Client.watch` has it.
     """
-    revision, pause = "", FIRST_PAUSE
+    revision, pause = "", INITIAL_BACKOFF
     while True:
         try:
             if not revision:
@@ -46,7 +46,7 @@ async def follow(
             )
             revision = await _watch(stream, resource, revision, on_event)
             if clock.now() - started >= 1.0:
-                pause = FIRST_PAUSE
+                pause = INITIAL_BACKOFF
         except (ApiError, UnreachableError) as error:
             log.debug("following %s (%s): %s", resource.plural, field_selector, error)
             revision = ""
@@ -54,7 +54,7 @@ async def follow(
             log.exception("following %s (%s) failed", resource.plural, field_selector)
             revision = ""
         await clock.sleep(pause)
-        pause = min(LONGEST_PAUSE, pause * 2)
+        pause = min(MAX_BACKOFF, pause * 2)
 
 
 async def _watch(
@@ -75,7 +75,7 @@ async def _watch(
     return revision
 
 
-async def attempt(work: Callable[[], Awaitable[None]], what: str) -> bool:
+async def try_call(work: Callable[[], Awaitable[None]], what: str) -> bool:
     """Whether it went well.  A failure of any kind is logged and otherwise left to the caller's next try."""
     try:
         await work()

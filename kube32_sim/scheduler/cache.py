@@ -15,12 +15,12 @@ from itertools import count
 from typing import Any, Protocol
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import reports_free
-from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, finished, is_unsettled
+from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_finished, is_unsettled
 from kube32_sim.kestrel.bindings import Bindings, Pod
 from kube32_sim.kestrel.models import ZONE, Amounts, Node, PodSpec, Taint
 from kube32_sim.kestrel.policies import SchedulingPolicy
-from kube32_sim.kestrel.selection import Chooser
+from kube32_sim.kestrel.selection import NodePicker
 from kube32_sim.storage.objects import Event, StoredObject
 
 NODES, PODS = ("", "nodes"), ("", "pods")
@@ -129,7 +129,7 @@ def needs_scheduling(pod: JsonObject) -> bool:
         and not spec.get("schedulingGates")
         and spec.get("schedulerName", "") in SCHEDULER_NAMES
         and "deletionTimestamp" not in pod["metadata"]
-        and not finished(pod)
+        and not is_finished(pod)
     )
 
 
@@ -156,7 +156,7 @@ class SchedulerCache:
         self.model = model
         self.bindings = Bindings(model.policy)
         self.table = self.bindings.table
-        self.chooser = Chooser(self.table)
+        self.chooser = NodePicker(self.table)
         self.pods: dict[str, PodInfo] = {}
         self.waiting: dict[str, PodInfo] = {}
         self.unsupported: dict[str, PodInfo] = {}
@@ -217,7 +217,7 @@ class SchedulerCache:
         self.table.barred[node.barred] -= bool(node.barred)
         self.table.barred[reason] += bool(reason)
         node.barred, node.taints = reason, taints
-        self.table.give(node, (0,) * len(node.free))  # Invalidates incremental results.
+        self.table.release(node, (0,) * len(node.free))  # Invalidates incremental results.
         self.position += 1
 
     # Store events
@@ -233,12 +233,12 @@ class SchedulerCache:
     def observe(self, event: Event) -> None:
         """Apply a Node or Pod event."""
         stored = event.stored
-        if stored.storage == PODS:
+        if stored.group_resource == PODS:
             if event.type == "DELETED":
                 self.drop_pod(stored.key)
             else:
                 self.put_pod(stored.object(), stored.revision)
-        elif stored.storage == NODES:
+        elif stored.group_resource == NODES:
             info = self._nodes.get(stored.key)
             if event.type == "DELETED":
                 self.drop_node(stored.key)
@@ -252,7 +252,7 @@ class SchedulerCache:
     # Nodes
 
     def put_node(self, obj: JsonObject, revision: int) -> None:
-        self.set_node(NodeInfo(self.model.read_node(obj), revision, reports_free(obj)))
+        self.set_node(NodeInfo(self.model.read_node(obj), revision, reports_free_resources(obj)))
 
     def set_node(self, info: NodeInfo) -> None:
         """Add or replace a node that is already converted."""
@@ -343,7 +343,7 @@ class SchedulerCache:
     def put_pod(self, obj: JsonObject, revision: int) -> None:
         key = pod_key(obj)
         previous, self._incoming = self.pods.get(key) or self._incoming, None
-        if finished(obj):
+        if is_finished(obj):
             self.drop_pod(key)
             return
         if previous is not None and previous.uid != obj["metadata"].get("uid", ""):
@@ -404,7 +404,7 @@ class SchedulerCache:
             node, usage = self.table.nodes[info.node.name], pod.requirements.usage
             if self.model.capacity_is_allocatable:
                 node.capacity = tuple(total + sign * used for total, used in zip(node.capacity, usage, strict=True))
-            (self.table.give if sign > 0 else self.table.take)(node, usage)
+            (self.table.release if sign > 0 else self.table.take)(node, usage)
             self.position += 1
         elif info.reports_free and not pod.unsettled:
             self._outdated.add(info.node.name)
@@ -419,7 +419,7 @@ class SchedulerCache:
         self.position += 1
 
     def _unbind(self, pod: Pod) -> None:
-        self.bindings.leave(pod)
+        self.bindings.unbind(pod)
         self.priorities[pod.spec.priority] -= 1
         if not self.priorities[pod.spec.priority]:
             del self.priorities[pod.spec.priority]

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from importlib import import_module
 
 from kube32_sim.apimachinery.util.causes import Placement
-from kube32_sim.kestrel.affinity import Barrier, barrier
-from kube32_sim.kestrel.filters import no_fit
+from kube32_sim.kestrel.affinity import AffinityFilter, build_affinity_filter
+from kube32_sim.kestrel.filters import format_fit_error
 from kube32_sim.kestrel.models import Node, PodSpec
 from kube32_sim.scheduler.cache import PodInfo, ResourceModel, SchedulerCache
 
@@ -23,7 +23,7 @@ class CycleState:
 
     cache: SchedulerCache
     spec: PodSpec
-    affinity: Barrier | None
+    affinity: AffinityFilter | None
 
 
 Nomination = tuple[str, tuple[str, ...]]
@@ -125,16 +125,20 @@ class Framework:
             return last[2]
         if best := self.select_node(spec):
             return Decision(best[1].name, score=best[0])
-        message = no_fit(self.count_rejections(spec), len(cache.table.nodes))
+        message = format_fit_error(self.count_rejections(spec), len(cache.table.nodes))
         node, victims = self.run_post_filters(spec, nominated) or ("", ())
         decision = Decision(None, message, nominated=node, victims=victims)
         if not cache.in_transaction:  # Positions are reused after a rollback.
             self._last_failure = cache.position, spec, decision
         return decision
 
-    def affinity(self, spec: PodSpec) -> Barrier | None:
+    def affinity(self, spec: PodSpec) -> AffinityFilter | None:
         """Return the inter-pod constraints that currently apply to a pod."""
-        return barrier(self.cache.bindings.affinity.relations(spec)) if self.plugins.model.policy.affinity else None
+        return (
+            build_affinity_filter(self.cache.bindings.affinity.relations(spec))
+            if self.plugins.model.policy.affinity
+            else None
+        )
 
     # Extension points
 

@@ -10,8 +10,8 @@ from dataclasses import dataclass, replace
 
 from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.requests import declared, pod_totals
-from kube32_sim.kestrel.models import Node, PodSpec, Request, Taint, Term, Toleration, fit
+from kube32_sim.apis.core.pod.requests import container_requests_or_limits, pod_totals
+from kube32_sim.kestrel.models import Node, PodSpec, Request, Taint, Term, Toleration, build_request
 from kube32_sim.kestrel.policies import KESTREL
 from kube32_sim.scheduler.cache import ZONE_LABEL, PodInfo, Requirements, ResourceModel, SchedulerCache
 from kube32_sim.scheduler.framework import PluginSet
@@ -93,8 +93,8 @@ def translate_node(node: JsonObject) -> tuple[Node, list[Problem]]:
 
 def _validate_node(node: JsonObject) -> Iterator[Problem]:
     for resource, amount in node_quantities(node).items():
-        if resource in (*RESOURCES, "pods") and (why := quantity_error(amount)):
-            yield Problem(f"status.allocatable[{resource}]", why, beyond=False)
+        if resource in (*RESOURCES, "pods") and (reason := quantity_error(amount)):
+            yield Problem(f"status.allocatable[{resource}]", reason, beyond=False)
     for index, taint in enumerate(_taints(node)):
         if taint.effect not in (*EFFECTS, PREFER_NO_SCHEDULE):
             yield Problem(f"spec.taints[{index}].effect", f"{taint.effect!r} is no effect", beyond=False)
@@ -193,7 +193,7 @@ def binding_order(pod: JsonObject) -> tuple[str, str]:
 def _request(spec: JsonObject, amounts: tuple[int, ...]) -> Request:
     selector = tuple(sorted((spec.get("nodeSelector") or {}).items()))
     tolerated = tuple(tolerations(spec.get("tolerations") or ()))
-    return fit(amounts, selector, tolerated)._replace(node_name=pinned_node(spec))
+    return build_request(amounts, selector, tolerated)._replace(node_name=pinned_node(spec))
 
 
 def tolerations(given: Iterable[JsonObject]) -> Iterator[Toleration]:
@@ -217,9 +217,9 @@ def _accounting_problems(pod: JsonObject) -> Iterator[Problem]:
 
 def _bad_quantities(spec: JsonObject) -> list[Problem]:
     return [
-        Problem(field, why, beyond=False)
+        Problem(field, reason, beyond=False)
         for field, name, amount in iter_requests(spec)
-        if name in RESOURCES and (why := quantity_error(amount))
+        if name in RESOURCES and (reason := quantity_error(amount))
     ]
 
 
@@ -269,7 +269,7 @@ def _is_reusable(previous: PodInfo, pod: JsonObject) -> bool:
 
 def _board_memory(container: JsonObject) -> dict[str, int]:
     """Round a container's memory up to whole KiB, as boards do."""
-    memory = declared(container).get("memory")
+    memory = container_requests_or_limits(container).get("memory")
     return {} if memory is None else {"memory": -(-parse_amount(memory) // 1024) * 1024}
 
 

@@ -10,8 +10,8 @@ import orjson
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.requests import declared, pod_totals
-from kube32_sim.kestrel.models import Amounts, Check, Node, PodSpec, Request
+from kube32_sim.apis.core.pod.requests import container_requests_or_limits, pod_totals
+from kube32_sim.kestrel.models import Amounts, Node, PodSpec, Request, ResourceCheck
 from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, PodInfo, Requirements, ResourceModel
 from kube32_sim.scheduler.framework import PluginSet
@@ -53,13 +53,13 @@ def _resource_index(name: str) -> tuple[int, bool] | None:
 
 def _declared(container: JsonObject) -> dict[str, int]:
     """A container's fitted resources under their proper names: its request, or its limit where it has no request."""
-    named = _resolve_aliases(declared(container))
+    named = _resolve_aliases(container_requests_or_limits(container))
     return {name: amount(value) for name, value in named.items() if _resource_index(name) is not None}
 
 
 def _aliases_used(containers: Iterable[JsonObject]) -> dict[str, str]:
     """What a pod calls the resources that it knows by their other names alone."""
-    named = {name for container in containers for name in declared(container)}
+    named = {name for container in containers for name in container_requests_or_limits(container)}
     return {proper: alias for alias, proper in ALIASES.items() if alias in named and proper not in named}
 
 
@@ -95,7 +95,7 @@ def _request(asked: bytes, node_name: str) -> Request:
         place, named, _, _ = _check_order(name)
         if totals[name] > 0:
             taken[place] += 1 if named else totals[name]
-            checks.append(Check(place, taken[place], f"Insufficient {words.get(name, name)}"))
+            checks.append(ResourceCheck(place, taken[place], f"Insufficient {words.get(name, name)}"))
     selector = tuple(sorted((spec.get("nodeSelector") or {}).items()))
     return _requirements(Request(tuple(taken), tuple(checks), selector, node_name=node_name)).spec.request
 

@@ -18,9 +18,9 @@ from contextvars import ContextVar
 
 from kube32_sim.storage.interface import StoreUnavailableError
 
-LEADING: ContextVar[str] = ContextVar("leading", default="")
+CURRENT_TERM: ContextVar[str] = ContextVar("leading", default="")
 """The term under which is written; "": under none, nothing is asked of the write."""
-TAKING: ContextVar[str] = ContextVar("taking", default="")
+ACQUIRING_TERM: ContextVar[str] = ContextVar("taking", default="")
 """The term that begins with the next write."""
 
 
@@ -33,20 +33,20 @@ class LeadershipLostError(StoreUnavailableError):
 
 
 @contextmanager
-def leading(term: str) -> Iterator[None]:
+def fence_writes(term: str) -> Iterator[None]:
     """Writes within are stored only while `term` is the one taken last; they raise Deposed then."""
-    token = LEADING.set(term)
+    token = CURRENT_TERM.set(term)
     try:
         yield
     finally:
-        LEADING.reset(token)
+        CURRENT_TERM.reset(token)
 
 
 @contextmanager
-def taking(term: str) -> Iterator[None]:
+def acquire_term(term: str) -> Iterator[None]:
     """Each create or update within (there should be one: the Lease) makes `term` the present one as it is stored."""
-    token = TAKING.set(term)
+    token = ACQUIRING_TERM.set(term)
     try:
         yield
     finally:
-        TAKING.reset(token)
+        ACQUIRING_TERM.reset(token)

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 
 @contextmanager
-def without_collector() -> Iterator[None]:
+def pause_gc() -> Iterator[None]:
     """What is made of many objects holds no cycles, and looking for some takes half of the time."""
     enabled = gc.isenabled()
     gc.disable()

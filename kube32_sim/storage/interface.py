@@ -1,7 +1,7 @@
 """What every store promises, whatever keeps the bytes: memory, a SQLite file, etcd.
 
-A store holds immutable `Stored` objects under (storage, key), hands out one monotonic revision over all of them, and
-keeps the most recent events so that a watch can start in the past.  Reads are answered at once from memory.
+A store holds immutable `ObjectRevision` objects under (storage, key), hands out one monotonic revision over all of
+them, and keeps the most recent events so that a watch can start in the past.  Reads are answered at once from memory.
 
 There are two kinds.  In one, a write is done the moment it is decided, and whoever is told outside waits until it is
 kept for good (`kept`); between reading the current object and appending the new one nothing else runs.  The other
@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.types import JsonObject, Storage
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 
 if TYPE_CHECKING:
     from kube32_sim.apimachinery.resources import ResourceType
@@ -45,8 +45,8 @@ class CompactedError(Exception):
 class StoreUnavailableError(ApiError):
     """What is written cannot be kept now, and is not done; the message says why."""
 
-    def __init__(self, why: str) -> None:
-        super().__init__(503, "ServiceUnavailable", why)
+    def __init__(self, reason: str) -> None:
+        super().__init__(503, "ServiceUnavailable", reason)
 
 
 class StoreError(Exception):
@@ -73,10 +73,10 @@ class HeartbeatWriter(Protocol):
         """Write a new time.  False where anybody else has written the object meanwhile: this pulse is over then."""
 
 
-class Stored(Protocol):
+class ObjectRevision(Protocol):
     """One revision of one object.  Never changes."""
 
-    storage: Storage
+    group_resource: GroupResource
     key: str
     namespace: str
     name: str
@@ -123,15 +123,15 @@ class Store(Protocol):
 
     # the present
 
-    def get(self, storage: Storage, key: str) -> StoredObject | None: ...
+    def get(self, group_resource: GroupResource, key: str) -> StoredObject | None: ...
 
-    def list(self, storage: Storage, namespace: str = "") -> Sequence[StoredObject]:
+    def list(self, group_resource: GroupResource, namespace: str = "") -> Sequence[StoredObject]:
         """In key order."""
 
-    def unordered(self, storage: Storage) -> Iterable[StoredObject]:
+    def list_unordered(self, group_resource: GroupResource) -> Iterable[StoredObject]:
         """Everywhere, in no order, as quickly as can be."""
 
-    def by_field(self, storage: Storage, field: str, value: str) -> Sequence[StoredObject]:
+    def by_field(self, group_resource: GroupResource, field: str, value: str) -> Sequence[StoredObject]:
         """In key order; the field is one of `indexed`."""
 
     def by_owner(self, uid: str) -> Sequence[StoredObject]:
@@ -139,27 +139,29 @@ class Store(Protocol):
 
     def by_uid(self, uid: str) -> StoredObject | None: ...
 
-    def indexed(self, storage: Storage) -> Sequence[str]:
+    def indexed_fields(self, group_resource: GroupResource) -> Sequence[str]:
         """The fields by which objects of a type are found."""
 
-    def storages(self) -> Sequence[Storage]:
+    def group_resources(self) -> Sequence[GroupResource]:
         """Types of which something is or was stored."""
 
-    def count(self, storage: Storage) -> int: ...
+    def count(self, group_resource: GroupResource) -> int: ...
 
-    def count_in(self, storage: Storage, namespace: str) -> int: ...
+    def count_in(self, group_resource: GroupResource, namespace: str) -> int: ...
 
-    def count_after(self, storage: Storage, namespace: str, after: str) -> int: ...
+    def count_after(self, group_resource: GroupResource, namespace: str, after: str) -> int: ...
 
     # the past
 
-    def page(self, storage: Storage, namespace: str, revision: int, after: str | None = None) -> Iterator[StoredObject]:
+    def page(
+        self, group_resource: GroupResource, namespace: str, revision: int, after: str | None = None
+    ) -> Iterator[StoredObject]:
         """Objects as of a revision in key order, from beyond the key `after`; raises Compacted."""
 
-    def events_since(self, storage: Storage, revision: int) -> Sequence[Event]:
+    def events_since(self, group_resource: GroupResource, revision: int) -> Sequence[Event]:
         """Events of a type with a greater revision, oldest first; raises Compacted."""
 
-    def oldest(self, storage: Storage) -> int:
+    def oldest(self, group_resource: GroupResource) -> int:
         """A watch of the type may start after this revision, or any later one."""
 
     def compact(self, revision: int) -> None:
@@ -168,29 +170,29 @@ class Store(Protocol):
     # durability
 
     @property
-    def durable(self) -> int:
+    def durable_revision(self) -> int:
         """The newest revision that is kept for good; what is later may still be undone, as if it had never been."""
 
     @property
-    def trouble(self) -> str:
+    def health_error(self) -> str:
         """What keeps it from working at the moment; "" while it does."""
 
     async def wait_until_durable(self, revision: int) -> None:
         """Wait until everything up to a revision is kept for good; raises Unavailable where that was undone."""
 
-    def was_undone(self, revision: int) -> bool:
+    def was_rolled_back(self, revision: int) -> bool:
         """Whether it could not be kept, so that it is as if it had never been."""
 
-    async def reached(self, revision: int) -> bool:
+    async def wait_for_revision(self, revision: int) -> bool:
         """Wait (not for long) until the store has heard of a revision; False where it has not."""
 
-    async def keep(self, name: str, make: Callable[[], bytes]) -> bytes:
+    async def get_or_create_private(self, name: str, make: Callable[[], bytes]) -> bytes:
         """What is kept under a name besides the objects (keys, certificates), made at the first time.
 
         Kept for good when this answers.
         """
 
-    async def keep_time(self, now: float) -> None:
+    async def persist_time(self, now: float) -> None:
         """Keep the time that a virtual clock has reached (seconds since 1970); raises Unavailable."""
 
     async def close(self) -> None:
@@ -204,35 +206,41 @@ class Store(Protocol):
         Nothing else may have its turn before the end.
         """
 
-    def deciding(self, *subjects: str) -> AbstractAsyncContextManager[None]:
+    def guard(self, *subjects: str) -> AbstractAsyncContextManager[None]:
         """While it lasts nobody else in this process decides on these (say "nodes"), where writes can be outrun.
 
         What is written meanwhile is written only if nobody elsewhere has written about the same subjects since.
         """
 
-    def affecting(self, *subjects: str) -> AbstractAsyncContextManager[None]:
+    def invalidate_guards(self, *subjects: str) -> AbstractAsyncContextManager[None]:
         """What is written meanwhile rests on nothing, but whoever decides on these without knowing it is outrun."""
 
-    async def create(self, storage: Storage, key: str, obj: JsonObject) -> Change:
+    async def create(self, group_resource: GroupResource, key: str, obj: JsonObject) -> Change:
         """Raises KeyExistsError."""
 
-    async def create_ready(self, storage: Storage, key: str, known: EncodedObject) -> Change:
+    async def create_encoded(self, group_resource: GroupResource, key: str, encoded: EncodedObject) -> Change:
         """The same, of an object that is encoded already.  Its values are those of the type's selectable fields."""
 
-    async def update(self, storage: Storage, key: str, change: Updater, *, always: bool = False) -> Change:
-        """Raises KeyNotFoundError, and what `change` raises.  always: a write that changes nothing is a new revision
+    async def update(
+        self, group_resource: GroupResource, key: str, updater: Updater, *, always: bool = False
+    ) -> Change:
+        """Raises KeyNotFoundError, and what `updater` raises.  always: a write that changes nothing is a new revision
         too."""
 
-    async def delete(self, storage: Storage, key: str, check: Callable[[StoredObject], None]) -> Change:
+    async def delete(self, group_resource: GroupResource, key: str, check: Callable[[StoredObject], None]) -> Change:
         """Raises KeyNotFoundError, and what `check` raises."""
 
-    def retype(self, storage: Storage, row: ResourceType, change: Callable[[JsonObject], JsonObject]) -> None:
+    def update_type(
+        self, group_resource: GroupResource, resource_type: ResourceType, change: Callable[[JsonObject], JsonObject]
+    ) -> None:
         """A type's row is another one now: fields are read anew.
 
         change: what an object is from now on, of a copy of what it was; this is no write, and no revision.
         """
 
-    def pulse(self, storage: Storage, key: str, revision: int, heartbeat: Heartbeat) -> HeartbeatWriter | None:
+    def heartbeat_writer(
+        self, group_resource: GroupResource, key: str, revision: int, heartbeat: Heartbeat
+    ) -> HeartbeatWriter | None:
         """The pulse of an object that is of this revision and tells of its last heartbeat in this way.
 
         None where that is not so, or the store cannot write without waiting: an `update` can always.
@@ -241,8 +249,8 @@ class Store(Protocol):
     def subscribe(
         self,
         listener: Callable[[Event], None],
-        storages: Iterable[Storage] | None = None,
-        heartbeats: Iterable[Storage] = (),
+        storages: Iterable[GroupResource] | None = None,
+        heartbeats: Iterable[GroupResource] = (),
         *,
         kept: bool = False,
     ) -> Callable[[], None]:

@@ -16,7 +16,7 @@ from sortedcontainers import SortedDict
 
 from kube32_sim.apimachinery.meta import field_reader
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
-from kube32_sim.apimachinery.types import JsonObject, Storage
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.storage.interface import (
     Change,
@@ -28,48 +28,48 @@ from kube32_sim.storage.interface import (
     Updater,
 )
 from kube32_sim.storage.listeners import Listener, Listeners
-from kube32_sim.storage.objects import Decoded, EncodedObject, Event, EventType, Heartbeat, StoredObject
+from kube32_sim.storage.objects import DecodeCache, EncodedObject, Event, EventType, Heartbeat, StoredObject
 
-TRIM_STRIDE = 16
+TRIM_EVERY = 16
 """Heartbeats after which the history is looked at."""
-_SORTED = orjson.OPT_SORT_KEYS
-_ALONE: AbstractAsyncContextManager[None] = nullcontext()
-_APART: AbstractContextManager[None] = nullcontext()
+_SORT_KEYS = orjson.OPT_SORT_KEYS
+_NULL_ASYNC_CONTEXT: AbstractAsyncContextManager[None] = nullcontext()
+_NULL_CONTEXT: AbstractContextManager[None] = nullcontext()
 
 
 class Bucket:
     """The objects of one type: in key order, by indexed field, and their part of the log."""
 
-    def __init__(self, storage: Storage, row: ResourceType) -> None:
-        self.storage = storage
-        self.row = row
-        self.values = field_reader(row)
+    def __init__(self, group_resource: GroupResource, resource_type: ResourceType) -> None:
+        self.group_resource = group_resource
+        self.resource_type = resource_type
+        self.values = field_reader(resource_type)
         self.objects: SortedDict = SortedDict()
         self.indexes: dict[tuple[str, str], dict[str, StoredObject]] = {}
         self.events: deque[Event] = deque()
         self.oldest = 0
 
-    def retype(self, row: ResourceType) -> None:
+    def update_type(self, resource_type: ResourceType) -> None:
         """The row is another one: whatever is here is to be put anew."""
-        self.row, self.values, self.indexes = row, field_reader(row), {}
+        self.resource_type, self.values, self.indexes = resource_type, field_reader(resource_type), {}
 
     def put(self, stored: StoredObject, previous: StoredObject | None) -> None:
         self.objects[stored.key] = stored
-        for field in self.row.indexed:
+        for field in self.resource_type.indexed:
             value = stored.value(field)
             if previous is not None and previous.value(field) != value:
                 self._unindex(previous, field)
             self.indexes.setdefault((field, value), {})[stored.key] = stored
 
-    def renew(self, stored: StoredObject) -> None:
+    def replace(self, stored: StoredObject) -> None:
         """In the place of the one of its key, which has the same metadata and fields."""
         dict.__setitem__(self.objects, stored.key, stored)  # the order of keys stays
-        for field in self.row.indexed:
+        for field in self.resource_type.indexed:
             self.indexes[field, stored.value(field)][stored.key] = stored
 
     def drop(self, stored: StoredObject) -> None:
         del self.objects[stored.key]
-        for field in self.row.indexed:
+        for field in self.resource_type.indexed:
             self._unindex(stored, field)
 
     def _unindex(self, stored: StoredObject, field: str) -> None:
@@ -92,7 +92,7 @@ class Bucket:
         return iter(keys)
 
 
-class Buckets(dict[Storage, Bucket]):
+class Buckets(dict[GroupResource, Bucket]):
     """By type; one is made when it is asked for, and forgotten with the last that is known of a type that has gone."""
 
     def __init__(self, table: ResourceTable) -> None:
@@ -101,8 +101,8 @@ class Buckets(dict[Storage, Bucket]):
         self.oldest = 0
         """Of types that nothing is known of: what happened up to then may have been forgotten."""
 
-    def __missing__(self, storage: Storage) -> Bucket:
-        made = self[storage] = Bucket(storage, self._table.by_storage(storage))
+    def __missing__(self, group_resource: GroupResource) -> Bucket:
+        made = self[group_resource] = Bucket(group_resource, self._table.by_group_resource(group_resource))
         made.oldest = self.oldest
         return made
 
@@ -111,14 +111,14 @@ class Buckets(dict[Storage, Bucket]):
         self.oldest = max(self.oldest, revision)
         for bucket in tuple(self.values()):
             bucket.oldest = max(bucket.oldest, self.oldest)
-            self.tidy(bucket)
+            self.discard_if_unused(bucket)
 
-    def tidy(self, bucket: Bucket) -> None:
+    def discard_if_unused(self, bucket: Bucket) -> None:
         """Types come and go, under ever new names: one that is not served any more, and of which nothing is left."""
-        if bucket.objects or bucket.events or self._table.serves(bucket.storage):
+        if bucket.objects or bucket.events or self._table.serves(bucket.group_resource):
             return
         self.oldest = max(self.oldest, bucket.oldest)
-        self.pop(bucket.storage, None)
+        self.pop(bucket.group_resource, None)
 
 
 class MemoryStore:
@@ -140,7 +140,7 @@ class MemoryStore:
         history_bytes: int = 64 << 20,
         history_seconds: float = 600.0,
     ) -> None:
-        self.revision = self.last = 1
+        self.revision = self.last_revision = 1
         """last: the newest that was given out; what was undone had one too."""
         self._clock = clock
         self._limits = (history_events, history_bytes, history_seconds)
@@ -148,90 +148,94 @@ class MemoryStore:
         self._log: deque[Event] = deque()
         self._log_bytes = 0
         self._uids: dict[str, StoredObject] = {}
-        self._owned: dict[str, dict[tuple[Storage, str], StoredObject]] = {}
+        self._owned: dict[str, dict[tuple[GroupResource, str], StoredObject]] = {}
         self._listeners = Listeners()
-        self._decoded = Decoded()
+        self._decode_cache = DecodeCache()
         self._private: dict[str, bytes] = {}
 
     # durability
 
     @property
-    def durable(self) -> int:
+    def durable_revision(self) -> int:
         return self.revision
 
     @property
-    def trouble(self) -> str:
+    def health_error(self) -> str:
         return ""
 
     async def wait_until_durable(self, revision: int) -> None:
         return
 
-    def was_undone(self, revision: int) -> bool:
+    def was_rolled_back(self, revision: int) -> bool:
         return False
 
-    async def reached(self, revision: int) -> bool:
+    async def wait_for_revision(self, revision: int) -> bool:
         return revision <= self.revision
 
-    async def keep(self, name: str, make: Callable[[], bytes]) -> bytes:
+    async def get_or_create_private(self, name: str, make: Callable[[], bytes]) -> bytes:
         found = self._private.get(name)
         if found is None:
             found = self._private[name] = make()
         return found
 
-    async def keep_time(self, now: float) -> None:
+    async def persist_time(self, now: float) -> None:
         return
 
     async def close(self) -> None:
         return
 
     def atomic(self) -> AbstractContextManager[None]:
-        return _APART
+        return _NULL_CONTEXT
 
-    def deciding(self, *subjects: str) -> AbstractAsyncContextManager[None]:
-        return _ALONE
+    def guard(self, *subjects: str) -> AbstractAsyncContextManager[None]:
+        return _NULL_ASYNC_CONTEXT
 
-    def affecting(self, *subjects: str) -> AbstractAsyncContextManager[None]:
-        return _ALONE
+    def invalidate_guards(self, *subjects: str) -> AbstractAsyncContextManager[None]:
+        return _NULL_ASYNC_CONTEXT
 
     # reading
 
-    def bucket(self, storage: Storage) -> Bucket:
-        return self._buckets[storage]
+    def bucket(self, group_resource: GroupResource) -> Bucket:
+        return self._buckets[group_resource]
 
-    def storages(self) -> Sequence[Storage]:
+    def group_resources(self) -> Sequence[GroupResource]:
         """Types of which something is or was stored."""
         return tuple(self._buckets)
 
-    def get(self, storage: Storage, key: str) -> StoredObject | None:
-        return self.bucket(storage).objects.get(key)  # type: ignore[no-any-return]
+    def get(self, group_resource: GroupResource, key: str) -> StoredObject | None:
+        return self.bucket(group_resource).objects.get(key)  # type: ignore[no-any-return]
 
-    def indexed(self, storage: Storage) -> Sequence[str]:
-        return self.bucket(storage).row.indexed
+    def indexed_fields(self, group_resource: GroupResource) -> Sequence[str]:
+        return self.bucket(group_resource).resource_type.indexed
 
-    def count(self, storage: Storage) -> int:
-        return len(self.bucket(storage).objects)
+    def count(self, group_resource: GroupResource) -> int:
+        return len(self.bucket(group_resource).objects)
 
-    def count_after(self, storage: Storage, namespace: str, after: str) -> int:
+    def count_after(self, group_resource: GroupResource, namespace: str, after: str) -> int:
         """How many objects there are beyond a key (of the namespace, if any)."""
-        return self.bucket(storage).count_after(namespace, after)
+        return self.bucket(group_resource).count_after(namespace, after)
 
-    def count_in(self, storage: Storage, namespace: str) -> int:
+    def count_in(self, group_resource: GroupResource, namespace: str) -> int:
         """How many objects there are in a namespace, or in all."""
-        return self.bucket(storage).count_after(namespace, f"{namespace}/") if namespace else self.count(storage)
+        return (
+            self.bucket(group_resource).count_after(namespace, f"{namespace}/")
+            if namespace
+            else self.count(group_resource)
+        )
 
-    def unordered(self, storage: Storage) -> Iterable[StoredObject]:
+    def list_unordered(self, group_resource: GroupResource) -> Iterable[StoredObject]:
         """All objects in no order of their keys: quicker to go through than `list`."""
-        return dict.values(self.bucket(storage).objects)
+        return dict.values(self.bucket(group_resource).objects)
 
-    def list(self, storage: Storage, namespace: str = "") -> Sequence[StoredObject]:
-        bucket = self.bucket(storage)
+    def list(self, group_resource: GroupResource, namespace: str = "") -> Sequence[StoredObject]:
+        bucket = self.bucket(group_resource)
         if not bucket.objects:
             return []
         return list(map(bucket.objects.__getitem__, bucket.keys(namespace)))
 
-    def by_field(self, storage: Storage, field: str, value: str) -> Sequence[StoredObject]:
+    def by_field(self, group_resource: GroupResource, field: str, value: str) -> Sequence[StoredObject]:
         """In key order; the field must be one of the row's `indexed`."""
-        entries = self.bucket(storage).indexes.get((field, value), {})
+        entries = self.bucket(group_resource).indexes.get((field, value), {})
         return [entries[key] for key in sorted(entries)]
 
     def by_owner(self, uid: str) -> Sequence[StoredObject]:
@@ -240,14 +244,16 @@ class MemoryStore:
     def by_uid(self, uid: str) -> StoredObject | None:
         return self._uids.get(uid)
 
-    def oldest(self, storage: Storage) -> int:
+    def oldest(self, group_resource: GroupResource) -> int:
         """A watch of the type may start after this revision, or any later one."""
-        return self.bucket(storage).oldest
+        return self.bucket(group_resource).oldest
 
-    def page(self, storage: Storage, namespace: str, revision: int, after: str | None = None) -> Iterator[StoredObject]:
+    def page(
+        self, group_resource: GroupResource, namespace: str, revision: int, after: str | None = None
+    ) -> Iterator[StoredObject]:
         """Objects as of a revision in key order, from beyond the key `after`; raises Compacted."""
-        bucket = self.bucket(storage)
-        past = self._undone(bucket, revision)
+        bucket = self.bucket(group_resource)
+        past = self._states_at(bucket, revision)
         if not past:
             return map(bucket.objects.__getitem__, bucket.keys(namespace, after))
         prefix = f"{namespace}/" if namespace else ""
@@ -257,10 +263,10 @@ class MemoryStore:
         keys = sorted({key for key in bucket.keys(namespace, after) if key not in past}.union(wanted))
         return (past.get(key) or bucket.objects[key] for key in sorted(keys))
 
-    def snapshot(self, storage: Storage, namespace: str, revision: int) -> Sequence[StoredObject]:
-        return list(self.page(storage, namespace, revision))
+    def snapshot(self, group_resource: GroupResource, namespace: str, revision: int) -> Sequence[StoredObject]:
+        return list(self.page(group_resource, namespace, revision))
 
-    def _undone(self, bucket: Bucket, revision: int) -> dict[str, StoredObject | None]:
+    def _states_at(self, bucket: Bucket, revision: int) -> dict[str, StoredObject | None]:
         """What the keys changed since a revision held then."""
         if revision >= self.revision:
             return {}
@@ -273,8 +279,8 @@ class MemoryStore:
             past[event.stored.key] = event.previous
         return past
 
-    def events_since(self, storage: Storage, revision: int) -> Sequence[Event]:
-        bucket = self.bucket(storage)
+    def events_since(self, group_resource: GroupResource, revision: int) -> Sequence[Event]:
+        bucket = self.bucket(group_resource)
         if revision < bucket.oldest:
             raise CompactedError(revision, bucket.oldest)
         found = []
@@ -287,120 +293,138 @@ class MemoryStore:
 
     # writing
 
-    async def create(self, storage: Storage, key: str, obj: JsonObject) -> Change:
-        bucket = self.bucket(storage)
+    async def create(self, group_resource: GroupResource, key: str, obj: JsonObject) -> Change:
+        bucket = self.bucket(group_resource)
         if key in bucket.objects:
             raise KeyExistsError(key)
-        return self._added(bucket, self._new(bucket, key, obj))
+        return self._insert(bucket, self._new(bucket, key, obj))
 
-    async def create_ready(self, storage: Storage, key: str, known: EncodedObject) -> Change:
-        bucket = self.bucket(storage)
+    async def create_encoded(self, group_resource: GroupResource, key: str, encoded: EncodedObject) -> Change:
+        bucket = self.bucket(group_resource)
         if key in bucket.objects:
             raise KeyExistsError(key)
-        stored = StoredObject.of(storage, key, self.last + 1, known, bucket.row.fields, self._decoded)
-        self.revision = self.last = stored.revision
-        return self._added(bucket, stored)
+        stored = StoredObject.from_encoded(
+            group_resource, key, self.last_revision + 1, encoded, bucket.resource_type.fields, self._decode_cache
+        )
+        self.revision = self.last_revision = stored.revision
+        return self._insert(bucket, stored)
 
-    def _added(self, bucket: Bucket, stored: StoredObject) -> Change:
+    def _insert(self, bucket: Bucket, stored: StoredObject) -> Change:
         bucket.put(stored, None)
-        self._remember(stored, None)
+        self._index(stored, None)
         self._append(bucket, "ADDED", stored, None)
         return Change(stored, None, True)
 
-    async def update(self, storage: Storage, key: str, change: Updater, *, always: bool = False) -> Change:
-        bucket = self.bucket(storage)
+    async def update(
+        self, group_resource: GroupResource, key: str, updater: Updater, *, always: bool = False
+    ) -> Change:
+        bucket = self.bucket(group_resource)
         current: StoredObject | None = bucket.objects.get(key)
         if current is None:
             raise KeyNotFoundError(key)
-        result = change(current)
+        result = updater(current)
         if isinstance(result, Remove):
             return self._remove(bucket, current)
         if result is None:
             return Change(current, current, False)
         result["metadata"]["resourceVersion"] = str(current.revision)
-        if not always and same(result, current.object()):
+        if not always and json_equal(result, current.object()):
             return Change(current, current, False)
         stored = self._new(bucket, key, result)
         bucket.put(stored, current)
-        self._remember(stored, current)
+        self._index(stored, current)
         self._append(bucket, "MODIFIED", stored, current)
         return Change(stored, current, True)
 
-    async def delete(self, storage: Storage, key: str, check: Callable[[Any], None]) -> Change:
-        bucket = self.bucket(storage)
+    async def delete(self, group_resource: GroupResource, key: str, check: Callable[[Any], None]) -> Change:
+        bucket = self.bucket(group_resource)
         current: StoredObject | None = bucket.objects.get(key)
         if current is None:
             raise KeyNotFoundError(key)
         check(current)
         return self._remove(bucket, current)
 
-    def retype(self, storage: Storage, row: ResourceType, change: Callable[[JsonObject], JsonObject]) -> None:
-        bucket = self._buckets.get(storage)
+    def update_type(
+        self, group_resource: GroupResource, resource_type: ResourceType, change: Callable[[JsonObject], JsonObject]
+    ) -> None:
+        bucket = self._buckets.get(group_resource)
         if bucket is None:
             return
-        bucket.retype(row)
+        bucket.update_type(resource_type)
         for old in list(dict.values(bucket.objects)):
             obj = change(old.copy())
-            stored = StoredObject(storage, old.key, obj, old.revision, row.fields, bucket.values(obj), self._decoded)
+            stored = StoredObject(
+                group_resource, old.key, obj, old.revision, resource_type.fields, bucket.values(obj), self._decode_cache
+            )
             bucket.put(stored, None)
-            self._remember(stored, old)
-        self._buckets.tidy(bucket)
+            self._index(stored, old)
+        self._buckets.discard_if_unused(bucket)
 
-    def pulse(self, storage: Storage, key: str, revision: int, heartbeat: Heartbeat) -> MemoryHeartbeatWriter | None:
-        bucket = self.bucket(storage)
+    def heartbeat_writer(
+        self, group_resource: GroupResource, key: str, revision: int, heartbeat: Heartbeat
+    ) -> MemoryHeartbeatWriter | None:
+        bucket = self.bucket(group_resource)
         current: StoredObject | None = bucket.objects.get(key)
-        if current is None or current.revision != revision or not current.tells(heartbeat):
+        if current is None or current.revision != revision or not current.has_heartbeat(heartbeat):
             return None
         return MemoryHeartbeatWriter(self, bucket, current, heartbeat)
 
-    def renew(self, bucket: Bucket, stored: StoredObject, previous: StoredObject, text: str) -> Event:
+    def write_heartbeat(self, bucket: Bucket, stored: StoredObject, previous: StoredObject, text: str) -> Event:
         """Store what only a heartbeat makes another."""
-        self.revision = self.last = revision = stored.revision
-        bucket.renew(stored)
+        self.revision = self.last_revision = revision = stored.revision
+        bucket.replace(stored)
         self._uids[stored.uid] = stored
         for uid in stored.owners:
-            self._owned[uid][stored.storage, stored.key] = stored
+            self._owned[uid][stored.group_resource, stored.key] = stored
         event = Event("MODIFIED", stored, previous, self._clock.now(), text)
         bucket.events.append(event)
         self._log.append(event)
         self._log_bytes += previous.size
-        if revision % TRIM_STRIDE == 0:
+        if revision % TRIM_EVERY == 0:
             self._trim(event.time)
-        if bucket.storage in self._listeners.attentive:
-            self._listeners.tell_of(event)
+        if bucket.group_resource in self._listeners.heartbeat_listeners:
+            self._listeners.notify_heartbeat(event)
         return event
 
     def _new(self, bucket: Bucket, key: str, obj: JsonObject) -> StoredObject:
         values = bucket.values(obj)
-        stored = StoredObject(bucket.storage, key, obj, self.last + 1, bucket.row.fields, values, self._decoded)
-        self.last += 1
-        self.revision = self.last
+        stored = StoredObject(
+            bucket.group_resource,
+            key,
+            obj,
+            self.last_revision + 1,
+            bucket.resource_type.fields,
+            values,
+            self._decode_cache,
+        )
+        self.last_revision += 1
+        self.revision = self.last_revision
         return stored
 
     def _remove(self, bucket: Bucket, current: StoredObject) -> Change:
-        self.last += 1
-        self.revision = self.last
+        self.last_revision += 1
+        self.revision = self.last_revision
         final = current.at_revision(self.revision)
         bucket.drop(current)
-        self._forget(current)
+        self._unindex(current)
         self._append(bucket, "DELETED", final, current)
         return Change(final, current, True)
 
-    def _remember(self, stored: StoredObject, previous: StoredObject | None) -> None:
+    def _index(self, stored: StoredObject, previous: StoredObject | None) -> None:
         if previous is not None and previous.owners != stored.owners:
-            self._disown(previous)
+            self._unindex_owners(previous)
         self._uids[stored.uid] = stored
         for uid in stored.owners:
-            self._owned.setdefault(uid, {})[stored.storage, stored.key] = stored
+            self._owned.setdefault(uid, {})[stored.group_resource, stored.key] = stored
 
-    def _forget(self, stored: StoredObject) -> None:
+    def _unindex(self, stored: StoredObject) -> None:
         self._uids.pop(stored.uid, None)
-        self._disown(stored)
+        self._unindex_owners(stored)
 
-    def _disown(self, stored: StoredObject) -> None:
+    def _unindex_owners(self, stored: StoredObject) -> None:
         for uid in set(stored.owners):
             owned = self._owned[uid]
-            del owned[stored.storage, stored.key]
+            del owned[stored.group_resource, stored.key]
             if not owned:
                 del self._owned[uid]
 
@@ -408,9 +432,9 @@ class MemoryStore:
         event = Event(kind, stored, previous, self._clock.now())
         bucket.events.append(event)
         self._log.append(event)
-        self._log_bytes += event.weight
+        self._log_bytes += event.retained_bytes
         self._trim(event.time)
-        self._listeners.tell(event)
+        self._listeners.notify(event)
         return event
 
     # history
@@ -418,8 +442,8 @@ class MemoryStore:
     def subscribe(
         self,
         listener: Listener,
-        storages: Iterable[Storage] | None = None,
-        heartbeats: Iterable[Storage] = (),
+        storages: Iterable[GroupResource] | None = None,
+        heartbeats: Iterable[GroupResource] = (),
         *,
         kept: bool = False,
     ) -> Callable[[], None]:
@@ -433,12 +457,12 @@ class MemoryStore:
 
     def _drop_oldest(self) -> Event:
         event = self._log.popleft()
-        bucket = self._buckets[event.stored.storage]
+        bucket = self._buckets[event.stored.group_resource]
         bucket.events.popleft()
         bucket.oldest = event.revision
-        self._log_bytes -= event.weight
+        self._log_bytes -= event.retained_bytes
         if not bucket.events:
-            self._buckets.tidy(bucket)
+            self._buckets.discard_if_unused(bucket)
         return event
 
     def compact(self, revision: int) -> None:
@@ -449,50 +473,50 @@ class MemoryStore:
 
     def check(self) -> None:
         """Assert that indexes, uids, owners and log agree with the objects (for tests)."""
-        for storage, bucket in self._buckets.items():
+        for group_resource, bucket in self._buckets.items():
             for key, stored in bucket.objects.items():
-                assert (stored.storage, stored.key) == (storage, key)
+                assert (stored.group_resource, stored.key) == (group_resource, key)
                 assert self._uids[stored.uid] is stored
                 assert stored.object()["metadata"]["resourceVersion"] == str(stored.revision)
                 assert stored.object() == orjson.loads(stored.raw), "somebody has changed a stored object"
-                for field in bucket.row.indexed:
+                for field in bucket.resource_type.indexed:
                     assert bucket.indexes[field, stored.value(field)][key] is stored
                 for uid in stored.owners:
-                    assert self._owned[uid][storage, key] is stored
+                    assert self._owned[uid][group_resource, key] is stored
             indexed = sum(len(entries) for entries in bucket.indexes.values())
-            assert indexed == len(bucket.objects) * len(bucket.row.indexed)
+            assert indexed == len(bucket.objects) * len(bucket.resource_type.indexed)
             revisions = [event.revision for event in bucket.events]
             assert revisions == sorted(set(revisions))
             assert all(revision > bucket.oldest for revision in revisions)
         assert len(self._uids) == sum(len(bucket.objects) for bucket in self._buckets.values())
         assert [event.revision for event in self._log] == sorted(event.revision for event in self._log)
-        assert self._log_bytes == sum(event.weight for event in self._log)
+        assert self._log_bytes == sum(event.retained_bytes for event in self._log)
 
 
-def same(one: JsonObject, other: JsonObject) -> bool:
+def json_equal(one: JsonObject, other: JsonObject) -> bool:
     """Whether two objects are the same JSON; to Python alone, true equals 1."""
-    return one == other and orjson.dumps(one, option=_SORTED) == orjson.dumps(other, option=_SORTED)
+    return one == other and orjson.dumps(one, option=_SORT_KEYS) == orjson.dumps(other, option=_SORT_KEYS)
 
 
 class MemoryHeartbeatWriter:
     """Writes one object's heartbeats without copying or encoding it. Implements `interface.HeartbeatWriter`."""
 
-    __slots__ = ("_base", "_bucket", "_current", "_store", "_told", "revision")
+    __slots__ = ("_base", "_bucket", "_current", "_heartbeat", "_store", "revision")
 
-    def __init__(self, store: MemoryStore, bucket: Bucket, base: StoredObject, told: Heartbeat) -> None:
-        self._store, self._bucket, self._told = store, bucket, told
+    def __init__(self, store: MemoryStore, bucket: Bucket, base: StoredObject, heartbeat: Heartbeat) -> None:
+        self._store, self._bucket, self._heartbeat = store, bucket, heartbeat
         self._base = self._current = base
         self.revision = base.revision
 
     def beat(self, text: str) -> bool:
         current = self._current
-        if self._bucket.objects.get(current.key) is not current or len(text) != len(self._told.text):
+        if self._bucket.objects.get(current.key) is not current or len(text) != len(self._heartbeat.text):
             return False
-        if text == getattr(current, "text", self._told.text):
+        if text == getattr(current, "text", self._heartbeat.text):
             return True  # at the same moment: nothing is another
-        self.revision = self._store.last + 1
-        self._current = self._base.beaten(self.revision, self._told, text)
-        self._store.renew(self._bucket, self._current, current, text)
+        self.revision = self._store.last_revision + 1
+        self._current = self._base.with_heartbeat(self.revision, self._heartbeat, text)
+        self._store.write_heartbeat(self._bucket, self._current, current, text)
         return True
 
 

@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from kube32_sim.apimachinery.types import Storage
+from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apimachinery.util.clock import ActiveTaskCounter
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
@@ -32,7 +32,7 @@ class Matcher(Protocol):
     """A parsed selector (see api/selectors)."""
 
     text: str
-    everything: bool
+    matches_all: bool
 
     def matches(self, values: Mapping[str, str]) -> bool: ...
 
@@ -48,7 +48,7 @@ class Encoder(Protocol):
         """What the frames of one turn are handed over as."""
 
 
-class Objects:
+class PassthroughEncoder:
     """The encoder for members in process: (type, stored) pairs as they are."""
 
     key = "objects"
@@ -94,19 +94,19 @@ class Selection:
             return ("DELETED", event.stored) if before else None
         if self.matches(event.stored):
             return ("MODIFIED" if before else "ADDED", event.stored)
-        return ("DELETED", event.gone()) if before else None
+        return ("DELETED", event.tombstone()) if before else None
 
 
 class WatchGroup:
     """Members that ask for the same thing in the same form.  heartbeats: whether they are told of heartbeats."""
 
-    def __init__(self, storage: Storage, selection: Selection, encoder: Encoder, heartbeats: bool) -> None:
-        self.storage = storage
+    def __init__(self, group_resource: GroupResource, selection: Selection, encoder: Encoder, heartbeats: bool) -> None:
+        self.group_resource = group_resource
         self.selection = selection
         self.encoder = encoder
         self.heartbeats = heartbeats
         self.key = (selection.key, encoder.key, heartbeats)
-        self.members: dict[Watcher, Any] = {}
+        self.watchers: dict[Watcher, Any] = {}
         self.pending: list[Any] = []
 
     def frame(self, event: Event, made: dict[Any, Any]) -> Any | None:
@@ -123,17 +123,17 @@ class WatchGroup:
     def flush(self) -> None:
         frames, self.pending = self.pending, []
         payload = self.encoder.join(frames)
-        for member in tuple(self.members):
+        for watcher in tuple(self.watchers):
             try:
-                member.hand_over(payload)
+                watcher.send(payload)
             except Exception:
-                log.exception("a watcher of %s failed", self.storage[1])
-                member.cut()
+                log.exception("a watcher of %s failed", self.group_resource[1])
+                watcher.terminate()
 
-    def cut(self) -> None:
+    def terminate(self) -> None:
         """Something cannot be told to the members: none must believe that it knows everything."""
-        for member in tuple(self.members):
-            member.cut()
+        for watcher in tuple(self.watchers):
+            watcher.terminate()
 
 
 class Watcher:
@@ -145,28 +145,28 @@ class Watcher:
 
     def __init__(
         self,
-        hub: WatchBroadcaster,
+        broadcaster: WatchBroadcaster,
         group: WatchGroup,
         deliver: Callable[[Any], None],
         overflow: Callable[[], None],
         limit: int,
     ) -> None:
-        self._hub = hub
+        self._broadcaster = broadcaster
         self.group = group
         self._deliver = deliver
-        self._overflow = overflow
+        self._on_overflow = overflow
         self._limit = limit
         self._backlog: list[Any] | None = []
         self._waiting = 0
 
-    def hand_over(self, payload: Any) -> None:
+    def send(self, payload: Any) -> None:
         if self._backlog is None:
             self._deliver(payload)
             return
         self._backlog.append(payload)
         self._waiting += len(payload)
         if self._waiting > self._limit:
-            self.cut()
+            self.terminate()
 
     def go_live(self) -> None:
         """Catching up is done: deliver what came meanwhile, and everything from now on."""
@@ -175,11 +175,11 @@ class Watcher:
             self._deliver(payload)
 
     def stop(self) -> None:
-        self._hub.leave(self)
+        self._broadcaster.remove_watcher(self)
 
-    def cut(self) -> None:
+    def terminate(self) -> None:
         self.stop()
-        self._overflow()
+        self._on_overflow()
 
 
 Scope = tuple[str, ...]
@@ -188,37 +188,37 @@ Scope = tuple[str, ...]
 class WatchBroadcaster:
     """Groups of one store, and the turn-by-turn delivery of its events."""
 
-    def __init__(self, store: Store, gauge: ActiveTaskCounter, *, kept: bool = False) -> None:
+    def __init__(self, store: Store, counter: ActiveTaskCounter, *, kept: bool = False) -> None:
         """kept: members are told of what is kept for good only."""
         self._store = store
-        self._gauge = gauge
-        self._kept = kept
-        self._groups: dict[Storage, dict[Scope, dict[tuple[Any, ...], WatchGroup]]] = {}
-        self._attentive: dict[Storage, int] = {}
+        self._active_tasks = counter
+        self._durable_only = kept
+        self._groups: dict[GroupResource, dict[Scope, dict[tuple[Any, ...], WatchGroup]]] = {}
+        self._heartbeat_groups: dict[GroupResource, int] = {}
         """How many groups of a type want to be told of heartbeats."""
-        self._deafen: dict[Storage, Callable[[], None]] = {}
+        self._unsubscribe_heartbeats: dict[GroupResource, Callable[[], None]] = {}
         """How to hear of the heartbeats of a type no more."""
         self._dirty: dict[WatchGroup, None] = {}
-        self.told: Counter[Storage] = Counter()
+        self.events_sent: Counter[GroupResource] = Counter()
         """Events that were handed over, to each member each, by type."""
         store.subscribe(self._on_event, kept=kept)
 
     @property
     def position(self) -> int:
         """The revision up to which members that are live have been told everything, after a `flush`."""
-        return self._store.durable if self._kept else self._store.revision
+        return self._store.durable_revision if self._durable_only else self._store.revision
 
-    def watching(self, storage: Storage) -> bool:
-        return bool(self._groups.get(storage))
+    def has_watchers(self, group_resource: GroupResource) -> bool:
+        return bool(self._groups.get(group_resource))
 
     def count(self) -> int:
         return sum(
-            len(g.members) for scopes in self._groups.values() for groups in scopes.values() for g in groups.values()
+            len(g.watchers) for scopes in self._groups.values() for groups in scopes.values() for g in groups.values()
         )
 
-    def join(
+    def add_watcher(
         self,
-        storage: Storage,
+        group_resource: GroupResource,
         selection: Selection,
         encoder: Encoder,
         deliver: Callable[[Any], None],
@@ -229,42 +229,44 @@ class WatchBroadcaster:
     ) -> Watcher:
         """Register at the present position: everything appended after this call reaches the member.
 
-        heartbeats: heartbeats too (see `Store.pulse`).
+        heartbeats: heartbeats too (see `Store.heartbeat_writer`).
         """
         self.flush()
-        scopes = self._groups.setdefault(storage, {})
+        scopes = self._groups.setdefault(group_resource, {})
         groups = scopes.setdefault(self._scope(selection), {})
-        new = WatchGroup(storage, selection, encoder, heartbeats)
+        new = WatchGroup(group_resource, selection, encoder, heartbeats)
         group = groups.setdefault(new.key, new)
         if group is new and heartbeats:
-            self._attend(storage, 1)
-        member = Watcher(self, group, deliver, overflow, limit)
-        group.members[member] = None
-        return member
+            self._update_heartbeat_subscription(group_resource, 1)
+        watcher = Watcher(self, group, deliver, overflow, limit)
+        group.watchers[watcher] = None
+        return watcher
 
-    def leave(self, member: Watcher) -> None:
-        group = member.group
-        if group.members.pop(member, group) is group or group.members:
+    def remove_watcher(self, watcher: Watcher) -> None:
+        group = watcher.group
+        if group.watchers.pop(watcher, group) is group or group.watchers:
             return
-        scopes = self._groups[group.storage]
+        scopes = self._groups[group.group_resource]
         scope = self._scope(group.selection)
         del scopes[scope][group.key]
         if group.heartbeats:
-            self._attend(group.storage, -1)
+            self._update_heartbeat_subscription(group.group_resource, -1)
         if not scopes[scope]:
             del scopes[scope]
         if not scopes:
-            del self._groups[group.storage]
+            del self._groups[group.group_resource]
         self._dirty.pop(group, None)
 
-    def _attend(self, storage: Storage, more: int) -> None:
+    def _update_heartbeat_subscription(self, group_resource: GroupResource, more: int) -> None:
         """One group more, or less, wants to be told of the heartbeats of a type: while none does, nor is the hub."""
-        groups = self._attentive[storage] = self._attentive.get(storage, 0) + more
+        groups = self._heartbeat_groups[group_resource] = self._heartbeat_groups.get(group_resource, 0) + more
         if groups == 0:
-            del self._attentive[storage]
-            self._deafen.pop(storage)()
-        elif storage not in self._deafen:
-            self._deafen[storage] = self._store.subscribe(self._on_event, (), [storage], kept=self._kept)
+            del self._heartbeat_groups[group_resource]
+            self._unsubscribe_heartbeats.pop(group_resource)()
+        elif group_resource not in self._unsubscribe_heartbeats:
+            self._unsubscribe_heartbeats[group_resource] = self._store.subscribe(
+                self._on_event, (), [group_resource], kept=self._durable_only
+            )
 
     @staticmethod
     def _scope(selection: Selection) -> Scope:
@@ -274,15 +276,15 @@ class WatchBroadcaster:
             return ("field", *selection.exact)
         return ("namespace", selection.namespace) if selection.namespace else ("all",)
 
-    def _concerned(self, event: Event) -> Iterator[WatchGroup]:
-        scopes = self._groups.get(event.stored.storage)
+    def _candidate_groups(self, event: Event) -> Iterator[WatchGroup]:
+        scopes = self._groups.get(event.stored.group_resource)
         if not scopes:
             return
         stored, previous = event.stored, event.previous
         names: list[Scope] = [("all",), ("name", stored.name)]
         if stored.namespace:
             names.append(("namespace", stored.namespace))
-        for field in self._store.indexed(stored.storage):
+        for field in self._store.indexed_fields(stored.group_resource):
             value = stored.value(field)
             names.append(("field", field, value))
             if previous is not None and previous.value(field) != value:
@@ -294,30 +296,30 @@ class WatchBroadcaster:
 
     def _on_event(self, event: Event) -> None:
         made: dict[Any, Any] = {}
-        for group in tuple(self._concerned(event)):
+        for group in tuple(self._candidate_groups(event)):
             if event.heartbeat and not group.heartbeats:
                 continue
             try:
                 frame = group.frame(event, made)
             except Exception:
-                log.exception("%s %s cannot be told", event.stored.storage[1], event.stored.key)
-                group.cut()
+                log.exception("%s %s cannot be told", event.stored.group_resource[1], event.stored.key)
+                group.terminate()
                 continue
             if frame is None:
                 continue
             if not self._dirty:
-                self._gauge.up()
-                asyncio.get_running_loop().call_soon(self._turn)
+                self._active_tasks.increment()
+                asyncio.get_running_loop().call_soon(self._scheduled_flush)
             self._dirty[group] = None
             group.pending.append(frame)
 
-    def _turn(self) -> None:
+    def _scheduled_flush(self) -> None:
         self.flush()
-        self._gauge.down()
+        self._active_tasks.decrement()
 
     def flush(self) -> None:
         """Hand over what is pending, so that who is live has been told everything up to the present revision."""
         dirty, self._dirty = self._dirty, {}
         for group in dirty:
-            self.told[group.storage] += len(group.pending) * len(group.members)
+            self.events_sent[group.group_resource] += len(group.pending) * len(group.watchers)
             group.flush()

@@ -9,14 +9,14 @@ import sys
 from pathlib import Path
 from typing import Any, Protocol
 
-ELSEWHERE = ("KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT")
+IN_CLUSTER_ENV_VARS = ("KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT")
 """Where a test runs in a pod, clients would find the cluster of that pod."""
-LOCATION = "KUBE_CONFIG_DEFAULT_LOCATION"
-LOOKED_BEFORE = ("kubernetes", "kubernetes.aio", "kubernetes_asyncio")
+DEFAULT_LOCATION_ATTR = "KUBE_CONFIG_DEFAULT_LOCATION"
+CLIENT_PACKAGES = ("kubernetes", "kubernetes.aio", "kubernetes_asyncio")
 """Official clients: the environment of the moment in which they were imported counts for them."""
 
 
-class Patching(Protocol):
+class MonkeyPatchLike(Protocol):
     """pytest's MonkeyPatch."""
 
     def setenv(self, name: str, value: str, /) -> None: ...
@@ -26,20 +26,20 @@ class Patching(Protocol):
     def setattr(self, target: Any, name: str, value: Any, /) -> None: ...
 
 
-def lead_to(kubeconfig: Path, patching: Patching) -> None:
+def use_kubeconfig(kubeconfig: Path, patching: MonkeyPatchLike) -> None:
     patching.setenv("KUBECONFIG", str(kubeconfig))
     patching.setenv("KUBECACHEDIR", str(kubeconfig.with_name("kubectl-cache")))
     patching.setenv("KUBERC", "off")
-    for name in ELSEWHERE:
+    for name in IN_CLUSTER_ENV_VARS:
         patching.delenv(name, raising=False)
-    for package in LOOKED_BEFORE:
+    for package in CLIENT_PACKAGES:
         for module in (f"{package}.config", f"{package}.config.kube_config"):
-            if hasattr(sys.modules.get(module), LOCATION):
-                patching.setattr(sys.modules[module], LOCATION, str(kubeconfig))
-    _forget_kr8s()
+            if hasattr(sys.modules.get(module), DEFAULT_LOCATION_ATTR):
+                patching.setattr(sys.modules[module], DEFAULT_LOCATION_ATTR, str(kubeconfig))
+    _clear_kr8s_cache()
 
 
-def _forget_kr8s() -> None:
+def _clear_kr8s_cache() -> None:
     """kr8s answers every `api()` with the first one of the thread, which leads to the cluster of an earlier test."""
     kept = getattr(getattr(sys.modules.get("kr8s._api"), "Api", None), "_instances", None)
     if isinstance(kept, dict):

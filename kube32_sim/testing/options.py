@@ -14,7 +14,7 @@ from typing import Any
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.options import OptionError, ServeOptions
 
-OWN = {
+RESERVED_OPTIONS = {
     "kubeconfig": "the fixture writes one of its own, where its attribute kubeconfig tells",
     "host": "the fixture listens on 127.0.0.1",
 }
@@ -22,11 +22,11 @@ OWN = {
 DEFAULTS: Mapping[str, Any] = {"clock": "virtual", "port": 0}
 
 
-def options_of(settings: Mapping[str, str], markers: Iterable[Mapping[str, Any]], kubeconfig: Path) -> ServeOptions:
+def build_options(settings: Mapping[str, str], markers: Iterable[Mapping[str, Any]], kubeconfig: Path) -> ServeOptions:
     """settings: texts by field, "" where not given.  markers: the nearest first.  OptionError: it cannot be so."""
-    given = dict(DEFAULTS) | {name: _read(name, text) for name, text in settings.items() if text}
+    given = dict(DEFAULTS) | {name: _parse_setting(name, text) for name, text in settings.items() if text}
     for marker in reversed(list(markers)):
-        check(marker)
+        validate_option_names(marker)
         given |= marker
     try:
         return ServeOptions(**given, kubeconfig=kubeconfig)
@@ -36,19 +36,19 @@ def options_of(settings: Mapping[str, str], markers: Iterable[Mapping[str, Any]]
         raise OptionError(f"kube32: {error}") from None
 
 
-def check(given: Mapping[str, Any]) -> None:
+def validate_option_names(given: Mapping[str, Any]) -> None:
     """OptionError: a field that there is not, or that is the fixture's."""
-    known = [field.name for field in fields(ServeOptions) if field.name not in OWN]
+    known = [field.name for field in fields(ServeOptions) if field.name not in RESERVED_OPTIONS]
     for name in given:
-        if name in OWN:
-            raise OptionError(f"kube32: {name} cannot be chosen: {OWN[name]}")
+        if name in RESERVED_OPTIONS:
+            raise OptionError(f"kube32: {name} cannot be chosen: {RESERVED_OPTIONS[name]}")
         if name not in known:
             near = get_close_matches(name, known, n=1)
             hint = f"did you mean {near[0]}?" if near else f"there are: {', '.join(known)}"
             raise OptionError(f"kube32: there is no option {name}; {hint}")
 
 
-def _read(name: str, text: str) -> Any:
+def _parse_setting(name: str, text: str) -> Any:
     """The value of a setting, by the type of its field."""
     kind = next(str(field.type) for field in fields(ServeOptions) if field.name == name)
     try:

@@ -16,13 +16,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kube32_sim.testing.clients import lead_to
+from kube32_sim.testing.clients import use_kubeconfig
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.sync import BlockingCluster
 
 NAME = "kube32"
-SCENARIOS = (".scenario.yaml", ".scenario.yml")
+SCENARIO_SUFFIXES = (".scenario.yaml", ".scenario.yml")
 SETTINGS = {
     "nodes": "how many boards, or a mix: esp32-s3=2,linux=1",
     "board": "the kind of the boards",
@@ -53,41 +53,43 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     names = getattr(item, "fixturenames", ())
     marked = any(marker.name == NAME for marker in item.own_markers)
     if marked and f"{NAME}_session" in names and not {NAME, f"{NAME}_factory"} & set(names):
-        why = f"@pytest.mark.{NAME} is of the fixture {NAME}; {NAME}_session has the options of the settings"
-        pytest.fail(f"{why}, such as {NAME}_nodes", pytrace=False)
+        reason = f"@pytest.mark.{NAME} is of the fixture {NAME}; {NAME}_session has the options of the settings"
+        pytest.fail(f"{reason}, such as {NAME}_nodes", pytrace=False)
 
 
-def _settings(config: pytest.Config) -> dict[str, str]:
+def _read_settings(config: pytest.Config) -> dict[str, str]:
     return {name: str(config.getini(f"{NAME}_{name}")) for name in SETTINGS}
 
 
-def _markers(request: pytest.FixtureRequest) -> list[Mapping[str, Any]]:
+def _marker_options(request: pytest.FixtureRequest) -> list[Mapping[str, Any]]:
     found = list(request.node.iter_markers(NAME))
     if any(marker.args for marker in found):
         pytest.fail(f"@pytest.mark.{NAME} takes options by name, such as {NAME}(nodes=3)", pytrace=False)
     return [marker.kwargs for marker in found]
 
 
-def _started(request: pytest.FixtureRequest, markers: list[Mapping[str, Any]], kubeconfig: Path) -> BlockingCluster:
+def _start_cluster(
+    request: pytest.FixtureRequest, markers: list[Mapping[str, Any]], kubeconfig: Path
+) -> BlockingCluster:
     from kube32_sim.cluster.cluster import Cluster
     from kube32_sim.options import OptionError
-    from kube32_sim.testing.options import options_of
+    from kube32_sim.testing.options import build_options
 
     try:
-        return Cluster(options_of(_settings(request.config), markers, kubeconfig)).__enter__()
+        return Cluster(build_options(_read_settings(request.config), markers, kubeconfig)).__enter__()
     except OptionError as error:
-        why = str(error)
-    pytest.fail(why, pytrace=False)
+        reason = str(error)
+    pytest.fail(reason, pytrace=False)
 
 
 @pytest.fixture(scope="session")
 def _kube32_loop() -> Iterator[None]:
     """One thread for the clusters of all tests."""
-    from kube32_sim.cluster.sync import lease, release
+    from kube32_sim.cluster.sync import acquire_loop, release_loop
 
-    lease()
+    acquire_loop()
     yield
-    release()
+    release_loop()
 
 
 @pytest.fixture
@@ -95,9 +97,9 @@ def kube32(
     request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, _kube32_loop: None
 ) -> Iterator[BlockingCluster]:
     """A cluster for this test alone, on a virtual clock; $KUBECONFIG leads there. Options: @pytest.mark.kube32."""
-    cluster = _started(request, _markers(request), tmp_path / "kubeconfig")
+    cluster = _start_cluster(request, _marker_options(request), tmp_path / "kubeconfig")
     try:
-        lead_to(cluster.kubeconfig, monkeypatch)
+        use_kubeconfig(cluster.kubeconfig, monkeypatch)
         yield cluster
     finally:
         cluster.close()
@@ -105,7 +107,7 @@ def kube32(
 
 def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Collector | None:
     """Scenarios (docs/scenarios.md) are tests."""
-    if not file_path.name.endswith(SCENARIOS):
+    if not file_path.name.endswith(SCENARIO_SUFFIXES):
         return None
     from kube32_sim.testing.scenarios.collector import ScenarioFile
 
@@ -120,10 +122,10 @@ def kube32_session(
 
     A test that uses `kube32` too has $KUBECONFIG lead to its own.
     """
-    cluster = _started(request, [], tmp_path_factory.mktemp(NAME) / "kubeconfig")
+    cluster = _start_cluster(request, [], tmp_path_factory.mktemp(NAME) / "kubeconfig")
     try:
         with pytest.MonkeyPatch.context() as monkeypatch:
-            lead_to(cluster.kubeconfig, monkeypatch)
+            use_kubeconfig(cluster.kubeconfig, monkeypatch)
             yield cluster
     finally:
         cluster.close()
@@ -138,7 +140,7 @@ def kube32_factory(
 
     def make(**options: Any) -> BlockingCluster:
         path = tmp_path / f"{NAME}-{len(made)}" / "kubeconfig"
-        made.append(_started(request, [options, *_markers(request)], path))
+        made.append(_start_cluster(request, [options, *_marker_options(request)], path))
         return made[-1]
 
     try:
@@ -157,8 +159,8 @@ def pytest_assertrepr_compare(op: str, left: object, right: object) -> list[str]
     actual, wanted = sides
     if not isinstance(wanted, module.Matching):
         return None
-    found = list(module.differences(wanted.expected, actual))
+    found = list(module.find_differences(wanted.expected, actual))
     kind, name = "object", ""
     if isinstance(actual, dict):
         kind, name = str(actual.get("kind") or kind), str((actual.get("metadata") or {}).get("name") or "")
-    return [f"{kind} {name}".strip() + " == matching(...)", *module.told(found)]
+    return [f"{kind} {name}".strip() + " == matching(...)", *module.format_differences(found)]

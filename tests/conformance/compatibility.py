@@ -16,8 +16,8 @@ from typing import Any
 
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.apis.unreconciled_kinds import IDLE
-from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED
+from kube32_sim.apis.unreconciled_kinds import UNRECONCILED_KINDS
+from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES
 from tests.conformance.evaluation import KNOWN_GAPS, Score, scores
 from tests.conformance.kubectl_player import RELEASE
 from tests.conformance.reconciled_kinds import ACTED_ON, ANSWERED, DATA, SILENT, Key
@@ -166,18 +166,18 @@ def _required() -> Mapping[str, str]:
 
 
 def key_of(row: ResourceType) -> Key:
-    return row.storage if row.stored else (row.group, row.plural)
+    return row.group_resource if row.stored else (row.group, row.plural)
 
 
 def served_table() -> str:
     columns = ["group and version", "resource", "kind", "verbs", "subresources"]
-    return table(columns, (_served(row) for row in builtin_table().rows()))
+    return table(columns, (_served(row) for row in builtin_table().resource_types()))
 
 
 def _served(row: ResourceType) -> list[str]:
     name = f"`{row.plural}`" + (f" ({', '.join(row.short_names)})" if row.short_names else "")
     scope = row.kind if row.namespaced else f"{row.kind} (cluster)"
-    verbs = READ_ONLY if row.storage in COMPUTED else _verbs(row.verbs)
+    verbs = READ_ONLY if row.group_resource in COMPUTED_RESOURCES else _verbs(row.verbs)
     return [row.api_version, name, scope, verbs, ", ".join(_subresources(row))]
 
 
@@ -203,7 +203,7 @@ def told(facts: Mapping[Key, str], columns: Sequence[str]) -> str:
 
 
 def warned() -> Mapping[Key, str]:
-    return {key: f"kube32-sim {what}" for key, (_, what) in IDLE.items()}
+    return {key: f"kube32-sim {what}" for key, (_, what) in UNRECONCILED_KINDS.items()}
 
 
 def data() -> str:

@@ -61,7 +61,7 @@ def load_commands() -> dict[str, dict[str, Any]]:
 
 @extending_timeouts
 def play_commands(case: Mapping[str, Any], url: str, kubectl: Path) -> Result:
-    """What `player.play` answers, of a case of commands."""
+    """What `player.replay_recording` answers, of a case of commands."""
     session = Session(case, url, "")
     try:
         with session.started(), tempfile.TemporaryDirectory() as directory:

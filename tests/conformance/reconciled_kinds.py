@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 Key = tuple[str, str]
-"""(group, plural): of stored objects, as `ResourceType.storage`."""
+"""(group, plural): of stored objects, as `ResourceType.group_resource`."""
 
 _COMPUTED = "computed from Services and pods; writes are refused (405) while the loop `endpoints` runs"
 _RBAC = "what they allow ServiceAccounts may do, with `--authorization-mode=RBAC` all callers"

@@ -7,7 +7,7 @@ from collections import Counter
 import pytest
 
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.apis.unreconciled_kinds import IDLE
+from kube32_sim.apis.unreconciled_kinds import UNRECONCILED_KINDS
 from tests.conformance.compatibility import PAGE, key_of, page
 from tests.conformance.reconciled_kinds import ACTED_ON, ANSWERED, DATA, SILENT
 from tests.conformance.unsupported import REFUSALS
@@ -20,13 +20,13 @@ def test_the_page_is_up_to_date() -> None:
 
 
 def test_of_every_type_it_is_told_what_acts_on_it() -> None:
-    counted = Counter(key for tables in (ACTED_ON, ANSWERED, DATA, SILENT, IDLE) for key in tables)
+    counted = Counter(key for tables in (ACTED_ON, ANSWERED, DATA, SILENT, UNRECONCILED_KINDS) for key in tables)
     assert [key for key, times in counted.items() if times > 1] == []
-    assert counted.keys() == {key_of(row) for row in builtin_table().rows()}
+    assert counted.keys() == {key_of(row) for row in builtin_table().resource_types()}
 
 
 def test_answered_is_what_is_not_stored() -> None:
-    assert ANSWERED.keys() == {key_of(row) for row in builtin_table().rows() if not row.stored}
+    assert ANSWERED.keys() == {key_of(row) for row in builtin_table().resource_types() if not row.stored}
 
 
 POD = {"metadata": {"name": "it", "labels": {"app": "it"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 import yaml
 
-from kube32_sim.kubelet.node_object import amounts, node_labels
-from kube32_sim.kubelet.node_types import profiles
+from kube32_sim.kubelet.node_object import format_amounts, node_labels
+from kube32_sim.kubelet.node_types import builtin_node_types
 from tests.support.kubectl import Kubectl
 from tests.support.servers import CLONE, running_server
 from tests.support.waiting import until
@@ -87,7 +87,7 @@ def test_boards_on_paper_have_the_figures_of_their_profile() -> None:
     assert len(nodes) == 3
     for node in nodes:
         metadata, status = node["metadata"], node["status"]
-        profile = profiles()[metadata["labels"]["esp32.io/board"]]
-        assert status["capacity"].items() <= amounts(profile.capacity()).items()
-        assert status["allocatable"].items() <= amounts(profile.allocatable()).items()
+        profile = builtin_node_types()[metadata["labels"]["esp32.io/board"]]
+        assert status["capacity"].items() <= format_amounts(profile.capacity()).items()
+        assert status["allocatable"].items() <= format_amounts(profile.allocatable()).items()
         assert metadata["labels"].items() - node_labels(metadata["name"], profile).items() == {("site", "greenhouse")}

@@ -191,7 +191,7 @@ async def test_a_namespace_that_goes_takes_everything_though_others_go_on_creati
         await cluster.clock.advance(120)
         await client.list(ENDPOINTS)
         await client.list(Resource("discovery.k8s.io", "v1", "endpointslices"))
-        left = [f"{s[1]}/{o.name}" for s in cluster.store.storages() for o in cluster.store.list(s, "going")]
+        left = [f"{s[1]}/{o.name}" for s in cluster.store.group_resources() for o in cluster.store.list(s, "going")]
         assert left == []
         with pytest.raises(ApiError, match="not found"):
             await client.get(NAMESPACES, "", "going")

@@ -13,14 +13,14 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID, ObjectIdentifier
 
-from kube32_sim.apiserver.authentication.client_certificates import UID
-from kube32_sim.apiserver.server.certificate_authority import made_up, server_certificate
+from kube32_sim.apiserver.authentication.client_certificates import UID_OID
+from kube32_sim.apiserver.server.certificate_authority import generate_ca, issue_server_certificate
 
 
 def certificates_for(host: str) -> tuple[bytes, bytes, bytes]:
     """(authority, a server's certificate, its key), in PEM."""
-    authority = made_up(time.time())
-    return authority.certificate, *server_certificate([host], time.time(), authority)
+    authority = generate_ca(time.time())
+    return authority.certificate, *issue_server_certificate([host], time.time(), authority)
 
 
 NOW = datetime.datetime.now(datetime.UTC)
@@ -57,7 +57,7 @@ class Maker:
         key = ec.generate_private_key(ec.SECP256R1())
         parts = [x509.NameAttribute(NameOID.ORGANIZATION_NAME, group) for group in groups]
         parts += [x509.NameAttribute(NameOID.COMMON_NAME, common)] if common else []
-        parts += [x509.NameAttribute(ObjectIdentifier(UID), uid)] if uid else []
+        parts += [x509.NameAttribute(ObjectIdentifier(UID_OID), uid)] if uid else []
         start, end = (NOW + day * DAY for day in days)
         builder = x509.CertificateBuilder(self.certificate.subject, x509.Name(parts), key.public_key(), 2, start, end)
         made = builder.add_extension(x509.ExtendedKeyUsage([usage]), critical=False).sign(self.key, hashes.SHA256())

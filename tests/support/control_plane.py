@@ -6,19 +6,19 @@ from kube32_controllers.node_lifecycle.taint_eviction import UNBIND
 from kube32_controllers.scheduler import Scheduler, creation_events
 
 from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.apimachinery.util.ids import Ids
+from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.bootstrap import SYSTEM_NAMESPACES
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.hooks import WriteHooks
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.apiserver.registry.service_allocation import Allocators
+from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators
 from kube32_sim.apiserver.registry.subresources import unbind
 from kube32_sim.client import NAMESPACES
 from kube32_sim.client.runtime.lister import StoreLister
-from kube32_sim.client.runtime.recorder import Recorder
-from kube32_sim.client.runtime.runner import Runner
+from kube32_sim.client.runtime.recorder import EventRecorder
+from kube32_sim.client.runtime.runner import ControllerRunner
 from kube32_sim.features.why.journal import Journal
 from kube32_sim.scheduler import kube32
 from kube32_sim.storage.memory import MemoryStore
@@ -28,7 +28,7 @@ from kube32_sim.storage.watch import WatchBroadcaster
 class Client(LocalClient):
     async def update(self, resource, namespace, obj, *, subresource=""):
         if subresource == UNBIND:
-            asked = self._asked(self._row(resource), namespace, obj["metadata"]["name"], subresource)
+            asked = self._build_request(self._resolve_type(resource), namespace, obj["metadata"]["name"], subresource)
             return await unbind(self._registry, asked, obj)
         return await super().update(resource, namespace, obj, subresource=subresource)
 
@@ -44,15 +44,15 @@ class ControlPlane:
         self.scheduler = Scheduler(kube32.PLUGINS)
         self.scheduler.load(self.store)
         self.store.subscribe(self.scheduler.cache.observe, [("", "nodes"), ("", "pods")], [("", "nodes")])
-        ids = Ids(0)
-        hub = WatchBroadcaster(self.store, self.clock.gauge)
+        ids = IdGenerator(0)
+        hub = WatchBroadcaster(self.store, self.clock.task_counter)
         self.journal = Journal(self.clock)
-        addresses = Allocators(ids, "10.96.0.0/16", (30000, 32767))
+        addresses = ServiceAllocators(ids, "10.96.0.0/16", (30000, 32767))
         hooks = WriteHooks(addresses, self.scheduler if binds else None, self._announce, ids, [self.journal])
         config = AdmissionConfig(default_toleration_seconds=300, taint_new_nodes=False, service_accounts=False)
         registry = Registry(table, self.store, self.clock, ids, config, hooks)
         self.client = Client(registry, hub)
-        self.recorder = Recorder(self.client, self.clock)
+        self.recorder = EventRecorder(self.client, self.clock)
         self._running = []
 
     def _announce(self, pod):
@@ -60,7 +60,7 @@ class ControlPlane:
             self.recorder.record(event)
 
     def run(self, loop, interval):
-        runner = Runner(loop, self.view, self.client, self.recorder, self.clock, interval)
+        runner = ControllerRunner(loop, self.view, self.client, self.recorder, self.clock, interval)
         runner.start()
         self._running.append(runner)
         return runner

@@ -11,18 +11,18 @@ import orjson
 
 from kube32_sim.apimachinery import gotime, options, paths, quantity, selectors
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.field_selectors import parse_fields
+from kube32_sim.apimachinery.field_selectors import parse_field_selector
 from kube32_sim.apimachinery.managedfields import fieldset
 from kube32_sim.apimachinery.serializer import jsontext, negotiation, yamltext
 from kube32_sim.apimachinery.util.durations import parse_duration
-from kube32_sim.apis.apiextensions.structural.patterns import PatternError, searcher
+from kube32_sim.apis.apiextensions.structural.patterns import PatternError, compile_matcher
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.apis.cel.environment import Environment
 from kube32_sim.apis.cel.messages import CompileError
 from kube32_sim.apis.cel.types import DYN
 from kube32_sim.apiserver.endpoints import bodies
-from kube32_sim.apiserver.endpoints.apply_configuration import Configuration
-from kube32_sim.apiserver.filters.inflight import asked_timeout
+from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
+from kube32_sim.apiserver.filters.inflight import parse_timeout
 from kube32_sim.apiserver.registry.lists import decode_continue
 from tests.support.fuzzing import protobuf_bodies
 
@@ -46,7 +46,7 @@ def body(kind: str) -> Callable[[bytes], object]:
 
 def patch(kind: str) -> Callable[[bytes], object]:
     def apply(data: bytes) -> object:
-        patcher = bodies.patcher(data, f"application/{kind}", POD)
+        patcher = bodies.create_patcher(data, f"application/{kind}", POD)
         made, _ = patcher.apply(CURRENT, "Warn", "status" if len(data) % 5 == 0 else "")
         return orjson.dumps(made)
 
@@ -57,14 +57,14 @@ def query(data: bytes) -> object:
     found = paths.parse_query(text(data))
     made: list[object] = []
     for read in (
-        options.get_options,
-        lambda q: options.list_options(q, POD),
-        lambda q: options.list_options(q, POD, watch=True, name="x"),
-        options.create_options,
-        lambda q: options.patch_options(q, apply=True),
-        options.delete_options,
-        lambda q: options.log_options(q, "x"),
-        lambda q: asked_timeout(q) if "timeout" in q else 0,
+        options.parse_get_options,
+        lambda q: options.parse_list_options(q, POD),
+        lambda q: options.parse_list_options(q, POD, watch=True, name="x"),
+        options.parse_create_options,
+        lambda q: options.parse_patch_options(q, apply=True),
+        options.parse_delete_options,
+        lambda q: options.parse_log_options(q, "x"),
+        lambda q: parse_timeout(q) if "timeout" in q else 0,
     ):
         try:
             made.append(read(found))
@@ -80,7 +80,7 @@ def path(data: bytes) -> object:
 
 def accept(data: bytes) -> object:
     negotiation.negotiate(text(data), POD, collection=True)
-    return negotiation.body_media(text(data))
+    return negotiation.body_encoding(text(data))
 
 
 DECODERS: dict[str, Callable[[bytes], object]] = {
@@ -90,22 +90,22 @@ DECODERS: dict[str, Callable[[bytes], object]] = {
     "body-json": body("json"),
     "body-yaml": body("yaml"),
     "body-protobuf": body("protobuf"),
-    "body-delete": lambda data: options.delete_options({}, bodies.decode_plain(data, "json")),
-    "apply": lambda data: Configuration(data, POD, "Warn").value,
+    "body-delete": lambda data: options.parse_delete_options({}, bodies.decode_untyped(data, "json")),
+    "apply": lambda data: ApplyConfiguration(data, POD, "Warn").value,
     "patch-json": patch("json-patch+json"),
     "patch-merge": patch("merge-patch+json"),
     "patch-strategic": patch("strategic-merge-patch+json"),
-    "labels": lambda data: selectors.parse_labels(text(data)).matches({"a": "b"}),
-    "fields": lambda data: parse_fields(text(data)).matches({"metadata.name": "b"}),
-    "quantity": lambda data: quantity.is_quantity(text(data)) and quantity.canonical(text(data)),
-    "time": lambda data: (gotime.canonical(text(data)), gotime.canonical_micro(text(data))),
+    "labels": lambda data: selectors.parse_label_selector(text(data)).matches({"a": "b"}),
+    "fields": lambda data: parse_field_selector(text(data)).matches({"metadata.name": "b"}),
+    "quantity": lambda data: quantity.is_quantity(text(data)) and quantity.canonicalize(text(data)),
+    "time": lambda data: (gotime.canonicalize(text(data)), gotime.canonicalize_micro(text(data))),
     "duration": lambda data: parse_duration(text(data)),
     "path": path,
     "query": query,
     "accept": accept,
     "continue": lambda data: decode_continue(text(data)),
-    "managed-fields": lambda data: fieldset.read(jsontext.loads(data)),
-    "pattern": lambda data: searcher(text(data))("aaaa"),
+    "managed-fields": lambda data: fieldset.parse_fields_v1(jsontext.loads(data)),
+    "pattern": lambda data: compile_matcher(text(data))("aaaa"),
     "expression": lambda data: ENVIRONMENT.check(text(data)),
 }
 REFUSALS = (ApiError, jsontext.JsonError, yamltext.YamlError, PatternError, CompileError)

@@ -115,7 +115,7 @@ class Stores:
         from kube32_sim.storage.etcd.store import EtcdStore
 
         store = await EtcdStore.open(builtin_table(), RealClock(), [self.etcd.endpoint], self.prefix, **options)
-        store._etcd.patience = PATIENCE
+        store._etcd.timeout = PATIENCE
         self._open.append(store)
         return store
 
@@ -123,7 +123,7 @@ class Stores:
         """Wait until all of them have heard of everything that any of them has."""
         newest = max(store.revision for store in self._open)
         for store in self._open:
-            assert await store.heard(newest, PATIENCE), "a store does not hear of what others have written"
+            assert await store.wait_until_synced(newest, PATIENCE), "a store does not hear of what others have written"
 
     async def close(self) -> None:
         while self._open:

@@ -67,9 +67,11 @@ def _handler(api: FakeApi) -> type[BaseHTTPRequestHandler]:
 
         def do_GET(self) -> None:
             path, _, query = self.path.partition("?")
-            file = ui.files().get(path)
+            file = ui.load_files().get(path)
             if file is not None:
-                self._answer(200, file.content, file.content_type, **{"Content-Security-Policy": ui.POLICY})
+                self._answer(
+                    200, file.content, file.content_type, **{"Content-Security-Policy": ui.CONTENT_SECURITY_POLICY}
+                )
                 return
             api.asked.append(("GET", self.path, ""))
             plural = path.rpartition("/")[2]

@@ -18,7 +18,7 @@ from collections import Counter, deque
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from kube32_sim.storage.objects import Decoded
+from kube32_sim.storage.objects import DecodeCache
 
 OURS = ("kube32_sim", "kube32_controllers")
 DEPTH = 4
@@ -36,14 +36,14 @@ BOUNDED = re.compile(
             "kube32_sim.apimachinery.managedfields.shapes.Shape.elements",  # comparing.ELEMENTS
             "kube32_sim.apimachinery.resources.ResourceTable._gone",  # resources.MOST_GONE
             "kube32_controllers.garbage_collector.GarbageCollector._gone",  # MANY, or twice what is needed
-            "kube32_sim.client.runtime.recorder.Recorder._entries",  # of the last hour in which there were any
+            "kube32_sim.client.runtime.recorder.EventRecorder._entries",  # of the last hour in which there were any
             "kube32_sim.client.runtime.recorder._Entry",
             "kube32_sim.client.runtime.controller.Emit",
             "kube32_sim.apimachinery.resources.ResourceType",  # those of ResourceTable._gone, with what they have
             "kube32_sim.apimachinery.resources.Subresource",
             "kube32_sim.apimachinery.strategy.Strategy",
             "kube32_sim.apiserver.metrics.requests.",  # for each verb, type, scope and code one
-            "kube32_sim.storage.watch.WatchBroadcaster.told",  # for each type one
+            "kube32_sim.storage.watch.WatchBroadcaster.events_sent",  # for each type one
         )
     )
 )
@@ -82,9 +82,9 @@ def _forget() -> None:
     for obj in gc.get_objects():
         if type(obj) is _CACHE and obj.cache_info().maxsize is not None:
             obj.cache_clear()
-        elif type(obj) is Decoded:
-            while obj._kept:
-                obj._kept.popleft().decoded = None
+        elif type(obj) is DecodeCache:
+            while obj._entries:
+                obj._entries.popleft().decoded = None
             obj._bytes = 0
 
 

@@ -11,9 +11,9 @@ from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.apiserver.admission.matching import Equivalents
+from kube32_sim.apiserver.admission.matching import EquivalentResourceMapper
 from kube32_sim.apiserver.admission.policy import mutating, validating
-from kube32_sim.apiserver.admission.policy.compiled import Bound, compile_binding
+from kube32_sim.apiserver.admission.policy.compiled import PolicyWithBindings, compile_binding
 from kube32_sim.apiserver.admission.request import AdmissionRequest
 from tests.support import objects
 
@@ -126,7 +126,7 @@ def validate(
 ) -> list[str]:
     """Warnings; raises ApiError."""
     bound = _bound(of, bindings, validating.compile_validating)
-    return validating.validate(bound, asked, Equivalents(asked.table), authorizer)
+    return validating.validate(bound, asked, EquivalentResourceMapper(asked.table), authorizer)
 
 
 def mutate(
@@ -138,13 +138,15 @@ def mutate(
 ) -> JsonObject:
     """The object that comes out; raises ApiError."""
     bound = _bound(of, bindings, mutating.compile_mutating)
-    mutating.mutate(bound, asked, Equivalents(asked.table), ALWAYS_ALLOW, again=again)
+    mutating.mutate(bound, asked, EquivalentResourceMapper(asked.table), ALWAYS_ALLOW, again=again)
     return asked.obj or {}
 
 
-def _bound(of: JsonObject | Sequence[JsonObject], bindings: Sequence[JsonObject] | None, compiled: Any) -> list[Bound]:
+def _bound(
+    of: JsonObject | Sequence[JsonObject], bindings: Sequence[JsonObject] | None, compiled: Any
+) -> list[PolicyWithBindings]:
     policies = [of] if isinstance(of, Mapping) else of
-    made: list[Bound] = []
+    made: list[PolicyWithBindings] = []
     for each in policies:
         name = each["metadata"]["name"]
         theirs = [binding(name)] if bindings is None else [one for one in bindings if one["spec"]["policyName"] == name]

@@ -13,7 +13,7 @@ from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 
 from kube32_sim.apimachinery import schema
-from kube32_sim.apimachinery.patch.strategic import fields
+from kube32_sim.apimachinery.patch.strategic import lookup_patch_meta
 from kube32_sim.apimachinery.types import JsonObject
 
 _MORE = int(os.environ.get("PROPERTY_EXAMPLES", "1"))
@@ -72,7 +72,7 @@ def _struct(draw: st.DrawFn, key: str, lists: bool, depth: int) -> JsonObject:
 def _value(draw: st.DrawFn, described: JsonObject, key: str, name: str, lists: bool, depth: int) -> Any:
     if depth > MOST_DEPTH:
         return None
-    inner = schema.reference(described)
+    inner = schema.ref_key(described)
     if inner is not None:
         return (
             _struct(draw, inner, lists, depth) if "properties" in schema.definition(inner) else draw(_PLAIN["string"])
@@ -88,7 +88,7 @@ def _value(draw: st.DrawFn, described: JsonObject, key: str, name: str, lists: b
 
 
 def _list(draw: st.DrawFn, described: JsonObject, key: str, name: str, depth: int) -> list[Any] | None:
-    meta = fields(key).get(name)
+    meta = lookup_patch_meta(key).get(name)
     count = draw(st.integers(0, 3))
     made = [_value(draw, described["items"], "", "", True, depth + 1) for _ in range(count)]
     if None in made:

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from kube32_sim.apis.sim import API_VERSION, PREFIX, definitions
-from kube32_sim.cli.arguments import COMMANDS, PROGRAM, build_parser
+from kube32_sim.cli.arguments import COMMANDS, PROGRAM_ENV_VAR, build_parser
 from tests.support.servers import CLONE
 
 PAGE = CLONE / "docs/commands.md"
@@ -23,7 +23,7 @@ See the [reference](reference.md) for details.
 
 def made() -> str:
     """The page."""
-    os.environ.pop(PROGRAM, None)
+    os.environ.pop(PROGRAM_ENV_VAR, None)
     lines = [*_commands(), "## Types", "", f"All are of `{API_VERSION}`.", "", *_types()]
     return HEAD + "\n".join(lines).rstrip() + "\n"
 

@@ -14,7 +14,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
-from kube32_sim.options import Election
+from kube32_sim.options import LeaderElectionOptions
 from tests.support.http import Http
 from tests.support.servers import put_away, ready_line, start_command
 from tests.support.waiting import NEVER, PATIENCE, until
@@ -29,7 +29,7 @@ STABLE = (
 )
 """Server options with which a slow machine loses neither a leader nor a node. See `expire_lease`."""
 
-ELECTION = Election(
+ELECTION = LeaderElectionOptions(
     leader_elect_lease_duration=2.0 * NEVER, leader_elect_renew_deadline=NEVER, leader_elect_retry_period=0.2
 )
 """The same leader election settings for an in-process cluster."""

@@ -59,4 +59,8 @@ class Outliving:
 def contents(cluster: Cluster) -> dict[tuple[str, str, str], bytes]:
     """(group, plural, key) -> the bytes of everything that is stored."""
     store = cluster.store
-    return {(*storage, stored.key): stored.raw for storage in store.storages() for stored in store.unordered(storage)}
+    return {
+        (*storage, stored.key): stored.raw
+        for storage in store.group_resources()
+        for stored in store.list_unordered(storage)
+    }

@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.cli.process import _event_loop
+from kube32_sim.cli.process import _loop_factory
 from kube32_sim.client import CLOCKS, DAEMONSETS, DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Client
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
@@ -110,12 +110,12 @@ async def run(manner: str, seed: int | None) -> list[str]:
     lines = []
 
     def note(event: Event) -> None:
-        lines.append(f"{event.type} {event.stored.storage} {event.stored.key} {event.stored.raw.decode()}")
+        lines.append(f"{event.type} {event.stored.group_resource} {event.stored.key} {event.stored.raw.decode()}")
 
     async with Cluster(nodes=4, clock="virtual", seed=seed) as cluster:
         cluster.store.subscribe(note)
         await MANNERS[manner](cluster)
-        for storage in sorted(cluster.store.storages()):
+        for storage in sorted(cluster.store.group_resources()):
             lines += [f"{storage} {stored.key} {stored.raw.decode()}" for stored in cluster.store.list(storage)]
         # The Service of the API itself and its endpoints lead to the port, which is a free one.
         for before, after in (('"targetPort":', "}"), ('"port":', ',"protocol":"TCP"}')):
@@ -125,5 +125,5 @@ async def run(manner: str, seed: int | None) -> list[str]:
 
 
 if __name__ == "__main__":
-    with asyncio.Runner(loop_factory=_event_loop()) as runner:
+    with asyncio.Runner(loop_factory=_loop_factory()) as runner:
         print("\n".join(runner.run(run(sys.argv[1], int(sys.argv[2])))))

@@ -11,28 +11,28 @@ import orjson
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.http import HttpClient
-from kube32_sim.features.snapshot.load import Loaded, Options, load
-from kube32_sim.features.snapshot.reader import Objects, Source, read
+from kube32_sim.features.snapshot.load import LoadOptions, LoadResult, load
+from kube32_sim.features.snapshot.reader import SnapshotContents, SourceLocation, read_snapshot
 from kube32_sim.features.snapshot.save import SnapshotSaver, save
 
 KIND = str(Path(__file__).with_name("kind.yaml"))
 COMPUTED = ("Endpoints", "EndpointSlice")
 
 
-async def load_files(cluster: Cluster, *files: str, **options: Any) -> Loaded:
-    return await _load(cluster, read(files), Options(**options))
+async def load_files(cluster: Cluster, *files: str, **options: Any) -> LoadResult:
+    return await _load(cluster, read_snapshot(files), LoadOptions(**options))
 
 
 async def load_objects(
     cluster: Cluster, objects: Iterable[JsonObject], header: JsonObject | None = None, **options: Any
-) -> Loaded:
+) -> LoadResult:
     """header: what a snapshot says of itself; without it they are of somewhere else."""
     lines = [orjson.dumps(obj) for obj in objects]
-    sources = [Source("test.jsonl", line=number) for number, _ in enumerate(lines, 1)]
-    return await _load(cluster, Objects(lines, sources, header or {}), Options(**options))
+    sources = [SourceLocation("test.jsonl", line=number) for number, _ in enumerate(lines, 1)]
+    return await _load(cluster, SnapshotContents(lines, sources, header or {}), LoadOptions(**options))
 
 
-async def _load(cluster: Cluster, objects: Objects, options: Options) -> Loaded:
+async def _load(cluster: Cluster, objects: SnapshotContents, options: LoadOptions) -> LoadResult:
     async with HttpClient(cluster.access) as client:
         return await load(client, "test", objects, options, lambda sent: None)
 

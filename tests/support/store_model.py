@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.meta import field_reader
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.storage.interface import Change, HeartbeatWriter, KeyExistsError, KeyNotFoundError, Remove
 from kube32_sim.storage.memory import MemoryStore
-from kube32_sim.storage.objects import Heartbeat, ready
+from kube32_sim.storage.objects import Heartbeat, encode_object
 
 PODS, MAPS = ("", "pods"), ("", "configmaps")
 NAMESPACES = ("a", "a-b", "b")
@@ -55,8 +55,8 @@ async def create(rng: random.Random, store: MemoryStore, storage, key: str, obj:
     """Whether an object is encoded already makes no difference."""
     if rng.random() < 0.5:
         return await store.create(storage, key, obj)
-    labels, values = obj["metadata"].get("labels") or {}, field_reader(TABLE.by_storage(storage))(obj)
-    change = await store.create_ready(storage, key, ready(obj, labels, values, orjson.dumps))
+    labels, values = obj["metadata"].get("labels") or {}, field_reader(TABLE.by_group_resource(storage))(obj)
+    change = await store.create_encoded(storage, key, encode_object(obj, labels, values, orjson.dumps))
     assert change.stored.values == values
     assert change.stored.copy() == {
         **obj, "metadata": {**obj["metadata"], "resourceVersion": str(change.stored.revision)}
@@ -117,7 +117,7 @@ def beat(rng: random.Random, store: MemoryStore, model: Model, storage, key: str
     alive = obj["metadata"]["resourceVersion"]
     pulse = model.pulses.get((storage, key))
     if pulse is None or rng.random() < 0.1:
-        pulse = store.pulse(storage, key, int(alive), Heartbeat("startTime", part["startTime"]))
+        pulse = store.heartbeat_writer(storage, key, int(alive), Heartbeat("startTime", part["startTime"]))
         assert pulse is not None
         model.pulses[storage, key] = pulse
     if str(pulse.revision) != alive:

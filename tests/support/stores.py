@@ -14,7 +14,7 @@ MakeStore = Callable[..., MemoryStore]
 def picture(store: MemoryStore) -> dict[str, Any]:
     """Objects, how they are found, and the history; checked beforehand."""
     store.check()
-    known = {place for place in store.storages() if store.count(place) or store.oldest(place)}
+    known = {place for place in store.group_resources() if store.count(place) or store.oldest(place)}
     places = sorted(known | {("", "pods"), ("", "configmaps")})
     return {
         "revision": store.revision,
@@ -32,7 +32,7 @@ def _object(stored: StoredObject | None) -> Any:
     if stored is None:
         return None
     return (
-        *(stored.storage, stored.key, stored.namespace, stored.name, stored.uid, stored.revision, stored.raw),
+        *(stored.group_resource, stored.key, stored.namespace, stored.name, stored.uid, stored.revision, stored.raw),
         *(stored.labels, stored.fields, stored.owners, stored.deleting, stored.metadata_raw(), type(stored).__name__),
     )
 

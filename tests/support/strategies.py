@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer.decode import decode_value
-from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata, validate_metadata_update
 from kube32_sim.apis.builtin import builtin_table
@@ -35,9 +35,9 @@ def row_of(body: JsonObject) -> ResourceType:
     return row
 
 
-def context_of(row: ResourceType, body: JsonObject, subresource: str = "") -> Context:
+def context_of(row: ResourceType, body: JsonObject, subresource: str = "") -> WriteContext:
     name = body["metadata"].get("name", "")
-    return Context(row, "ns" if row.namespaced else "", name, NOW, Empty(), subresource=subresource)
+    return WriteContext(row, "ns" if row.namespaced else "", name, NOW, Empty(), subresource=subresource)
 
 
 def decoded(body: JsonObject) -> JsonObject:

@@ -5,26 +5,35 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.kubelet.addresses import node_ip, node_number, pod_cidr
-from kube32_sim.kubelet.node_types import profiles
-from kube32_sim.options import BOARDS, LINUX, LOOPS, MOST_BOARDS, MOST_LINUX, OptionError, ServeOptions, selected_loops
+from kube32_sim.kubelet.addresses import node_cidr_index, node_ip, pod_cidr
+from kube32_sim.kubelet.node_types import builtin_node_types
+from kube32_sim.options import (
+    BOARDS,
+    CONTROLLER_NAMES,
+    LINUX,
+    MAX_BOARDS,
+    MAX_LINUX_NODES,
+    OptionError,
+    ServeOptions,
+    parse_controllers,
+)
 
 
 @pytest.mark.parametrize(
     ("selection", "loops"),
     [
-        ("*", set(LOOPS)),
+        ("*", set(CONTROLLER_NAMES)),
         ("none", set()),
         ("", set()),
         ("scheduler", {"scheduler"}),
         ("scheduler, job", {"scheduler", "job"}),
-        ("*,-job", set(LOOPS) - {"job"}),
+        ("*,-job", set(CONTROLLER_NAMES) - {"job"}),
         ("-job", set()),
-        ("*,-job,job", set(LOOPS)),
+        ("*,-job,job", set(CONTROLLER_NAMES)),
     ],
 )
 def test_controllers_as_kube_controller_manager_reads_them(selection: str, loops: set[str]) -> None:
-    assert selected_loops(selection) == loops
+    assert parse_controllers(selection) == loops
 
 
 @pytest.mark.parametrize(
@@ -193,10 +202,10 @@ def test_boards_are_named_in_order(values: dict[str, Any], boards: list[tuple[st
 
 
 def test_no_two_boards_of_a_process_share_an_address() -> None:
-    share = MOST_BOARDS // (len(BOARDS) - 1)
-    mix = [f"{kind}={MOST_LINUX if kind == LINUX else share}" for kind in BOARDS]
-    for options in (ServeOptions(nodes=MOST_BOARDS), ServeOptions(nodes=",".join(mix))):
-        numbers = [node_number(name) for name, _ in options.boards]
+    share = MAX_BOARDS // (len(BOARDS) - 1)
+    mix = [f"{kind}={MAX_LINUX_NODES if kind == LINUX else share}" for kind in BOARDS]
+    for options in (ServeOptions(nodes=MAX_BOARDS), ServeOptions(nodes=",".join(mix))):
+        numbers = [node_cidr_index(name) for name, _ in options.boards]
         assert len({node_ip(number) for number in numbers}) == len(numbers) > 32000
         assert len({pod_cidr(number) for number in numbers}) == len(numbers)
 
@@ -208,4 +217,4 @@ def test_ranges() -> None:
 
 
 def test_every_profile_can_be_named() -> None:
-    assert set(BOARDS) == set(profiles())
+    assert set(BOARDS) == set(builtin_node_types())

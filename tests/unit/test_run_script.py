@@ -13,7 +13,7 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
 import run
-from kube32_sim.cli.arguments import COMMANDS, PROGRAM
+from kube32_sim.cli.arguments import COMMANDS, PROGRAM_ENV_VAR
 from kube32_sim.options import KUBECONFIG
 
 CLONE = Path(run.__file__).parent
@@ -225,7 +225,7 @@ def test_help_into_a_closed_pipe_prints_no_traceback() -> None:
 
 
 def test_program_name_variable_matches_the_cli() -> None:
-    assert run.PROGRAM == PROGRAM
+    assert run.PROGRAM == PROGRAM_ENV_VAR
 
 
 def test_script_parses_on_python_3_7() -> None:

@@ -10,18 +10,24 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import islice
 
-from kube32_controllers.job.indexes import Indexes
-from kube32_controllers.util.pod_control import BURST, delete_pod, newest_first, pod_from_template, told_delete
+from kube32_controllers.job.indexes import IndexSet
+from kube32_controllers.util.pod_control import (
+    BURST,
+    delete_pod,
+    delete_pod_with_event,
+    newest_first,
+    pod_from_template,
+)
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause
-from kube32_sim.apis.core.pod.state import active, finished, ready, terminating
+from kube32_sim.apis.core.pod.state import is_active, is_finished, is_ready, is_terminating
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Action, Patch
 
 COMPONENT = "job-controller"
-TRACKING = "batch.kubernetes.io/job-tracking"
-INDEX = "batch.kubernetes.io/job-completion-index"
-INDEX_VARIABLE = "JOB_COMPLETION_INDEX"
+TRACKING_FINALIZER = "batch.kubernetes.io/job-tracking"
+INDEX_ANNOTATION = "batch.kubernetes.io/job-completion-index"
+INDEX_ENV_VAR = "JOB_COMPLETION_INDEX"
 
 
 @dataclass(slots=True)
@@ -39,34 +45,34 @@ class JobPods:
     """Being deleted and still running."""
 
     @property
-    def ended(self) -> list[JsonObject]:
+    def finished(self) -> list[JsonObject]:
         return self.succeeded + self.failed
 
 
 def classify_pods(job: JsonObject, pods: Iterable[JsonObject]) -> JobPods:
-    seen = JobPods()
-    patient = waits_for_failure(job)
+    observed = JobPods()
+    patient = only_replace_failed_pods(job)
     for pod in pods:
-        if active(pod):
-            seen.active.append(pod)
+        if is_active(pod):
+            observed.active.append(pod)
             continue
-        if terminating(pod) and not finished(pod):
-            seen.terminating.append(pod)
-        if not tracked(pod):
+        if is_terminating(pod) and not is_finished(pod):
+            observed.terminating.append(pod)
+        if not has_tracking_finalizer(pod):
             continue
         if pod.get("status", {}).get("phase") == "Succeeded":
-            seen.succeeded.append(pod)
-        elif finished(pod) or not patient or _will_never_end(pod):
-            seen.failed.append(pod)
-    return seen
+            observed.succeeded.append(pod)
+        elif is_finished(pod) or not patient or _is_abandoned(pod):
+            observed.failed.append(pod)
+    return observed
 
 
-def waits_for_failure(job: JsonObject) -> bool:
+def only_replace_failed_pods(job: JsonObject) -> bool:
     """Whether a pod that is being deleted is replaced only when it has ended (podReplacementPolicy Failed)."""
     return bool(job["spec"].get("podReplacementPolicy") == "Failed")
 
 
-def _will_never_end(pod: JsonObject) -> bool:
+def _is_abandoned(pod: JsonObject) -> bool:
     """Nobody runs a pod that has no node, or that its kubelet has given up."""
     return not pod["spec"].get("nodeName") or pod["metadata"].get("deletionGracePeriodSeconds") == 0
 
@@ -77,33 +83,33 @@ def completions(job: JsonObject) -> int:
     return number
 
 
-def tracked(pod: JsonObject) -> bool:
-    return TRACKING in pod["metadata"].get("finalizers", [])
+def has_tracking_finalizer(pod: JsonObject) -> bool:
+    return TRACKING_FINALIZER in pod["metadata"].get("finalizers", [])
 
 
-def release(pod: JsonObject) -> Patch:
+def remove_finalizer_patch(pod: JsonObject) -> Patch:
     """Take the tracking finalizer off a pod, as it was seen."""
     metadata = pod["metadata"]
-    left = [held for held in metadata["finalizers"] if held != TRACKING]
+    left = [held for held in metadata["finalizers"] if held != TRACKING_FINALIZER]
     patch = {"metadata": {"resourceVersion": metadata["resourceVersion"], "finalizers": left or None}}
     return Patch(PODS, metadata["namespace"], metadata["name"], patch)
 
 
-def leftover_actions(pods: Iterable[JsonObject], cause: Cause | None = None) -> Iterator[Action]:
+def clean_up_orphans(pods: Iterable[JsonObject], cause: Cause | None = None) -> Iterator[Action]:
     """The Job is gone: its pods are let go and deleted, as many as one plan may."""
-    for pod in islice((pod for pod in pods if tracked(pod) or not terminating(pod)), BURST):
-        if tracked(pod):
-            yield release(pod)
-        if not terminating(pod):
+    for pod in islice((pod for pod in pods if has_tracking_finalizer(pod) or not is_terminating(pod)), BURST):
+        if has_tracking_finalizer(pod):
+            yield remove_finalizer_patch(pod)
+        if not is_terminating(pod):
             yield delete_pod(pod, cause)
 
 
-def withdrawn(pods: Iterable[JsonObject], about: JsonObject, cause: Cause | None = None) -> Iterator[Action]:
+def delete_uncounted(pods: Iterable[JsonObject], about: JsonObject, cause: Cause | None = None) -> Iterator[Action]:
     """Delete pods that are not wanted any more, as many as one plan may, without counting them as failed."""
     for pod in islice(pods, BURST):
-        if tracked(pod):
-            yield release(pod)
-        yield from told_delete(pod, about, COMPONENT, cause)
+        if has_tracking_finalizer(pod):
+            yield remove_finalizer_patch(pod)
+        yield from delete_pod_with_event(pod, about, COMPONENT, cause)
 
 
 def removal_order(pods: Sequence[JsonObject]) -> list[JsonObject]:
@@ -113,7 +119,7 @@ def removal_order(pods: Sequence[JsonObject]) -> list[JsonObject]:
         key=lambda pod: (
             bool(pod["spec"].get("nodeName")),
             pod.get("status", {}).get("phase") == "Running",
-            ready(pod),
+            is_ready(pod),
         ),
     )
 
@@ -121,22 +127,22 @@ def removal_order(pods: Sequence[JsonObject]) -> list[JsonObject]:
 # indexes
 
 
-def indexed(job: JsonObject) -> bool:
+def is_indexed(job: JsonObject) -> bool:
     return bool(job["spec"].get("completionMode") == "Indexed")
 
 
-def index_of(pod: JsonObject) -> int | None:
+def completion_index(pod: JsonObject) -> int | None:
     """The completion index of a pod; None where it has no valid one."""
-    text = pod["metadata"].get("annotations", {}).get(INDEX, "")
+    text = pod["metadata"].get("annotations", {}).get(INDEX_ANNOTATION, "")
     return int(text) if text.isascii() and text.isdecimal() and len(text) <= 10 else None
 
 
-def surplus_indexes(job: JsonObject, pods: Sequence[JsonObject], done: Indexes) -> list[JsonObject]:
+def surplus_indexed_pods(job: JsonObject, pods: Sequence[JsonObject], done: IndexSet) -> list[JsonObject]:
     """Active pods of an index that is done, out of range, or taken by an older pod already."""
     seen: set[int] = set()
     surplus = []
     for pod in reversed(newest_first(pods)):
-        index = index_of(pod)
+        index = completion_index(pod)
         if index is None or index in seen or index in done or index >= job["spec"]["completions"]:
             surplus.append(pod)
         else:
@@ -147,25 +153,28 @@ def surplus_indexes(job: JsonObject, pods: Sequence[JsonObject], done: Indexes) 
 # making pods
 
 
-def job_pod(job: JsonObject, about: JsonObject, index: int, annotations: dict[str, str]) -> JsonObject:
+def build_job_pod(job: JsonObject, about: JsonObject, index: int, annotations: dict[str, str]) -> JsonObject:
     """A new pod; index: its completion index, -1 where the Job is not Indexed."""
     name = job["metadata"]["name"]
     prefix = f"{name}-" if index < 0 else f"{name}-{index}-"
     pod = pod_from_template(job["spec"]["template"], about, prefix)
-    pod["metadata"].setdefault("finalizers", []).append(TRACKING)
+    pod["metadata"].setdefault("finalizers", []).append(TRACKING_FINALIZER)
     if annotations:
         pod["metadata"].setdefault("annotations", {}).update(annotations)
     if index >= 0:
-        _mark(pod, name, str(index))
+        _add_completion_index(pod, name, str(index))
     return pod
 
 
-def _mark(pod: JsonObject, name: str, index: str) -> None:
-    pod["metadata"].setdefault("annotations", {})[INDEX] = index
-    pod["metadata"]["labels"][INDEX] = index
+def _add_completion_index(pod: JsonObject, name: str, index: str) -> None:
+    pod["metadata"].setdefault("annotations", {})[INDEX_ANNOTATION] = index
+    pod["metadata"]["labels"][INDEX_ANNOTATION] = index
     pod["spec"]["hostname"] = f"{name}-{index}"
-    variable = {"name": INDEX_VARIABLE, "valueFrom": {"fieldRef": {"fieldPath": f"metadata.labels['{INDEX}']"}}}
+    variable = {
+        "name": INDEX_ENV_VAR,
+        "valueFrom": {"fieldRef": {"fieldPath": f"metadata.labels['{INDEX_ANNOTATION}']"}},
+    }
     for container in (*pod["spec"].get("initContainers", ()), *pod["spec"]["containers"]):
         environment = container.setdefault("env", [])
-        if all(given["name"] != INDEX_VARIABLE for given in environment):
+        if all(given["name"] != INDEX_ENV_VAR for given in environment):
             environment.append(variable)

@@ -13,11 +13,11 @@ from math import inf
 
 from kube32_controllers.util.pod_conditions import disruption_target, with_condition
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, Ref
+from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
 from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
-from kube32_sim.apis.core.pod.state import finished, ready_condition, terminating
+from kube32_sim.apis.core.pod.state import is_finished, is_terminating, ready_condition
 from kube32_sim.client import PODS
-from kube32_sim.client.runtime.controller import Action, Delete, Emit, Update, reference
+from kube32_sim.client.runtime.controller import Action, Delete, Emit, Update, object_reference
 
 UNREACHABLE = "node.kubernetes.io/unreachable"
 NO_SCHEDULE, NO_EXECUTE = "NoSchedule", "NoExecute"
@@ -25,7 +25,7 @@ COMPONENT = "node-controller"
 UNBIND = "unbind"
 """Subresource, of the in-process client only, that takes a bound pod off its node (the API itself cannot)."""
 
-_CLEARED = (
+_CLEARED_STATUS_FIELDS = (
     "podIP",
     "podIPs",
     "hostIP",
@@ -35,7 +35,7 @@ _CLEARED = (
     "initContainerStatuses",
     "ephemeralContainerStatuses",
 )
-_ENDED = frozenset(("Ready", "ContainersReady", "Initialized", "PodReadyToStartContainers"))
+_KUBELET_CONDITIONS = frozenset(("Ready", "ContainersReady", "Initialized", "PodReadyToStartContainers"))
 
 
 def _tolerates(toleration: JsonObject) -> bool:
@@ -60,13 +60,13 @@ def tolerated_seconds(pod: JsonObject) -> float:
     return 0.0
 
 
-def stays(pod: JsonObject) -> bool:
+def is_eviction_exempt(pod: JsonObject) -> bool:
     """Pods that are never evicted for this taint: those of DaemonSets, and finished ones.
 
     A finished one that is being deleted has nothing to stay for, and goes as others do.
     """
     owners = pod["metadata"].get("ownerReferences") or ()
-    return any(map(_is_daemonset, owners)) or (finished(pod) and not terminating(pod))
+    return any(map(_is_daemonset, owners)) or (is_finished(pod) and not is_terminating(pod))
 
 
 def _is_daemonset(owner: JsonObject) -> bool:
@@ -75,41 +75,41 @@ def _is_daemonset(owner: JsonObject) -> bool:
     return bool(owner.get("controller")) and owner.get("kind") == "DaemonSet" and group == "apps"
 
 
-def leaves_at(pod: JsonObject, time_added: float) -> float:
+def eviction_time(pod: JsonObject, time_added: float) -> float:
     """When a pod on the node has to go (seconds since 1970); infinite where it may stay."""
-    return inf if stays(pod) else time_added + tolerated_seconds(pod)
+    return inf if is_eviction_exempt(pod) else time_added + tolerated_seconds(pod)
 
 
 # readiness
 
 
-def lose_readiness(pod: JsonObject, lost_at: float, now: float) -> tuple[Action, ...]:
+def mark_pod_not_ready(pod: JsonObject, lost_at: float, now: float) -> tuple[Action, ...]:
     """What makes a pod not Ready whose node was given up at `lost_at` (seconds since 1970).
 
     As upstream nothing else is changed, nor any other condition.  A pod that has become Ready since is left alone: who
     wrote that still hears of it.
     """
     old = ready_condition(pod)
-    if old is None or _transition(old) > lost_at:
+    if old is None or _transition_time(old) > lost_at:
         return ()
     condition = {**old, "status": "False", "lastTransitionTime": rfc3339(now)}
-    event = Emit(reference("v1", "Pod", pod), "Warning", "NodeNotReady", "Node is not ready", COMPONENT)
+    event = Emit(object_reference("v1", "Pod", pod), "Warning", "NodeNotReady", "Node is not ready", COMPONENT)
     return _status_update(pod, condition), event
 
 
-def regain_readiness(pod: JsonObject, now: float) -> tuple[Action, ...]:
-    """What makes a pod Ready again that `lose_readiness` has made not Ready, until its kubelet tells more.
+def restore_pod_readiness(pod: JsonObject, now: float) -> tuple[Action, ...]:
+    """What makes a pod Ready again that `mark_pod_not_ready` has made not Ready, until its kubelet tells more.
 
     A kubelet gives a reason with every Ready=False; this one has none, although its containers were ready.
     """
     conditions = {one.get("type"): one for one in (pod.get("status") or {}).get("conditions") or ()}
     old, containers = conditions.get("Ready", {}), conditions.get("ContainersReady", {})
-    if finished(pod) or old.get("status") != "False" or old.get("reason") or containers.get("status") != "True":
+    if is_finished(pod) or old.get("status") != "False" or old.get("reason") or containers.get("status") != "True":
         return ()
     return (_status_update(pod, {**old, "status": "True", "lastTransitionTime": rfc3339(now)}),)
 
 
-def _transition(condition: JsonObject) -> float:
+def _transition_time(condition: JsonObject) -> float:
     try:
         return parse_time(condition.get("lastTransitionTime") or "")
     except ValueError:
@@ -124,11 +124,11 @@ def _status_update(pod: JsonObject, condition: JsonObject) -> Update:
 # eviction
 
 
-def evicted(pod: JsonObject, message: str, now: str) -> JsonObject:
+def build_evicted_pod(pod: JsonObject, message: str, now: str) -> JsonObject:
     """The pod without its node: Pending, reason Evicted, and nothing left of its life there."""
     spec = {key: value for key, value in pod["spec"].items() if key != "nodeName"}
-    status = {key: value for key, value in (pod.get("status") or {}).items() if key not in _CLEARED}
-    status["conditions"] = [one for one in status.get("conditions") or () if one.get("type") not in _ENDED]
+    status = {key: value for key, value in (pod.get("status") or {}).items() if key not in _CLEARED_STATUS_FIELDS}
+    status["conditions"] = [one for one in status.get("conditions") or () if one.get("type") not in _KUBELET_CONDITIONS]
     status |= {"phase": "Pending", "reason": "Evicted", "message": message}
     status = with_condition(status, {"type": "PodScheduled", "status": "False", "lastTransitionTime": now})
     status = with_condition(status, disruption_target("DeletionByTaintManager", message, now))
@@ -142,15 +142,19 @@ def evict_actions(pod: JsonObject, node: str, now: float) -> tuple[Action, ...]:
     """
     metadata = pod["metadata"]
     namespace, name, uid = metadata["namespace"], metadata["name"], metadata["uid"]
-    about = Ref("Node", "", node)
-    if terminating(pod):
+    about = ObjectRef("Node", "", node)
+    if is_terminating(pod):
         over = metadata.get("deletionGracePeriodSeconds") == 0
         gone = Cause(COMPONENT, "NodeUnreachable", f"it was being deleted, and node {node} is unreachable", about)
         return () if over else (Delete(PODS, namespace, name, uid, grace_period_seconds=0, cause=gone),)
     message = f"Node {node} is unreachable and the pod does not tolerate {UNREACHABLE}:{NO_EXECUTE} any longer"
     return (
         Update(
-            PODS, namespace, evicted(pod, message, rfc3339(now)), UNBIND, Cause(COMPONENT, "Evicted", message, about)
+            PODS,
+            namespace,
+            build_evicted_pod(pod, message, rfc3339(now)),
+            UNBIND,
+            Cause(COMPONENT, "Evicted", message, about),
         ),
-        Emit(reference("v1", "Pod", pod), "Warning", "Evicted", message, COMPONENT),
+        Emit(object_reference("v1", "Pod", pod), "Warning", "Evicted", message, COMPONENT),
     )

@@ -1,8 +1,8 @@
 """What loops listen to that are concerned with every stored type, custom resources included.
 
-An ordinary loop names the types it watches; the garbage collector and the namespace loop cannot.  An `AllTypes` hears
-every change, keeps the keys that `concerned` finds in it, and wakes the runner only for those (see
-`client.runtime.runner`).
+An ordinary loop names the types it watches; the garbage collector and the namespace loop cannot.  An
+`AllResourcesSource` hears every change, keeps the keys that `concerned` finds in it, and wakes the runner only for
+those (see `client.runtime.runner`).
 """
 
 from __future__ import annotations
@@ -14,15 +14,15 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.client import Resource
 from kube32_sim.client.runtime.lister import Event, Store, StoreLister
 
-STRIDE = 16
+YIELD_EVERY = 16
 """Keys handed out before others get their turn."""
 
 
-class AllTypes(StoreLister):
+class AllResourcesSource(StoreLister):
     def __init__(self, store: Store, concerned: Callable[[Any], Iterable[str]], initial: Iterable[str]) -> None:
         """concerned(event) -> keys, called inside the write, so cheap; initial: keys of the first pass."""
         super().__init__(store)
-        self._concerned = concerned
+        self._keys_for_event = concerned
         self._initial = initial
         self._pending: dict[str, None] = {}
 
@@ -30,7 +30,7 @@ class AllTypes(StoreLister):
         self, resources: Iterable[Resource], listener: Callable[[Event], None], heartbeats: Iterable[Resource] = ()
     ) -> Callable[[], None]:
         def hear(event: Any) -> None:
-            keys = dict.fromkeys(self._concerned(event))
+            keys = dict.fromkeys(self._keys_for_event(event))
             if keys:
                 self._pending.update(keys)
                 listener(event)
@@ -47,9 +47,9 @@ class AllTypes(StoreLister):
             del self._pending[key]
             yield key
             done += 1
-            if done % STRIDE == 0:
+            if done % YIELD_EVERY == 0:
                 yield None
 
 
-def resource_of(row: ResourceType) -> Resource:
-    return Resource(row.group, row.version, row.plural)
+def resource_of(resource_type: ResourceType) -> Resource:
+    return Resource(resource_type.group, resource_type.version, resource_type.plural)

@@ -8,69 +8,76 @@ from __future__ import annotations
 
 from typing import Any
 
-from kube32_sim.apimachinery.managedfields.fieldset import MEMBER, NOTHING, FieldSet, field, key_item, value_item
+from kube32_sim.apimachinery.managedfields.fieldset import (
+    EMPTY_SET,
+    MEMBER,
+    FieldSet,
+    field,
+    key_element,
+    value_element,
+)
 from kube32_sim.apimachinery.managedfields.shapes import FREE, FREE_SHAPE, KEYED, LEAF, MAP, SET, Shape
 from kube32_sim.apimachinery.types import JsonObject
 
-Items = dict[str, list[Any]]
-_PLAIN = frozenset((str, int))
+ItemIndex = dict[str, list[Any]]
+_SCALAR_TYPES = frozenset((str, int))
 """Classes of key values by which elements are remembered: of others, one equals another that is written otherwise."""
-ELEMENTS = 1024
+ELEMENT_CACHE_SIZE = 1024
 """How many elements a list's shape remembers."""
 _ABSENT = object()
 _NO_FIELDS: dict[str, tuple[str, Shape]] = {}
 
 
-def element_of(shape: Shape, item: Any) -> str | None:
+def path_element(shape: Shape, item: Any) -> str | None:
     """The path element of a list's item; None where it has nothing that tells it from others."""
     if shape.kind == SET:
-        return value_item(item)
+        return value_element(item)
     if not isinstance(item, dict):
         return None
     names = shape.keys
     known: Any = item.get(names[0]) if len(names) == 1 else tuple(map(item.get, names))
-    if known.__class__ is str or (known.__class__ is tuple and _PLAIN.issuperset(map(type, known))):
+    if known.__class__ is str or (known.__class__ is tuple and _SCALAR_TYPES.issuperset(map(type, known))):
         found = shape.elements.get(known)
         if found is not None:
             return found
-        made = _element(shape, item)
+        made = _compute_element(shape, item)
         if made is not None:
-            if len(shape.elements) >= ELEMENTS:
+            if len(shape.elements) >= ELEMENT_CACHE_SIZE:
                 shape.elements.clear()
             shape.elements[known] = made
         return made
-    return _element(shape, item)
+    return _compute_element(shape, item)
 
 
-def _element(shape: Shape, item: JsonObject) -> str | None:
+def _compute_element(shape: Shape, item: JsonObject) -> str | None:
     keys = {name: item[name] for name in shape.keys if name in item}
     for name, default in shape.defaults.items():
         keys.setdefault(name, default)
-    return key_item(keys) if keys else None
+    return key_element(keys) if keys else None
 
 
-def items_of(shape: Shape, values: Any) -> Items:
+def index_items(shape: Shape, values: Any) -> ItemIndex:
     """Path element -> the items of a list that it stands for: more than one where the list repeats itself."""
-    found: Items = {}
+    found: ItemIndex = {}
     for item in values or ():
-        element = element_of(shape, item)
+        element = path_element(shape, item)
         if element is not None:
             found.setdefault(element, []).append(item)
     return found
 
 
-def _single_items(shape: Shape, values: Any) -> dict[str, Any] | None:
+def _index_unique_items(shape: Shape, values: Any) -> dict[str, Any] | None:
     """Path element -> item; None where the list repeats itself."""
     found: dict[str, Any] = {}
     for item in values or ():
-        element = element_of(shape, item)
+        element = path_element(shape, item)
         if element is None or element in found:
             return None
         found[element] = item
     return found
 
 
-def kind_of(shape: Shape, value: Any) -> int:
+def effective_kind(shape: Shape, value: Any) -> int:
     """The kind by which a value is walked: that of its shape, where it is what its shape says."""
     kind = shape.kind
     if kind == FREE:
@@ -82,38 +89,38 @@ def kind_of(shape: Shape, value: Any) -> int:
     return kind
 
 
-def child_of(shape: Shape, name: str) -> Shape:
+def child_shape(shape: Shape, name: str) -> Shape:
     """What is under a name in a map; what nobody foresaw is free."""
     return (shape.child(name) if shape.kind == MAP else None) or FREE_SHAPE
 
 
-def present(shape: Shape, value: Any) -> FieldSet:
+def collect_fields(shape: Shape, value: Any) -> FieldSet:
     """Everything in a value that came or went as a whole, as what is below its path element; `{}`: it alone."""
     if not value:
-        return NOTHING
-    kind = kind_of(shape, value)
+        return EMPTY_SET
+    kind = effective_kind(shape, value)
     if kind == LEAF:
-        return NOTHING
-    made: FieldSet = {MEMBER: NOTHING}
+        return EMPTY_SET
+    made: FieldSet = {MEMBER: EMPTY_SET}
     if kind == MAP:
         fields = shape.fields if shape.kind == MAP else {}
         if not fields and shape.item is not None and shape.item.kind == LEAF:
-            return made | {"f:" + name: NOTHING for name in value}
+            return made | {"f:" + name: EMPTY_SET for name in value}
         for name, item in value.items():
             entry = fields.get(name)
             if entry is None:
-                made[field(name)] = present(shape.item or FREE_SHAPE, item)
+                made[field(name)] = collect_fields(shape.item or FREE_SHAPE, item)
             elif entry[1].kind == LEAF:
-                made[entry[0]] = NOTHING
+                made[entry[0]] = EMPTY_SET
             else:
-                made[entry[0]] = present(entry[1], item)
+                made[entry[0]] = collect_fields(entry[1], item)
         return made
-    for element, items in items_of(shape, value).items():
-        made[element] = present(shape.item or FREE_SHAPE, items[0]) if len(items) == 1 else NOTHING
-    return made if len(made) > 1 else NOTHING
+    for element, items in index_items(shape, value).items():
+        made[element] = collect_fields(shape.item or FREE_SHAPE, items[0]) if len(items) == 1 else EMPTY_SET
+    return made if len(made) > 1 else EMPTY_SET
 
 
-def compared(shape: Shape, old: Any, new: Any) -> tuple[FieldSet, FieldSet]:
+def compare_values(shape: Shape, old: Any, new: Any) -> tuple[FieldSet, FieldSet]:
     """(what is new or another in the second of two lists or maps, what only the first has), below their path."""
     changed: FieldSet = {}
     removed: FieldSet = {}
@@ -130,106 +137,106 @@ def _compare_maps(shape: Shape, old: JsonObject, new: JsonObject, changed: Field
         before = old.get(name, _ABSENT)
         if before is value or before == value:
             continue
-        element, child = fields.get(name) or ("f:" + name, child_of(shape, name))
+        element, child = fields.get(name) or ("f:" + name, child_shape(shape, name))
         if before is _ABSENT:
-            changed[element] = present(child, value)
+            changed[element] = collect_fields(child, value)
         elif child.kind == LEAF:
-            changed[element] = NOTHING
+            changed[element] = EMPTY_SET
         else:
             _compare(child, element, before, value, changed, removed)
     for name, value in old.items():
         if name not in new:
-            removed[field(name)] = present(child_of(shape, name), value)
+            removed[field(name)] = collect_fields(child_shape(shape, name), value)
 
 
 def _compare_lists(shape: Shape, old: Any, new: Any, changed: FieldSet, removed: FieldSet) -> None:
-    before, after = _single_items(shape, old), _single_items(shape, new)
+    before, after = _index_unique_items(shape, old), _index_unique_items(shape, new)
     if before is None or after is None:
-        _compare_repeated(shape, items_of(shape, old), items_of(shape, new), changed, removed)
+        _compare_repeated(shape, index_items(shape, old), index_items(shape, new), changed, removed)
         return
     item = shape.item or FREE_SHAPE
     for element, value in after.items():
         there = before.get(element, _ABSENT)
         if there is _ABSENT:
-            changed[element] = present(item, value)
+            changed[element] = collect_fields(item, value)
         elif there is not value and there != value:
             _compare(item, element, there, value, changed, removed)
     for element, value in before.items():
         if element not in after:
-            removed[element] = present(item, value)
+            removed[element] = collect_fields(item, value)
 
 
-def _compare_repeated(shape: Shape, old: Items, new: Items, changed: FieldSet, removed: FieldSet) -> None:
+def _compare_repeated(shape: Shape, old: ItemIndex, new: ItemIndex, changed: FieldSet, removed: FieldSet) -> None:
     """Lists of which one repeats itself: items of the same element are one, which changes as a whole."""
     item = shape.item or FREE_SHAPE
     for element, there in new.items():
         before = old.get(element, [])
         if len(before) <= 1 and len(there) == 1:
             if not before:
-                changed[element] = present(item, there[0])
+                changed[element] = collect_fields(item, there[0])
             elif before[0] != there[0]:
                 _compare(item, element, before[0], there[0], changed, removed)
         elif len(there) == 1:
-            changed[element] = present(item, there[0])
-            removed[element] = NOTHING
+            changed[element] = collect_fields(item, there[0])
+            removed[element] = EMPTY_SET
         elif before != there:
-            changed[element] = NOTHING
+            changed[element] = EMPTY_SET
             if len(before) == 1:
-                removed[element] = present(item, before[0])
+                removed[element] = collect_fields(item, before[0])
     for element, before in old.items():
         if element not in new:
-            removed[element] = present(item, before[0]) if len(before) == 1 else NOTHING
+            removed[element] = collect_fields(item, before[0]) if len(before) == 1 else EMPTY_SET
 
 
 def _compare(shape: Shape, element: str, old: Any, new: Any, changed: FieldSet, removed: FieldSet) -> None:
     """Two values that are not the same."""
-    kinds = {kind_of(shape, value) for value in (old, new) if value is not None}
+    kinds = {effective_kind(shape, value) for value in (old, new) if value is not None}
     if len(kinds) != 1 or LEAF in kinds or not (old or new):
-        changed[element] = NOTHING
+        changed[element] = EMPTY_SET
         if len(kinds) == 2:
-            _turned(shape, element, old, new, changed, removed)
+            _compare_type_change(shape, element, old, new, changed, removed)
         return
-    more, less = compared(shape, old, new)
+    more, less = compare_values(shape, old, new)
     if more:
         changed[element] = more
     if less:
         removed[element] = less
 
 
-def _turned(shape: Shape, element: str, old: Any, new: Any, changed: FieldSet, removed: FieldSet) -> None:
+def _compare_type_change(shape: Shape, element: str, old: Any, new: Any, changed: FieldSet, removed: FieldSet) -> None:
     """What was in a map that became something else is gone, what is in one that came of something else is new."""
-    if kind_of(shape, new) == MAP:
-        changed[element] = present(shape, new)
-    elif kind_of(shape, old) == MAP and old:
-        removed[element] = {name: node for name, node in present(shape, old).items() if name != MEMBER}
+    if effective_kind(shape, new) == MAP:
+        changed[element] = collect_fields(shape, new)
+    elif effective_kind(shape, old) == MAP and old:
+        removed[element] = {name: node for name, node in collect_fields(shape, old).items() if name != MEMBER}
 
 
-def owned(shape: Shape, value: Any) -> FieldSet:
+def to_field_set(shape: Shape, value: Any) -> FieldSet:
     """The fields that an applied list or map says something about, below its path."""
     made: FieldSet = {}
     if isinstance(value, dict):
         for name, item in value.items():
             named = shape.kind == MAP and name in shape.fields
-            node = _owned_below(child_of(shape, name), item, member=item is None or item == {} or not named)
+            node = _child_field_set(child_shape(shape, name), item, member=item is None or item == {} or not named)
             if node is not None:
                 made[field(name)] = node
         return made
-    for element, items in items_of(shape, value).items():
-        node = _owned_below(shape.item or FREE_SHAPE, items[0], member=True) if len(items) == 1 else None
-        made[element] = NOTHING if node is None else node
+    for element, items in index_items(shape, value).items():
+        node = _child_field_set(shape.item or FREE_SHAPE, items[0], member=True) if len(items) == 1 else None
+        made[element] = EMPTY_SET if node is None else node
     return made
 
 
-def _owned_below(shape: Shape, value: Any, *, member: bool) -> FieldSet | None:
-    if kind_of(shape, value) == LEAF:
-        return NOTHING
-    node = owned(shape, value)
+def _child_field_set(shape: Shape, value: Any, *, member: bool) -> FieldSet | None:
+    if effective_kind(shape, value) == LEAF:
+        return EMPTY_SET
+    node = to_field_set(shape, value)
     if not node:
-        return NOTHING if member else None
-    return {MEMBER: NOTHING, **node} if member else node
+        return EMPTY_SET if member else None
+    return {MEMBER: EMPTY_SET, **node} if member else node
 
 
-def with_structs(shape: Shape, fields: FieldSet) -> FieldSet:
+def include_struct_members(shape: Shape, fields: FieldSet) -> FieldSet:
     """The set, and of what it holds something of, the fields of structs themselves."""
     made: FieldSet = {}
     for element, node in fields.items():
@@ -239,9 +246,9 @@ def with_structs(shape: Shape, fields: FieldSet) -> FieldSet:
         inner, named = FREE_SHAPE, False
         if element[:2] == "f:":
             name = element[2:]
-            inner, named = child_of(shape, name), shape.kind == MAP and name in shape.fields
+            inner, named = child_shape(shape, name), shape.kind == MAP and name in shape.fields
         elif shape.kind == KEYED and shape.item is not None:
             inner = shape.item
-        made[element] = {MEMBER: NOTHING} if named else {}
-        made[element] |= with_structs(inner, node)
+        made[element] = {MEMBER: EMPTY_SET} if named else {}
+        made[element] |= include_struct_members(inner, node)
     return made

@@ -9,15 +9,15 @@ import json
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from kube32_sim.apimachinery.managedfields.fieldset import NOTHING, FieldSet, ordered, read, union
-from kube32_sim.apimachinery.managedfields.gotext import quoted
+from kube32_sim.apimachinery.managedfields.fieldset import EMPTY_SET, FieldSet, parse_fields_v1, sort_set, union
+from kube32_sim.apimachinery.managedfields.gotext import quote
 from kube32_sim.apimachinery.types import JsonObject
 
 APPLY, UPDATE = "Apply", "Update"
-LONGEST_NAME = 128
-MOST_UPDATERS = 10
+MAX_MANAGER_LENGTH = 128
+MAX_UPDATE_MANAGERS = 10
 """Further ones are put together, oldest first, as `ancient-changes`."""
-ANCIENT = "ancient-changes"
+ANCIENT_CHANGES = "ancient-changes"
 BEFORE_FIRST_APPLY = "before-first-apply"
 
 
@@ -34,15 +34,15 @@ class Manager(NamedTuple):
         given = zip(("manager", "operation", "apiVersion", "subresource"), self, strict=True)
         return json.dumps({name: value for name, value in given if value}, ensure_ascii=False, separators=(",", ":"))
 
-    def shown(self) -> str:
+    def describe(self) -> str:
         """As conflicts name it."""
-        text = quoted(self.name)
+        text = quote(self.name)
         if self.subresource:
-            text += f" with subresource {quoted(self.subresource)}"
+            text += f" with subresource {quote(self.subresource)}"
         return f"{text} using {self.version}" if self.operation == UPDATE else text
 
 
-class Owned(NamedTuple):
+class VersionedSet(NamedTuple):
     """What a manager owns of the object in a version; time: RFC 3339, "" where it never changed anything."""
 
     fields: FieldSet
@@ -50,7 +50,7 @@ class Owned(NamedTuple):
     time: str = ""
 
 
-Owners = dict[Manager, Owned]
+ManagedFields = dict[Manager, VersionedSet]
 
 
 def manager_name(given: str, user_agent: str) -> str:
@@ -58,7 +58,7 @@ def manager_name(given: str, user_agent: str) -> str:
     if given:
         return given
     name = "".join(filter(str.isprintable, user_agent.partition("/")[0]))
-    return name.encode("utf-8", "ignore")[:LONGEST_NAME].decode("utf-8", "ignore")
+    return name.encode("utf-8", "ignore")[:MAX_MANAGER_LENGTH].decode("utf-8", "ignore")
 
 
 def is_reset(entries: Any) -> bool:
@@ -66,34 +66,37 @@ def is_reset(entries: Any) -> bool:
     return isinstance(entries, list) and (not entries or (len(entries) == 1 and not any((entries[0] or {}).values())))
 
 
-def decoded(entries: Any, *, trusted: bool = False) -> Owners:
+def decode_managed_fields(entries: Any, *, trusted: bool = False) -> ManagedFields:
     """Nobody where there are none, or one that cannot be read.  trusted: they are what was once encoded here."""
-    owners: Owners = {}
+    owners: ManagedFields = {}
     for entry in entries or ():
-        given = entry.get("fieldsV1") or NOTHING
-        fields = given if trusted else read(given)
+        given = entry.get("fieldsV1") or EMPTY_SET
+        fields = given if trusted else parse_fields_v1(given)
         operation, version = entry.get("operation", ""), entry.get("apiVersion", "")
         known = version and operation in (APPLY, UPDATE) and entry.get("fieldsType") == "FieldsV1"
         if fields is None or not known:
             return {}
         kept = "" if operation == APPLY else version
         manager = Manager(entry.get("manager", ""), operation, kept, entry.get("subresource", ""))
-        owners[manager] = Owned(fields, version, entry.get("time", ""))
+        owners[manager] = VersionedSet(fields, version, entry.get("time", ""))
     return owners
 
 
-def encoded(owners: Owners) -> list[JsonObject]:
+def encode_managed_fields(owners: ManagedFields) -> list[JsonObject]:
     """The entries, appliers first, then by time."""
     if len(owners) == 1:
-        return [_entry(manager, owned) for manager, owned in owners.items()]
-    return [_entry(manager, owners[manager]) for manager in sorted(owners, key=lambda one: _order(one, owners[one]))]
+        return [_encode_entry(manager, owned) for manager, owned in owners.items()]
+    return [
+        _encode_entry(manager, owners[manager])
+        for manager in sorted(owners, key=lambda one: _sort_key(one, owners[one]))
+    ]
 
 
-def _order(manager: Manager, owned: Owned) -> tuple[str, str, str, str, str]:
+def _sort_key(manager: Manager, owned: VersionedSet) -> tuple[str, str, str, str, str]:
     return (manager.operation, owned.time, manager.name, owned.version, manager.subresource)
 
 
-def _entry(manager: Manager, owned: Owned) -> JsonObject:
+def _encode_entry(manager: Manager, owned: VersionedSet) -> JsonObject:
     entry: JsonObject = {"manager": manager.name, "operation": manager.operation, "apiVersion": owned.version}
     if owned.time:
         entry["time"] = owned.time
@@ -104,24 +107,24 @@ def _entry(manager: Manager, owned: Owned) -> JsonObject:
     return entry
 
 
-def sorted_fields(owners: Owners) -> Owners:
-    return {manager: owned._replace(fields=ordered(owned.fields)) for manager, owned in owners.items()}
+def sort_fields(owners: ManagedFields) -> ManagedFields:
+    return {manager: owned._replace(fields=sort_set(owned.fields)) for manager, owned in owners.items()}
 
 
-def capped(owners: Owners) -> Owners:
+def cap_managers(owners: ManagedFields) -> ManagedFields:
     """The owners, with the oldest of too many updaters put together, those of each version by themselves."""
     updaters = [manager for manager in owners if manager.operation == UPDATE]
-    if len(updaters) <= MOST_UPDATERS:
+    if len(updaters) <= MAX_UPDATE_MANAGERS:
         return owners
     updaters.sort(key=lambda manager: (owners[manager].time, manager.identifier()))
     left = dict(owners)
     first: dict[str, Manager] = {}
     count = len(updaters)
     for manager in updaters:
-        if count <= MOST_UPDATERS:
+        if count <= MAX_UPDATE_MANAGERS:
             break
         owned = left[manager]
-        bucket = Manager(ANCIENT, UPDATE, owned.version)
+        bucket = Manager(ANCIENT_CHANGES, UPDATE, owned.version)
         if owned.version not in first:
             first[owned.version] = manager
             continue
@@ -129,10 +132,10 @@ def capped(owners: Owners) -> Owners:
             left[bucket] = left.pop(first[owned.version])
         if manager != bucket:
             del left[manager]
-            left[bucket] = Owned(ordered(union(owned.fields, left[bucket].fields)), owned.version, owned.time)
+            left[bucket] = VersionedSet(sort_set(union(owned.fields, left[bucket].fields)), owned.version, owned.time)
         count -= 1
     return left
 
 
-def without_empty(owners: Mapping[Manager, Owned]) -> Owners:
+def drop_empty(owners: Mapping[Manager, VersionedSet]) -> ManagedFields:
     return {manager: owned for manager, owned in owners.items() if owned.fields}

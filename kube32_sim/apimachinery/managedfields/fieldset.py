@@ -24,12 +24,12 @@ from kube32_sim.apimachinery.managedfields import gotext
 FieldSet = dict[str, Any]
 
 MEMBER = "."
-NOTHING: FieldSet = {}
-_ITSELF: FieldSet = {MEMBER: NOTHING}
+EMPTY_SET: FieldSet = {}
+_MEMBER_ONLY: FieldSet = {MEMBER: EMPTY_SET}
 Path = tuple[str, ...]
 _INDEX = re.compile("[+-]?[0-9]{1,18}", re.ASCII)
 _HTML = re.compile("[<>&\u2028\u2029]")
-ORDERS = 4096
+SORT_CACHE_SIZE = 4096
 """How many elements' places among others are remembered."""
 
 
@@ -37,23 +37,23 @@ def field(name: str) -> str:
     return "f:" + name
 
 
-def value_item(value: Any) -> str:
-    return "v:" + _json(_whole(value))
+def value_element(value: Any) -> str:
+    return "v:" + _encode_json(_normalize_number(value))
 
 
-def key_item(keys: dict[str, Any]) -> str:
+def key_element(keys: dict[str, Any]) -> str:
     for value in keys.values():
         if value.__class__ is float:
-            return "k:" + _json({name: _whole(given) for name, given in keys.items()})
-    return "k:" + _json(keys)
+            return "k:" + _encode_json({name: _normalize_number(given) for name, given in keys.items()})
+    return "k:" + _encode_json(keys)
 
 
-def _whole(value: Any) -> Any:
+def _normalize_number(value: Any) -> Any:
     """2.0 is the item that 2 is."""
     return int(value) if isinstance(value, float) and value.is_integer() and abs(value) < 1e21 else value
 
 
-def _json(value: Any) -> str:
+def _encode_json(value: Any) -> str:
     """As upstream writes it into an element: what HTML would take for its own is escaped."""
     try:
         text = orjson.dumps(value, option=orjson.OPT_SORT_KEYS).decode()
@@ -62,13 +62,13 @@ def _json(value: Any) -> str:
     return _HTML.sub(lambda found: f"\\u{ord(found[0]):04x}", text) if _HTML.search(text) else text
 
 
-def below(node: FieldSet) -> FieldSet:
+def expand_node(node: FieldSet) -> FieldSet:
     """What an element stands for: itself where nothing is below it."""
-    return node or {MEMBER: NOTHING}
+    return node or {MEMBER: EMPTY_SET}
 
 
-def _folded(node: FieldSet) -> FieldSet:
-    return NOTHING if len(node) == 1 and MEMBER in node else node
+def _collapse_node(node: FieldSet) -> FieldSet:
+    return EMPTY_SET if len(node) == 1 and MEMBER in node else node
 
 
 def union(one: FieldSet, other: FieldSet) -> FieldSet:
@@ -78,7 +78,7 @@ def union(one: FieldSet, other: FieldSet) -> FieldSet:
     made: FieldSet | None = None
     for element, node in other.items():
         mine = one.get(element)
-        both = node if mine is None else _union_below(mine, node)
+        both = node if mine is None else _union_nodes(mine, node)
         if both is not mine:
             if made is None:
                 made = dict(one)
@@ -86,12 +86,12 @@ def union(one: FieldSet, other: FieldSet) -> FieldSet:
     return one if made is None else made
 
 
-def _union_below(one: FieldSet, other: FieldSet) -> FieldSet:
+def _union_nodes(one: FieldSet, other: FieldSet) -> FieldSet:
     if one and other:
         return union(one, other)
     if not other:
-        return one if not one or MEMBER in one else {MEMBER: NOTHING, **one}
-    return other if MEMBER in other else {MEMBER: NOTHING, **other}
+        return one if not one or MEMBER in one else {MEMBER: EMPTY_SET, **one}
+    return other if MEMBER in other else {MEMBER: EMPTY_SET, **other}
 
 
 def difference(one: FieldSet, other: FieldSet) -> FieldSet:
@@ -106,7 +106,7 @@ def difference(one: FieldSet, other: FieldSet) -> FieldSet:
         node = one.get(element)
         if node is None:
             continue
-        left = None if element == MEMBER else _difference_below(node, away)
+        left = None if element == MEMBER else _subtract_node(node, away)
         if left is node:
             continue
         if made is None:
@@ -118,15 +118,15 @@ def difference(one: FieldSet, other: FieldSet) -> FieldSet:
     return one if made is None else made
 
 
-def _difference_below(node: FieldSet, away: FieldSet) -> FieldSet | None:
+def _subtract_node(node: FieldSet, away: FieldSet) -> FieldSet | None:
     """None where nothing is left."""
     if not node:
         return node if away and MEMBER not in away else None
-    left = difference(node, away or _ITSELF)
-    return left if left is node else _folded(left) if left else None
+    left = difference(node, away or _MEMBER_ONLY)
+    return left if left is node else _collapse_node(left) if left else None
 
 
-def without(one: FieldSet, other: FieldSet) -> FieldSet:
+def recursive_difference(one: FieldSet, other: FieldSet) -> FieldSet:
     """The first without the members of the second and everything below these."""
     if not other or not one:
         return one
@@ -136,22 +136,22 @@ def without(one: FieldSet, other: FieldSet) -> FieldSet:
         if away is None:
             made[element] = node
         elif away and MEMBER not in away:
-            left = without(below(node), away)
+            left = recursive_difference(expand_node(node), away)
             if left:
-                made[element] = _folded(left)
+                made[element] = _collapse_node(left)
     return made
 
 
-def within(one: FieldSet, pattern: FieldSet) -> FieldSet:
+def filter_by_pattern(one: FieldSet, pattern: FieldSet) -> FieldSet:
     """What a pattern leaves of a set: the elements that it names, all where it says `*`, everything below its ends."""
     if not pattern:
         return one
     made: FieldSet = {}
     for element, node in one.items():
         there = {} if element == MEMBER else pattern.get(element, pattern.get("*"))
-        left = within(below(node), there) if there is not None else NOTHING
+        left = filter_by_pattern(expand_node(node), there) if there is not None else EMPTY_SET
         if left:
-            made[element] = _folded(left)
+            made[element] = _collapse_node(left)
     return made
 
 
@@ -163,11 +163,11 @@ def intersection(one: FieldSet, other: FieldSet) -> FieldSet:
         if there is None:
             continue
         if element == MEMBER or not (node or there):
-            made[element] = NOTHING
+            made[element] = EMPTY_SET
             continue
-        both = intersection(node or _ITSELF, there or _ITSELF)
+        both = intersection(node or _MEMBER_ONLY, there or _MEMBER_ONLY)
         if both:
-            made[element] = _folded(both)
+            made[element] = _collapse_node(both)
     return made
 
 
@@ -181,41 +181,41 @@ def has(one: FieldSet, path: Path) -> bool:
     return not node or MEMBER in node
 
 
-def single(path: Path) -> FieldSet:
-    made: FieldSet = NOTHING
+def from_path(path: Path) -> FieldSet:
+    made: FieldSet = EMPTY_SET
     for element in reversed(path):
         made = {element: made}
     return made
 
 
-def ordered(one: FieldSet) -> FieldSet:
+def sort_set(one: FieldSet) -> FieldSet:
     """The same set with its elements in the order in which FieldsV1 is written."""
     made = {}
-    for element in _sorted(one):
+    for element in _sort_elements(one):
         node = one[element]
-        made[element] = ordered(node) if node else node
+        made[element] = sort_set(node) if node else node
     return made
 
 
-def _sorted(one: FieldSet) -> list[str]:
+def _sort_elements(one: FieldSet) -> list[str]:
     """`.`, fields, items by keys, items by value, items by index; numbers as such, and before texts."""
     elements = sorted(one)
     if len(elements) > 1 and elements[-1][0] != "f":
-        elements.sort(key=_order)
+        elements.sort(key=_element_sort_key)
     return elements
 
 
-@lru_cache(maxsize=ORDERS)
-def _order(element: str) -> tuple[Any, ...]:
+@lru_cache(maxsize=SORT_CACHE_SIZE)
+def _element_sort_key(element: str) -> tuple[Any, ...]:
     kind, value = element[0], element[2:]
     if kind == "k":
         keys = _loads(value)
         if len(keys) == 1:
             ((name, given),) = keys.items()
-            return (2, ((name, _rank(given)),))
-        return (2, tuple((name, _rank(given)) for name, given in sorted(keys.items())))
+            return (2, ((name, _value_sort_key(given)),))
+        return (2, tuple((name, _value_sort_key(given)) for name, given in sorted(keys.items())))
     if kind == "v":
-        return (3, _rank(json.loads(value)))
+        return (3, _value_sort_key(json.loads(value)))
     if kind == "i":
         return (4, int(value))
     return (int(kind == "f"), value)
@@ -228,7 +228,7 @@ def _loads(text: str) -> Any:
         return json.loads(text)
 
 
-def _rank(value: Any) -> tuple[int, Any]:
+def _value_sort_key(value: Any) -> tuple[int, Any]:
     """The place of a value among all values: numbers, texts, true and false, lists, maps, null."""
     if isinstance(value, bool):
         return (2, value)
@@ -236,25 +236,25 @@ def _rank(value: Any) -> tuple[int, Any]:
         return (0, value)
     if isinstance(value, str):
         return (1, value)
-    return (3 if isinstance(value, list) else 4 if value is not None else 5, _json(value))
+    return (3 if isinstance(value, list) else 4 if value is not None else 5, _encode_json(value))
 
 
-def paths(one: FieldSet, prefix: Path = ()) -> Iterator[Path]:
+def iter_paths(one: FieldSet, prefix: Path = ()) -> Iterator[Path]:
     """The members: those of a level before those below it."""
-    elements = [element for element in _sorted(one) if element != MEMBER]
+    elements = [element for element in _sort_elements(one) if element != MEMBER]
     for element in elements:
         if not one[element] or MEMBER in one[element]:
             yield (*prefix, element)
     for element in elements:
-        yield from paths(one[element], (*prefix, element))
+        yield from iter_paths(one[element], (*prefix, element))
 
 
-def text(path: Path) -> str:
+def format_path(path: Path) -> str:
     """A path as messages show it: `.spec.ports[port=80,protocol="TCP"].name`, `.metadata.finalizers[="x"]`."""
-    return "".join(map(_shown, path))
+    return "".join(map(_format_element, path))
 
 
-def _shown(element: str) -> str:
+def _format_element(element: str) -> str:
     kind, value = element[0], element[2:]
     if kind == "f":
         return "." + value
@@ -262,34 +262,34 @@ def _shown(element: str) -> str:
         return f"[{value}]"
     given = json.loads(value)
     if kind == "v":
-        return f"[={_shown_value(given)}]"
-    return "[" + ",".join(f"{name}={_shown_value(item)}" for name, item in sorted(given.items())) + "]"
+        return f"[={_format_value(given)}]"
+    return "[" + ",".join(f"{name}={_format_value(item)}" for name, item in sorted(given.items())) + "]"
 
 
-def _shown_value(value: Any) -> str:
+def _format_value(value: Any) -> str:
     if isinstance(value, str):
-        return gotext.quoted(value)
+        return gotext.quote(value)
     if isinstance(value, list):
-        return "[" + ",".join(map(_shown_value, value)) + "]"
+        return "[" + ",".join(map(_format_value, value)) + "]"
     if isinstance(value, dict):
-        return "".join(f"{name}={_shown_value(item)}" for name, item in value.items())
-    return "null" if value is None else gotext.plain(value)
+        return "".join(f"{name}={_format_value(item)}" for name, item in value.items())
+    return "null" if value is None else gotext.format_value(value)
 
 
-def read(value: Any) -> FieldSet | None:
+def parse_fields_v1(value: Any) -> FieldSet | None:
     """A FieldsV1 from outside as a set, its elements as they are written here; None where it is none.
 
     Elements of kinds that nobody knows are left out (as upstream: a later version may know them).
     """
     try:
-        made = _read(value)
+        made = _parse_node(value)
     except ValueError:
         return None
     made.pop(MEMBER, None)
     return made
 
 
-def _read(value: Any) -> FieldSet:
+def _parse_node(value: Any) -> FieldSet:
     if value is None:
         return {}
     if not isinstance(value, dict):
@@ -297,15 +297,15 @@ def _read(value: Any) -> FieldSet:
     made: FieldSet = {}
     for element, node in value.items():
         if element == MEMBER:
-            made[MEMBER] = NOTHING
+            made[MEMBER] = EMPTY_SET
             continue
-        known = _element(element)
+        known = _normalize_element(element)
         if known is not None:
-            made[known] = _folded(_read(node))
+            made[known] = _collapse_node(_parse_node(node))
     return made
 
 
-def _element(text: str) -> str | None:
+def _normalize_element(text: str) -> str | None:
     """A path element as it is written here; None where it is of no known kind.  Raises ValueError."""
     kind, value = text[:2], text[2:]
     if kind[1:] != ":":
@@ -313,12 +313,12 @@ def _element(text: str) -> str | None:
     if kind == "f:":
         return text
     if kind == "v:":
-        return value_item(orjson.loads(value))
+        return value_element(orjson.loads(value))
     if kind == "k:":
         keys = orjson.loads(value)
         if not isinstance(keys, dict):
             raise ValueError("no keys")
-        return key_item(keys)
+        return key_element(keys)
     if kind == "i:":
         if not _INDEX.fullmatch(value):
             raise ValueError("no index")

@@ -19,11 +19,11 @@ _TYPES = {bool: "bool", str: "string", int: "int64", float: "float64", list: "[]
 _MAP = "map[string]interface {}"
 
 
-def quoted(text: str) -> str:
-    return '"' + "".join(map(_escaped, text)) + '"'
+def quote(text: str) -> str:
+    return '"' + "".join(map(_escape, text)) + '"'
 
 
-def _escaped(char: str) -> str:
+def _escape(char: str) -> str:
     if char in _ESCAPES:
         return _ESCAPES[char]
     if char.isprintable():
@@ -34,33 +34,33 @@ def _escaped(char: str) -> str:
     return f"\\u{code:04x}" if code < 0x10000 else f"\\U{code:08x}"
 
 
-def number(value: float) -> str:
+def format_number(value: float) -> str:
     """A float64 (or an int64): whole numbers without a fraction, in full below 1e21."""
     return str(int(value)) if value == value // 1 and abs(value) < 1e21 else repr(value)
 
 
-def plain(value: Any) -> str:
+def format_value(value: Any) -> str:
     """`%v`."""
     if isinstance(value, bool):
         return "true" if value else "false"
     if isinstance(value, int | float):
-        return number(value)
+        return format_number(value)
     if isinstance(value, list):
-        return "[" + " ".join(map(plain, value)) + "]"
+        return "[" + " ".join(map(format_value, value)) + "]"
     if isinstance(value, dict):
-        return "map[" + " ".join(f"{name}:{plain(value[name])}" for name in sorted(value)) + "]"
+        return "map[" + " ".join(f"{name}:{format_value(value[name])}" for name in sorted(value)) + "]"
     return "<nil>" if value is None else str(value)
 
 
-def syntax(value: Any) -> str:
+def format_go_syntax(value: Any) -> str:
     """`%#v`."""
     if isinstance(value, str):
-        return quoted(value)
+        return quote(value)
     if isinstance(value, list):
-        return "[]interface {}{" + ", ".join(map(syntax, value)) + "}"
+        return "[]interface {}{" + ", ".join(map(format_go_syntax, value)) + "}"
     if isinstance(value, dict):
-        return _MAP + "{" + ", ".join(f"{quoted(name)}:{syntax(value[name])}" for name in sorted(value)) + "}"
-    return "interface {}(nil)" if value is None else plain(value)
+        return _MAP + "{" + ", ".join(f"{quote(name)}:{format_go_syntax(value[name])}" for name in sorted(value)) + "}"
+    return "interface {}(nil)" if value is None else format_value(value)
 
 
 def type_name(value: Any) -> str:

@@ -80,22 +80,22 @@ class Shape:
 
 
 FREE_SHAPE = Shape(FREE)
-ANYTHING = Shape(LEAF)
+ANY_LEAF = Shape(LEAF)
 _LEAVES = {name: Shape(LEAF, expects=name) for name in ("string", "number", "boolean", "scalar")}
-_LEAF_OF = {"string": "string", "integer": "number", "number": "number", "boolean": "boolean"}
+_LEAF_TYPES = {"string": "string", "integer": "number", "number": "number", "boolean": "boolean"}
 
 
 def shape_of(found: JsonObject) -> Shape:
     """The shape of a field by its OpenAPI schema, which may refer to a definition."""
-    key = schema.reference(found)
+    key = schema.ref_key(found)
     for part in found.get("allOf", ()):
-        key = key or schema.reference(part)
+        key = key or schema.ref_key(part)
     map_type = found.get("x-kubernetes-map-type")
     if key is None:
-        return _inline(found, map_type)
+        return _inline_shape(found, map_type)
     if map_type is None:
         return shape_of_definition(key)
-    return _inline(schema.definition(key), map_type)
+    return _inline_shape(schema.definition(key), map_type)
 
 
 @cache
@@ -105,21 +105,21 @@ def shape_of_definition(key: str) -> Shape:
         return _LEAVES["scalar"]
     definition = schema.definition(key)
     if not definition.get("properties") and "additionalProperties" not in definition:
-        return ANYTHING
-    return _inline(definition, definition.get("x-kubernetes-map-type"))
+        return ANY_LEAF
+    return _inline_shape(definition, definition.get("x-kubernetes-map-type"))
 
 
-def _inline(found: JsonObject, map_type: str | None) -> Shape:
+def _inline_shape(found: JsonObject, map_type: str | None) -> Shape:
     if found.get("x-kubernetes-int-or-string"):
         return _LEAVES["scalar"]
     kind = schema.json_type(found)
-    if kind in _LEAF_OF:
-        return _LEAVES[_LEAF_OF[kind]]
+    if kind in _LEAF_TYPES:
+        return _LEAVES[_LEAF_TYPES[kind]]
     if kind == "array":
-        return _list(found)
+        return _list_shape(found)
     if kind not in ("object", None):
-        return ANYTHING
-    made = _map(found)
+        return ANY_LEAF
+    made = _map_shape(found)
     if map_type == "atomic":
         return Shape(
             LEAF,
@@ -130,7 +130,7 @@ def _inline(found: JsonObject, map_type: str | None) -> Shape:
     return made
 
 
-def _map(found: JsonObject) -> Shape:
+def _map_shape(found: JsonObject) -> Shape:
     properties, more = found.get("properties"), found.get("additionalProperties")
     item = shape_of(more) if isinstance(more, dict) and more else None
     if item is None and (more is not None or found.get("x-kubernetes-preserve-unknown-fields")):
@@ -140,19 +140,19 @@ def _map(found: JsonObject) -> Shape:
     return Shape(MAP, properties=properties, item=item)
 
 
-def _list(found: JsonObject) -> Shape:
+def _list_shape(found: JsonObject) -> Shape:
     kind, item = schema.list_type(found), found.get("items") or {}
     if kind == "set":
         return Shape(SET, item=shape_of(item))
     if kind != "map":
         return Shape(LEAF, expects="list", item=shape_of(item))
-    keys, properties = schema.list_map_keys(found), schema.resolved(item).get("properties", {})
+    keys, properties = schema.list_map_keys(found), schema.resolve_ref(item).get("properties", {})
     defaults = {}
     for name in keys:
         if "default" in properties.get(name, {}):
             defaults[name] = properties[name]["default"]
-        elif (schema.reference(item) or "", name) in _KEY_DEFAULTS:
-            defaults[name] = _KEY_DEFAULTS[schema.reference(item) or "", name]
+        elif (schema.ref_key(item) or "", name) in _KEY_DEFAULTS:
+            defaults[name] = _KEY_DEFAULTS[schema.ref_key(item) or "", name]
     return Shape(KEYED, item=shape_of(item), keys=keys, defaults=defaults)
 
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import Any
 
 
-def go_text(value: Any) -> str:
+def format_go_value(value: Any) -> str:
     if isinstance(value, dict):
-        return f"map[{' '.join(f'{name}:{go_text(value[name])}' for name in sorted(value))}]"
+        return f"map[{' '.join(f'{name}:{format_go_value(value[name])}' for name in sorted(value))}]"
     if isinstance(value, list):
-        return f"[{' '.join(map(go_text, value))}]"
+        return f"[{' '.join(map(format_go_value, value))}]"
     if value is None:
         return "<nil>"
     if isinstance(value, bool):

@@ -12,20 +12,20 @@ from typing import Any
 import orjson
 
 from kube32_sim.apimachinery.errors import ApiError, bad_request
-from kube32_sim.apimachinery.serializer.decode.diagnose import describe
+from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
 
-MOST_OPERATIONS = 10000
+MAX_OPERATIONS = 10000
 _MEMBERS = frozenset(("op", "path", "from", "value"))
 #: Bytes that the copies of one patch may add up to; copies of copies grow fast.
-MOST_COPIED = 3 * 2**20
+MAX_COPY_BYTES = 3 * 2**20
 
 
 class PatchNotApplicableError(ApiError):
     """422 for a patch that cannot be applied.  why: the operation's fault, which upstream does not tell who patches."""
 
-    def __init__(self, why: str = "") -> None:
+    def __init__(self, reason: str = "") -> None:
         super().__init__(422, "Invalid", "the server rejected our request due to an error in our request", {})
-        self.why = why
+        self.why = reason
 
 
 class _OperationError(Exception):
@@ -40,7 +40,7 @@ class _MissingPathError(_OperationError):
     """The text: the member that has none."""
 
 
-class _Draft:
+class _CopyOnWriteDocument:
     """A document that is changed without touching the original: containers are copied when first written to."""
 
     def __init__(self, root: Any) -> None:
@@ -65,12 +65,12 @@ class _Draft:
         at = self.root
         try:
             for segment in segments[1:-1]:
-                at = self._step(at, _unescaped(segment), write)
+                at = self._step(at, _unescape(segment), write)
         except _OperationError:
             raise _PathNotFoundError(path) from None
         if not isinstance(at, dict | list):
             raise _PathNotFoundError(path)
-        return at, _unescaped(segments[-1])
+        return at, _unescape(segments[-1])
 
     def _step(self, at: Any, name: str, write: bool) -> Any:
         inner = get(at, name)
@@ -78,15 +78,15 @@ class _Draft:
             raise _OperationError
         if write:
             inner = self.own(inner)
-            at[name if isinstance(at, dict) else _index(name, len(at))] = inner
+            at[name if isinstance(at, dict) else _parse_index(name, len(at))] = inner
         return inner
 
 
-def _unescaped(segment: str) -> str:
+def _unescape(segment: str) -> str:
     return segment.replace("~1", "/").replace("~0", "~")
 
 
-def _index(name: str, length: int) -> int:
+def _parse_index(name: str, length: int) -> int:
     no_number = f"strconv.Atoi: parsing {orjson.dumps(name).decode()}: invalid syntax"
     if not name.lstrip("-+").isdecimal() or not name.isascii() or len(name) > 9:
         raise _OperationError(no_number)
@@ -103,7 +103,7 @@ def get(container: Any, name: str) -> Any:
     """What is there; None where a member is missing."""
     if isinstance(container, dict):
         return container.get(name)
-    return container[_index(name, len(container))]
+    return container[_parse_index(name, len(container))]
 
 
 def _put(container: Any, name: str, value: Any) -> None:
@@ -113,7 +113,7 @@ def _put(container: Any, name: str, value: Any) -> None:
         container.append(value)
     else:
         length = len(container)
-        index = _index(name, length + 1)
+        index = _parse_index(name, length + 1)
         container.insert(index + length + 1 if index < 0 else index, value)
 
 
@@ -124,25 +124,25 @@ def _pointer(operation: Mapping[str, Any], name: str) -> str:
     return path
 
 
-def _add(draft: _Draft, operation: Mapping[str, Any]) -> None:
+def _add(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
     container, name = draft.parent(_pointer(operation, "path"), write=True)
     _put(container, name, operation.get("value"))
 
 
-def _take(draft: _Draft, path: str) -> Any:
+def _pop(draft: _CopyOnWriteDocument, path: str) -> Any:
     container, name = draft.parent(path, write=True)
     if isinstance(container, dict):
         if name not in container:
             raise _OperationError(f"Unable to remove nonexistent key: {name}: missing value")
         return container.pop(name)
-    return container.pop(_index(name, len(container)))
+    return container.pop(_parse_index(name, len(container)))
 
 
-def _remove(draft: _Draft, operation: Mapping[str, Any]) -> None:
-    _take(draft, _pointer(operation, "path"))
+def _remove(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
+    _pop(draft, _pointer(operation, "path"))
 
 
-def _replace(draft: _Draft, operation: Mapping[str, Any]) -> None:
+def _replace(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
     path, value = _pointer(operation, "path"), operation.get("value")
     if path == "":
         if not isinstance(value, dict | list):
@@ -150,16 +150,16 @@ def _replace(draft: _Draft, operation: Mapping[str, Any]) -> None:
         draft.root = value
         return
     container, name = draft.parent(path, write=True)
-    container[name if isinstance(container, dict) else _index(name, len(container))] = value
+    container[name if isinstance(container, dict) else _parse_index(name, len(container))] = value
 
 
-def _move(draft: _Draft, operation: Mapping[str, Any]) -> None:
-    value = _take(draft, _pointer(operation, "from"))
+def _move(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
+    value = _pop(draft, _pointer(operation, "from"))
     container, name = draft.parent(_pointer(operation, "path"), write=True)
     _put(container, name, value)
 
 
-def _copy(draft: _Draft, operation: Mapping[str, Any]) -> None:
+def _copy(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
     source, key = draft.parent(_pointer(operation, "from"), write=False)
     # A true copy: a later operation may write into one of the two.
     try:
@@ -167,39 +167,39 @@ def _copy(draft: _Draft, operation: Mapping[str, Any]) -> None:
     except orjson.JSONEncodeError as error:
         raise _OperationError(str(error)) from None
     draft.copied += len(encoded)
-    if draft.copied > MOST_COPIED:
+    if draft.copied > MAX_COPY_BYTES:
         raise _OperationError(
             "Unable to complete the copy, the accumulated size increase of copy is "
-            f"{draft.copied}, exceeding the limit {MOST_COPIED}"
+            f"{draft.copied}, exceeding the limit {MAX_COPY_BYTES}"
         )
     value = orjson.loads(encoded)
     container, name = draft.parent(_pointer(operation, "path"), write=True)
     _put(container, name, value)
 
 
-def _test(draft: _Draft, operation: Mapping[str, Any]) -> None:
+def _test(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
     path = _pointer(operation, "path")
     if path == "":
         found = draft.root
     else:
         container, name = draft.parent(path, write=False)
         found = get(container, name)
-    if not _same(found, operation.get("value")):
+    if not _json_equal(found, operation.get("value")):
         raise _OperationError("test failed")
 
 
-def _same(left: Any, right: Any) -> bool:
+def _json_equal(left: Any, right: Any) -> bool:
     """Equal as JSON texts: `true` is not `1`, and neither is `1.0`."""
     if isinstance(left, bool) or isinstance(right, bool):
         return left is right
     if isinstance(left, dict) and isinstance(right, dict):
-        return left.keys() == right.keys() and all(_same(left[name], right[name]) for name in left)
+        return left.keys() == right.keys() and all(_json_equal(left[name], right[name]) for name in left)
     if isinstance(left, list) and isinstance(right, list):
-        return len(left) == len(right) and all(map(_same, left, right))
+        return len(left) == len(right) and all(map(_json_equal, left, right))
     return type(left) is type(right) and bool(left == right)
 
 
-_OPERATIONS: dict[str, Callable[[_Draft, Mapping[str, Any]], None]] = {
+_OPERATIONS: dict[str, Callable[[_CopyOnWriteDocument, Mapping[str, Any]], None]] = {
     "add": _add,
     "remove": _remove,
     "replace": _replace,
@@ -212,7 +212,7 @@ _OPERATIONS: dict[str, Callable[[_Draft, Mapping[str, Any]], None]] = {
 def apply_json_patch(obj: dict[str, Any], operations: Any) -> Any:
     """`obj` with the operations applied; neither is changed.  ApiError 400: no JSON Patch; PatchNotApplicableError."""
     check_operations(operations)
-    draft = _Draft(obj)
+    draft = _CopyOnWriteDocument(obj)
     for operation in operations or ():
         name = operation.get("op") if operation is not None else None
         apply = _OPERATIONS.get(name) if isinstance(name, str) else None
@@ -221,11 +221,11 @@ def apply_json_patch(obj: dict[str, Any], operations: Any) -> Any:
         try:
             apply(draft, operation)
         except (_OperationError, RecursionError) as fault:
-            raise PatchNotApplicableError(_why(operation, fault)) from None
+            raise PatchNotApplicableError(_format_error(operation, fault)) from None
     return draft.root
 
 
-def _why(operation: Mapping[str, Any], fault: Exception) -> str:
+def _format_error(operation: Mapping[str, Any], fault: Exception) -> str:
     """In the words of the library that upstream uses."""
     name, path = operation["op"], operation.get("path")
     if isinstance(fault, _MissingPathError):
@@ -248,21 +248,23 @@ def check_operations(operations: Any) -> None:
     if operations is None:
         return
     if not isinstance(operations, list):
-        raise bad_request(f"error decoding patch: {_mismatch(operations)} into Go value of type []handlers.jsonPatchOp")
-    if len(operations) > MOST_OPERATIONS:
+        raise bad_request(
+            f"error decoding patch: {_unmarshal_message(operations)} into Go value of type []handlers.jsonPatchOp"
+        )
+    if len(operations) > MAX_OPERATIONS:
         raise ApiError(
             413,
             "RequestEntityTooLarge",
             "Request entity too large: The allowed maximum operations in a JSON patch is "
-            f"{MOST_OPERATIONS}, got {len(operations)}",
+            f"{MAX_OPERATIONS}, got {len(operations)}",
         )
     for operation in operations:
         if operation is not None and not isinstance(operation, dict):
-            what = f"{_mismatch(operation)} into Go value of type handlers.jsonPatchOp"
+            what = f"{_unmarshal_message(operation)} into Go value of type handlers.jsonPatchOp"
             raise bad_request(f"error decoding patch: {what}")
 
 
-def takes_along(operations: Any) -> bool:
+def has_copy_or_move(operations: Any) -> bool:
     """Whether any of them puts what the object has elsewhere.  Of no list of operations, as they come."""
     found = operations if isinstance(operations, list) else ()
     return any(isinstance(one, dict) and one.get("op") in ("copy", "move") for one in found)
@@ -277,10 +279,10 @@ def unknown_members(operations: Any) -> list[str]:
             if name not in _MEMBERS:
                 found.append(f"[{index}].{name}")
             elif name != "value" and value is not None and not isinstance(value, str):
-                what = f"{_mismatch(value)} into Go struct field jsonPatchOp.{name} of type string"
+                what = f"{_unmarshal_message(value)} into Go struct field jsonPatchOp.{name} of type string"
                 raise bad_request(f"error decoding patch: {what}")
     return found
 
 
-def _mismatch(value: Any) -> str:
-    return f"json: cannot unmarshal {describe(value)}"
+def _unmarshal_message(value: Any) -> str:
+    return f"json: cannot unmarshal {json_type_name(value)}"

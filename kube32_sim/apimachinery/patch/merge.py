@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from kube32_sim.apimachinery.errors import bad_request
-from kube32_sim.apimachinery.serializer.decode.diagnose import describe
+from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
 
 
 def apply_merge_patch(obj: dict[str, Any], patch: Any) -> dict[str, Any]:
@@ -13,21 +13,21 @@ def apply_merge_patch(obj: dict[str, Any], patch: Any) -> dict[str, Any]:
     if patch is None:
         raise bad_request("Invalid JSON Patch")
     if not isinstance(patch, dict):
-        why = f"json: cannot unmarshal {describe(patch)} into Go value of type map[string]interface {{}}"
-        raise bad_request(f"error decoding patch: {why}")
+        reason = f"json: cannot unmarshal {json_type_name(patch)} into Go value of type map[string]interface {{}}"
+        raise bad_request(f"error decoding patch: {reason}")
     try:
-        return _merged(obj, patch)
+        return _merge(obj, patch)
     except RecursionError:
         raise bad_request("error decoding patch: exceeded max depth") from None
 
 
-def _merged(target: Any, patch: dict[str, Any]) -> dict[str, Any]:
+def _merge(target: Any, patch: dict[str, Any]) -> dict[str, Any]:
     made = target.copy() if target.__class__ is dict else {}
     for name, value in patch.items():
         if value is None:
             made.pop(name, None)
         elif value.__class__ is dict:
-            made[name] = _merged(made.get(name), value)
+            made[name] = _merge(made.get(name), value)
         else:
             made[name] = value
     return made

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from functools import cache
 from typing import Any
 
-from kube32_sim.apimachinery.serializer.field_validation import MOST_FAULTS
+from kube32_sim.apimachinery.serializer.field_validation import MAX_STRICT_ERRORS
 from kube32_sim.apimachinery.types import JsonObject
 
 _NULLS = frozenset(("", "~", "null", "Null", "NULL"))
@@ -25,15 +25,15 @@ _STRING_TAG = "tag:yaml.org,2002:str"
 _BINARY_TAG = "tag:yaml.org,2002:binary"
 
 #: Nodes of a text, those that aliases stand for counted: reading them must not hold up others for long.
-MOST_NODES = 200_000
+MAX_NODES = 200_000
 #: libyaml looks at every level for each token.
-MOST_LEVELS = 250
+MAX_DEPTH = 250
 #: libyaml compares each `%TAG` directive with all before it, and lets nobody else run meanwhile.
-_MOST_TAGS = 20
+_MAX_TAGS = 20
 _TAG_DIRECTIVE = re.compile(rb"(?:^|[\r\n]|\xc2\x85|\xe2\x80[\xa8\xa9])%TAG")
 _UTF16_MARKS = (b"\xff\xfe", b"\xfe\xff")
 #: Nodes that aliases may add up to, beyond ten for each node of the text.
-_MOST_ALIASED = 100_000
+_MAX_ALIASED_NODES = 100_000
 
 
 class YamlError(ValueError):
@@ -41,7 +41,7 @@ class YamlError(ValueError):
 
 
 @dataclass(slots=True)
-class _Open:
+class _OpenCollection:
     """A collection under construction.  key: of a mapping, the key whose value comes next."""
 
     value: Any
@@ -53,8 +53,8 @@ class _Open:
 
 
 @dataclass(slots=True)
-class _Reader:
-    stack: list[_Open] = field(default_factory=list)
+class _ParserState:
+    stack: list[_OpenCollection] = field(default_factory=list)
     anchors: dict[str, tuple[Any, int]] = field(default_factory=dict)
     repeated: list[str] = field(default_factory=list)
     plain: dict[str, Any] = field(default_factory=dict)
@@ -70,26 +70,26 @@ def loads(data: bytes) -> tuple[Any, list[str]]:
     """
     import yaml
 
-    reader, takers = _Reader(), _takers()
+    reader, takers = _ParserState(), _event_handlers()
     try:
-        for event in _events(data):
+        for event in _parse_events(data):
             take = takers.get(event.__class__)
             if take is not None:
                 take(reader, event)
             elif event.__class__ is yaml.DocumentEndEvent:
                 break
     except yaml.YAMLError as error:
-        raise YamlError(f"yaml: {_one_line(error)}") from None
+        raise YamlError(f"yaml: {_format_error(error)}") from None
     return reader.root, reader.repeated
 
 
 @cache
-def _takers() -> dict[type, Callable[[_Reader, Any], None]]:
+def _event_handlers() -> dict[type, Callable[[_ParserState, Any], None]]:
     import yaml
 
     return {
-        yaml.ScalarEvent: _take_scalar,
-        yaml.AliasEvent: _take_alias,
+        yaml.ScalarEvent: _handle_scalar,
+        yaml.AliasEvent: _handle_alias,
         yaml.MappingStartEvent: _open_mapping,
         yaml.SequenceStartEvent: _open_sequence,
         yaml.MappingEndEvent: _close,
@@ -97,77 +97,77 @@ def _takers() -> dict[type, Callable[[_Reader, Any], None]]:
     }
 
 
-def _events(data: bytes) -> Iterator[Any]:
+def _parse_events(data: bytes) -> Iterator[Any]:
     import yaml
 
     if data.startswith(_UTF16_MARKS):
         data = data.decode("utf-16", "replace").encode("utf-8", "replace")
-    if data.count(b"%TAG") > _MOST_TAGS and any(
-        count == _MOST_TAGS for count, _ in enumerate(_TAG_DIRECTIVE.finditer(data))
+    if data.count(b"%TAG") > _MAX_TAGS and any(
+        count == _MAX_TAGS for count, _ in enumerate(_TAG_DIRECTIVE.finditer(data))
     ):
-        raise YamlError(f"yaml: document contains more than {_MOST_TAGS} %TAG directives")
+        raise YamlError(f"yaml: document contains more than {_MAX_TAGS} %TAG directives")
     loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
     return yaml.parse(data, Loader=loader)
 
 
-def _one_line(error: Exception) -> str:
+def _format_error(error: Exception) -> str:
     mark = getattr(error, "problem_mark", None)
     problem = getattr(error, "problem", None) or str(error).splitlines()[0]
     return f"line {mark.line + 1}: {problem}" if mark is not None else problem
 
 
-def _count(reader: _Reader) -> None:
+def _count_node(reader: _ParserState) -> None:
     reader.nodes += 1
-    if reader.nodes + reader.aliased > MOST_NODES:
-        raise YamlError(f"yaml: document contains more than {MOST_NODES} nodes; send it as JSON")
+    if reader.nodes + reader.aliased > MAX_NODES:
+        raise YamlError(f"yaml: document contains more than {MAX_NODES} nodes; send it as JSON")
 
 
-def _take_scalar(reader: _Reader, event: Any) -> None:
-    _count(reader)
+def _handle_scalar(reader: _ParserState, event: Any) -> None:
+    _count_node(reader)
     if event.tag is None and event.implicit[0]:
         text = event.value
         value = reader.plain.get(text, reader)
         if value is reader:
-            value = reader.plain[text] = _plain(text)
+            value = reader.plain[text] = _resolve_plain(text)
     else:
-        value = _scalar(event)
+        value = _resolve_scalar(event)
     if event.anchor:
         reader.anchors[event.anchor] = (value, 1)
     _add(reader, value, event)
 
 
-def _take_alias(reader: _Reader, event: Any) -> None:
+def _handle_alias(reader: _ParserState, event: Any) -> None:
     name = event.anchor
     if name is None or name not in reader.anchors:
         raise YamlError(f"yaml: unknown anchor '{name}' referenced")
     value, size = reader.anchors[name]
     reader.aliased += size - 1
-    if reader.aliased > _MOST_ALIASED + 10 * reader.nodes:
+    if reader.aliased > _MAX_ALIASED_NODES + 10 * reader.nodes:
         raise YamlError("yaml: document contains excessive aliasing")
-    _count(reader)
+    _count_node(reader)
     _add(reader, value, event)
 
 
-def _open_mapping(reader: _Reader, event: Any) -> None:
+def _open_mapping(reader: _ParserState, event: Any) -> None:
     _open(reader, {}, event)
 
 
-def _open_sequence(reader: _Reader, event: Any) -> None:
+def _open_sequence(reader: _ParserState, event: Any) -> None:
     _open(reader, [], event)
 
 
-def _open(reader: _Reader, value: Any, event: Any) -> None:
-    _count(reader)
-    if len(reader.stack) >= MOST_LEVELS:
-        raise YamlError(f"yaml: document is nested more than {MOST_LEVELS} levels deep; send it as JSON")
+def _open(reader: _ParserState, value: Any, event: Any) -> None:
+    _count_node(reader)
+    if len(reader.stack) >= MAX_DEPTH:
+        raise YamlError(f"yaml: document is nested more than {MAX_DEPTH} levels deep; send it as JSON")
     started = reader.nodes + reader.aliased
-    reader.stack.append(_Open(value, event.anchor, started, expects_key=value.__class__ is dict))
+    reader.stack.append(_OpenCollection(value, event.anchor, started, expects_key=value.__class__ is dict))
 
 
-def _close(reader: _Reader, event: Any) -> None:
+def _close(reader: _ParserState, event: Any) -> None:
     done = reader.stack.pop()
     for source in reversed(done.merges):
-        for found in _merged(source):
+        for found in _merge_sources(source):
             for name, item in found.items():
                 done.value.setdefault(name, item)
     if done.anchor:
@@ -175,7 +175,7 @@ def _close(reader: _Reader, event: Any) -> None:
     _add(reader, done.value, event)
 
 
-def _merged(source: Any) -> Iterator[JsonObject]:
+def _merge_sources(source: Any) -> Iterator[JsonObject]:
     """The maps that a `<<` names, the most important first."""
     left = [source]
     while left:
@@ -188,7 +188,7 @@ def _merged(source: Any) -> Iterator[JsonObject]:
             raise YamlError("yaml: map merge requires map or sequence of maps as the value")
 
 
-def _add(reader: _Reader, value: Any, event: Any) -> None:
+def _add(reader: _ParserState, value: Any, event: Any) -> None:
     if not reader.stack:
         reader.root = value
         return
@@ -196,23 +196,23 @@ def _add(reader: _Reader, value: Any, event: Any) -> None:
     if into.value.__class__ is list:
         into.value.append(value)
     elif into.expects_key:
-        into.key, into.expects_key = _key(value, event), False
+        into.key, into.expects_key = _resolve_key(value, event), False
     else:
         _set(reader, into, value, event)
         into.expects_key = True
 
 
-def _set(reader: _Reader, into: _Open, value: Any, event: Any) -> None:
+def _set(reader: _ParserState, into: _OpenCollection, value: Any, event: Any) -> None:
     name = into.key or ""
     if name == "<<":
         into.merges.append(value)
         return
-    if name in into.value and len(reader.repeated) < MOST_FAULTS:
+    if name in into.value and len(reader.repeated) < MAX_STRICT_ERRORS:
         reader.repeated.append(f'line {event.start_mark.line + 1}: key "{name}" already set in map')
     into.value[name] = value
 
 
-def _key(value: Any, event: Any) -> str:
+def _resolve_key(value: Any, event: Any) -> str:
     if isinstance(value, str):
         return value
     if isinstance(value, bool):
@@ -224,23 +224,23 @@ def _key(value: Any, event: Any) -> str:
     raise YamlError(f"yaml: line {event.start_mark.line + 1}: invalid map key")
 
 
-def _scalar(event: Any) -> Any:
+def _resolve_scalar(event: Any) -> Any:
     text: str = event.value
     if event.tag == _BINARY_TAG:
-        return _binary(text)
+        return _resolve_binary(text)
     if not event.implicit[0] or event.tag == _STRING_TAG:
         return text
-    return _plain(text)
+    return _resolve_plain(text)
 
 
-def _binary(text: str) -> str:
+def _resolve_binary(text: str) -> str:
     try:
         return base64.b64decode("".join(text.split()), validate=True).decode("utf-8", "replace")
     except ValueError:
         raise YamlError("yaml: !!binary value contains invalid base64 data") from None
 
 
-def _plain(text: str) -> Any:
+def _resolve_plain(text: str) -> Any:
     if text in _NULLS:
         return None
     if text in _TRUE:
@@ -249,18 +249,18 @@ def _plain(text: str) -> Any:
         return False
     if text[0] not in "+-.0123456789":
         return text
-    return _number(text)
+    return _resolve_number(text)
 
 
-def is_text(text: str) -> bool:
+def is_plain_string(text: str) -> bool:
     """Whether the text, written without quotes, would be read as itself."""
     try:
-        return bool(_plain(text) == text)
+        return bool(_resolve_plain(text) == text)
     except YamlError:
         return False
 
 
-def _number(text: str) -> Any:
+def _resolve_number(text: str) -> Any:
     digits = text.replace("_", "")
     if _INTEGER.fullmatch(digits) and len(digits) < 70:
         value = int(re.sub(r"^([-+]?)0(?=[0-7])", r"\g<1>0o", digits), 0)

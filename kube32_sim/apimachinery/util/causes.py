@@ -15,7 +15,7 @@ from typing import NamedTuple
 from kube32_sim.apimachinery.types import JsonObject
 
 
-class Ref(NamedTuple):
+class ObjectRef(NamedTuple):
     """An object, and the state of it that was looked at: its resourceVersion as a number, 0 where that is not known."""
 
     kind: str
@@ -25,12 +25,12 @@ class Ref(NamedTuple):
     revision: int = 0
 
 
-def ref(kind: str, obj: JsonObject) -> Ref:
+def object_ref(kind: str, obj: JsonObject) -> ObjectRef:
     """obj: as stored."""
     metadata = obj["metadata"]
     revision = metadata.get("resourceVersion", "")
     number = int(revision) if revision.isdecimal() else 0
-    return Ref(kind, metadata.get("namespace", ""), metadata["name"], metadata.get("uid", ""), number)
+    return ObjectRef(kind, metadata.get("namespace", ""), metadata["name"], metadata.get("uid", ""), number)
 
 
 class Placement(NamedTuple):
@@ -60,27 +60,27 @@ class Cause:
     by: str
     reason: str
     message: str = ""
-    about: Ref | None = None
-    also: Sequence[Ref] = ()
+    about: ObjectRef | None = None
+    also: Sequence[ObjectRef] = ()
     placement: Placement | None = None
 
 
-BECAUSE: ContextVar[Cause | None] = ContextVar("because", default=None)
+CURRENT_CAUSE: ContextVar[Cause | None] = ContextVar("because", default=None)
 """Of the write that is under way in this task."""
-PLACED: ContextVar[tuple[str, Placement] | None] = ContextVar("placed", default=None)
+CURRENT_PLACEMENT: ContextVar[tuple[str, Placement] | None] = ContextVar("placed", default=None)
 """(uid, where to) of the pod that was placed last in this task, inside its create request."""
 
 
 @contextmanager
-def because(cause: Cause | None) -> Iterator[None]:
+def caused_by(cause: Cause | None) -> Iterator[None]:
     """What is written meanwhile, in this task, is written for this cause."""
-    token = BECAUSE.set(cause)
+    token = CURRENT_CAUSE.set(cause)
     try:
         yield
     finally:
-        BECAUSE.reset(token)
+        CURRENT_CAUSE.reset(token)
 
 
-def placed(pod: JsonObject, placement: Placement) -> None:
+def record_placement(pod: JsonObject, placement: Placement) -> None:
     """Say where a pod goes, or why nowhere, that is about to be stored."""
-    PLACED.set((pod["metadata"].get("uid", ""), placement))
+    CURRENT_PLACEMENT.set((pod["metadata"].get("uid", ""), placement))

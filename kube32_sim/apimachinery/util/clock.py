@@ -22,7 +22,7 @@ from datetime import UTC, datetime
 from functools import lru_cache, partial
 from typing import Any
 
-CALLED_OFF = 256
+SWEEP_THRESHOLD = 256
 """Entries that were cancelled and may lie about before somebody looks whether they are most of all."""
 
 Callback = Callable[[], None]
@@ -34,7 +34,7 @@ class TimerQueue:
     """Callbacks in order of their moments (seconds), and of registration at the same one."""
 
     def __init__(self) -> None:
-        self._moments: list[float] = []
+        self._deadlines: list[float] = []
         """A heap, each moment once."""
         self._due: dict[float, deque[tuple[float, Entry]]] = {}
         """At each of them what is due, and the exact time."""
@@ -50,7 +50,7 @@ class TimerQueue:
         due = self._due.get(moment)
         if due is None:
             due = self._due[moment] = deque()
-            heapq.heappush(self._moments, moment)
+            heapq.heappush(self._deadlines, moment)
         entry = [callback]
         due.append((when, entry))
         self._lying += 1
@@ -58,8 +58,8 @@ class TimerQueue:
 
     def take(self, until: float) -> tuple[float, Callback] | None:
         """The next that is due by a moment, taken off, and at what time it is; None: nothing is."""
-        while self._moments and self._moments[0] <= until:
-            moment = self._moments[0]
+        while self._deadlines and self._deadlines[0] <= until:
+            moment = self._deadlines[0]
             due = self._due[moment]
             while due:
                 when, entry = due.popleft()
@@ -67,7 +67,7 @@ class TimerQueue:
                 if entry:
                     return max(moment, when), entry.pop()
                 self._cancelled -= 1
-            heapq.heappop(self._moments)
+            heapq.heappop(self._deadlines)
             del self._due[moment]
         return None
 
@@ -76,39 +76,39 @@ class TimerQueue:
             return
         entry.clear()
         self._cancelled += 1
-        if self._cancelled > max(CALLED_OFF, self._lying // 2):
+        if self._cancelled > max(SWEEP_THRESHOLD, self._lying // 2):
             self._sweep()
 
     def _sweep(self) -> None:
         """Take away what was cancelled: it may have been meant for a moment that is far off."""
         left = {moment: deque(each for each in due if each[1]) for moment, due in self._due.items()}
         self._due = {moment: due for moment, due in left.items() if due}
-        self._moments = sorted(self._due)  # which is a heap
+        self._deadlines = sorted(self._due)  # which is a heap
         self._lying, self._cancelled = sum(map(len, self._due.values())), 0
 
 
 EPOCH = 1_767_225_600.0
 """Where a virtual clock starts: 2026-01-01T00:00:00Z."""
-END = 253_402_300_799.0
+MAX_TIME = 253_402_300_799.0
 """The last moment that RFC 3339 can write: 9999-12-31T23:59:59Z."""
-STRIDE = 64
+WAKEUPS_PER_YIELD = 64
 """Wake-ups on a virtual clock after which others get their turn though nothing is under way."""
-GLANCE = 0.02
+IDLE_POLL_SECONDS = 0.02
 """Seconds between two looks at a condition on a real clock."""
 
 
 def rfc3339(seconds: float) -> str:
     """`2026-01-01T00:00:00Z`: whole seconds, as metav1.Time has them."""
-    return _whole(int(seconds))
+    return _format_seconds(int(seconds))
 
 
 @lru_cache(maxsize=64)
-def _whole(seconds: int) -> str:
-    return f"{_minute(seconds // 60)}{seconds % 60:02d}Z"
+def _format_seconds(seconds: int) -> str:
+    return f"{_format_minute(seconds // 60)}{seconds % 60:02d}Z"
 
 
 @lru_cache(maxsize=64)
-def _minute(minutes: int) -> str:
+def _format_minute(minutes: int) -> str:
     return datetime.fromtimestamp(minutes * 60, UTC).strftime("%Y-%m-%dT%H:%M:")
 
 
@@ -117,7 +117,7 @@ def rfc3339_micro(seconds: float) -> str:
     """`2026-01-01T00:00:00.000000Z`, as metav1.MicroTime has it."""
     micros = int(seconds * 1e6 + 0.5)
     whole = micros // 1_000_000
-    return f"{_whole(whole)[:-1]}.{micros - whole * 1_000_000:06d}Z"
+    return f"{_format_seconds(whole)[:-1]}.{micros - whole * 1_000_000:06d}Z"
 
 
 def parse_time(text: str) -> float:
@@ -125,7 +125,7 @@ def parse_time(text: str) -> float:
     return datetime.fromisoformat(text).timestamp()
 
 
-def exact(seconds: float) -> float:
+def round_to_micros(seconds: float) -> float:
     """To the microsecond, so that a hundred steps of 0.1 s come to 10 s, and what is due then is due by then."""
     return int(seconds * 1e6 + 0.5) / 1e6
 
@@ -151,30 +151,30 @@ class ActiveTaskCounter:
 
     def __init__(self) -> None:
         self._busy = 0
-        self._away = 0
+        self._external = 0
         self._waiters: list[asyncio.Future[None]] = []
         self._patient: list[asyncio.Future[None]] = []
         """Those who wait for who is away too."""
 
-    def up(self) -> None:
+    def increment(self) -> None:
         self._busy += 1
 
-    def down(self) -> None:
+    def decrement(self) -> None:
         self._busy -= 1
         self._wake()
 
-    def leave(self) -> None:
-        self._away += 1
+    def begin_external(self) -> None:
+        self._external += 1
         self._wake()
 
-    def come_back(self) -> None:
-        self._away -= 1
+    def end_external(self) -> None:
+        self._external -= 1
 
     def _wake(self) -> None:
-        if self._busy <= self._away:
-            _release(self._waiters)
+        if self._busy <= self._external:
+            _wake_waiters(self._waiters)
         if self._busy == 0:
-            _release(self._patient)
+            _wake_waiters(self._patient)
 
     @property
     def busy(self) -> bool:
@@ -182,28 +182,28 @@ class ActiveTaskCounter:
 
     async def at_rest(self) -> None:
         while self._busy > 0:
-            await _joined(self._patient)
+            await _wait_in(self._patient)
 
     async def wait_until_idle(self) -> None:
         """Wait until nothing has been busy in here once; by now something may be again."""
-        if self._busy > self._away:
-            await _joined(self._waiters)
+        if self._busy > self._external:
+            await _wait_in(self._waiters)
 
 
-def _release(waiters: list[asyncio.Future[None]]) -> None:
+def _wake_waiters(waiters: list[asyncio.Future[None]]) -> None:
     for waiter in waiters:
         if not waiter.done():
             waiter.set_result(None)
     waiters.clear()
 
 
-async def _joined(waiters: list[asyncio.Future[None]]) -> None:
+async def _wait_in(waiters: list[asyncio.Future[None]]) -> None:
     waiter = asyncio.get_running_loop().create_future()
     waiters.append(waiter)
     await waiter
 
 
-class _Work:
+class _TaskActivity:
     """What a task that counts is doing, and all that it has started for that.  away: how much of it waits outside."""
 
     __slots__ = ("away",)
@@ -212,33 +212,33 @@ class _Work:
         self.away = 0
 
 
-_WORK: ContextVar[_Work | None] = ContextVar("work", default=None)
+_CURRENT_ACTIVITY: ContextVar[_TaskActivity | None] = ContextVar("work", default=None)
 
 
 class Signal:
     """One waiter's wake-up: `set` makes the parked task busy at once, before it runs."""
 
-    def __init__(self, gauge: ActiveTaskCounter) -> None:
-        self._gauge = gauge
+    def __init__(self, counter: ActiveTaskCounter) -> None:
+        self._task_counter = counter
         self._future: asyncio.Future[None] | None = None
         self._set = False
 
     def set(self) -> None:
         self._set = True
         if self._future is not None and not self._future.done():
-            self._gauge.up()
+            self._task_counter.increment()
             self._future.set_result(None)
 
     async def wait(self) -> None:
         """Wait for `set` (at most one waiter), and clear it."""
         if not self._set:
             future = self._future = asyncio.get_running_loop().create_future()
-            self._gauge.down()
+            self._task_counter.decrement()
             try:
                 await future
             finally:
                 if not future.done() or future.cancelled():
-                    self._gauge.up()
+                    self._task_counter.increment()
                 self._future = None
         self._set = False
 
@@ -249,7 +249,7 @@ class Clock(ABC):
     mode: str
 
     def __init__(self) -> None:
-        self.gauge = ActiveTaskCounter()
+        self.task_counter = ActiveTaskCounter()
 
     @abstractmethod
     def now(self) -> float:
@@ -293,33 +293,33 @@ class Clock(ABC):
         """
 
     def signal(self) -> Signal:
-        return Signal(self.gauge)
+        return Signal(self.task_counter)
 
     def spawn(self, work: Coroutine[Any, Any, None], name: str) -> asyncio.Task[None]:
         """Start a task whose activity counts: use for everything that lives on this clock."""
-        self.gauge.up()
+        self.task_counter.increment()
         context = copy_context()
-        context.run(_WORK.set, _Work())
+        context.run(_CURRENT_ACTIVITY.set, _TaskActivity())
         task = asyncio.get_running_loop().create_task(work, name=name, context=context)
-        task.add_done_callback(lambda _: self.gauge.down())
+        task.add_done_callback(lambda _: self.task_counter.decrement())
         return task
 
     @contextmanager
-    def outside(self) -> Iterator[None]:
+    def external_wait(self) -> Iterator[None]:
         """While it lasts, a program outside is waited for, which may ask for something in here meanwhile."""
-        work = _WORK.get()
+        work = _CURRENT_ACTIVITY.get()
         if work is None:  # nobody counts this task
             yield
             return
         work.away += 1
         if work.away == 1:
-            self.gauge.leave()
+            self.task_counter.begin_external()
         try:
             yield
         finally:
             work.away -= 1
             if work.away == 0:
-                self.gauge.come_back()
+                self.task_counter.end_external()
 
 
 class RealClock(Clock):
@@ -332,11 +332,11 @@ class RealClock(Clock):
         return time.monotonic()
 
     async def sleep(self, seconds: float) -> None:
-        self.gauge.down()
+        self.task_counter.decrement()
         try:
             await asyncio.sleep(seconds)
         finally:
-            self.gauge.up()
+            self.task_counter.increment()
 
     def call_at(self, when: float, callback: Callable[[], None]) -> Callable[[], None]:
         return asyncio.get_running_loop().call_later(max(0.0, when - time.time()), callback).cancel
@@ -345,7 +345,7 @@ class RealClock(Clock):
         return
 
     async def settle(self) -> None:
-        await self.gauge.at_rest()
+        await self.task_counter.at_rest()
 
     async def advance(self, seconds: float) -> float:
         raise ClockNotVirtualError
@@ -353,11 +353,11 @@ class RealClock(Clock):
     async def step(self, until: float) -> bool:
         if self.now() >= until:
             return False
-        await asyncio.sleep(min(GLANCE, until - self.now()))
+        await asyncio.sleep(min(IDLE_POLL_SECONDS, until - self.now()))
         return True
 
 
-def _nothing() -> None: ...
+def _noop() -> None: ...
 
 
 class VirtualClock(Clock):
@@ -373,14 +373,14 @@ class VirtualClock(Clock):
     def now(self) -> float:
         return self._now
 
-    def set_on(self, now: float) -> None:
+    def jump_forward(self, now: float) -> None:
         """It is later from now on, as for a machine that slept: what was due meanwhile is late, at the next advance."""
-        self._now = max(self._now, exact(now))
+        self._now = max(self._now, round_to_micros(now))
 
     def call_at(self, when: float, callback: Callable[[], None]) -> Callable[[], None]:
-        if when > END:
-            return _nothing  # that moment never comes
-        return self._due.add(max(exact(when), self._now), when, callback)
+        if when > MAX_TIME:
+            return _noop  # that moment never comes
+        return self._due.add(max(round_to_micros(when), self._now), when, callback)
 
     async def sleep(self, seconds: float) -> None:
         signal = self.signal()
@@ -392,10 +392,10 @@ class VirtualClock(Clock):
 
     def resume(self, now: float) -> None:
         """Go on from a time that an earlier run had reached; before anything is waited for."""
-        self._now = max(self._now, exact(now))
+        self._now = max(self._now, round_to_micros(now))
 
     async def wait_until_idle(self) -> None:
-        await self.gauge.wait_until_idle()
+        await self.task_counter.wait_until_idle()
 
     async def settle(self) -> None:
         await self.advance(0.0)
@@ -404,22 +404,22 @@ class VirtualClock(Clock):
         if not 0 <= seconds < math.inf:
             raise ValueError(f"a clock advances by 0 or more seconds, not by {seconds}")
         async with self._turn:
-            until = exact(self._now + seconds)
-            if until > END:
-                raise ValueError(f"a clock goes no further than {rfc3339(END)}")
-            await self.gauge.at_rest()
+            until = round_to_micros(self._now + seconds)
+            if until > MAX_TIME:
+                raise ValueError(f"a clock goes no further than {rfc3339(MAX_TIME)}")
+            await self.task_counter.at_rest()
             while self._wake_next(until):
-                if self.gauge.busy or self._woken % STRIDE == 0:
-                    await self._rest()
+                if self.task_counter.busy or self._woken % WAKEUPS_PER_YIELD == 0:
+                    await self._drain()
             self._now = max(self._now, until)
             return self._now
 
     async def step(self, until: float) -> bool:
-        until = exact(min(until, END))
+        until = round_to_micros(min(until, MAX_TIME))
         async with self._turn:
-            await self.gauge.at_rest()
+            await self.task_counter.at_rest()
             if self._wake_next(until):
-                await self._rest()
+                await self._drain()
                 return True
             self._now = max(self._now, until)
             return False
@@ -434,10 +434,10 @@ class VirtualClock(Clock):
         callback()
         return True
 
-    async def _rest(self) -> None:
+    async def _drain(self) -> None:
         """Until all that a wake-up brought about has run; others get their turn where that was nothing."""
-        if self.gauge.busy:
-            await self.gauge.at_rest()
+        if self.task_counter.busy:
+            await self.task_counter.at_rest()
         else:
             await yield_to_loop()
 

@@ -40,31 +40,31 @@ def format_duration(seconds: float) -> str:
     nanoseconds = whole * 1_000_000_000 + round((seconds - whole) * 1e9)
     sign, nanoseconds = ("-", -nanoseconds) if nanoseconds < 0 else ("", nanoseconds)
     if nanoseconds < 1_000_000_000:
-        return sign + _below_a_second(nanoseconds)
+        return sign + _format_subsecond(nanoseconds)
     minutes, rest = divmod(nanoseconds, 60_000_000_000)
-    text = f"{_decimal(rest, 9)}s"
+    text = f"{_format_decimal(rest, 9)}s"
     if minutes:
         hours, minutes = divmod(minutes, 60)
         text = f"{hours}h{minutes}m{text}" if hours else f"{minutes}m{text}"
     return sign + text
 
 
-def _below_a_second(nanoseconds: int) -> str:
+def _format_subsecond(nanoseconds: int) -> str:
     if nanoseconds == 0:
         return "0s"
     for unit, digits in (("ms", 6), ("µs", 3)):
         if nanoseconds >= 10**digits:
-            return f"{_decimal(nanoseconds, digits)}{unit}"
+            return f"{_format_decimal(nanoseconds, digits)}{unit}"
     return f"{nanoseconds}ns"
 
 
-def _decimal(value: int, digits: int) -> str:
+def _format_decimal(value: int, digits: int) -> str:
     """value / 10**digits without trailing zeros."""
     whole, fraction = divmod(value, 10**digits)
     return f"{whole}.{fraction:0{digits}d}".rstrip("0").rstrip(".")
 
 
-def seconds_of(duration: str | float | timedelta) -> float:
+def to_seconds(duration: str | float | timedelta) -> float:
     """A duration as the library's callers may give it: Go's, a number of seconds, or a timedelta.
 
     Raises ValueError for what is no length of time: negative, infinite, or no number.

@@ -13,7 +13,7 @@ import sys
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
-OWN_NAMES = (
+DEFAULT_HOSTNAMES = (
     "localhost",
     "kubernetes",
     "kubernetes.default",
@@ -29,25 +29,25 @@ _ENDS_IN_A_NUMBER = re.compile(r"(?:.*\.)?(?:\d+|0x[0-9a-f]*)", re.ASCII)
 _NAME = re.compile(r"(?!-)[a-z0-9_-]{1,63}(?<!-)(?:\.(?!-)[a-z0-9_-]{1,63}(?<!-))*", re.ASCII)
 
 
-def host_of(authority: str) -> str:
+def parse_host(authority: str) -> str:
     """The machine in `name`, `name:port`, `1.2.3.4:port` or `[::1]:port`, in its one spelling; "" for what is none."""
     found = _AUTHORITY.fullmatch(authority)
     if found is None:
         return ""
     inner = found[1]
-    return spelled(inner if inner is not None else found[2])
+    return normalize_host(inner if inner is not None else found[2])
 
 
-def spelled(host: str) -> str:
+def normalize_host(host: str) -> str:
     """A name or address, IPv6 without brackets, in its one spelling; "" for what is neither."""
-    address = address_of(host)
+    address = parse_address(host)
     if address is not None:
         return str(address)
     name = host.lower().removesuffix(".")
     return name if len(name) < 254 and _NAME.fullmatch(name) and not _ENDS_IN_A_NUMBER.fullmatch(name) else ""
 
 
-def address_of(host: str) -> Address | None:
+def parse_address(host: str) -> Address | None:
     """None for what is no address.  IPv4 in the clothes of IPv6 (`::ffff:127.0.0.1`) is IPv4."""
     try:
         address = ipaddress.ip_address(host)
@@ -56,14 +56,14 @@ def address_of(host: str) -> Address | None:
     return getattr(address, "ipv4_mapped", None) or address
 
 
-def bracketed(host: str) -> str:
+def format_url_host(host: str) -> str:
     """As a URL has it: IPv6 in brackets."""
     return f"[{host}]" if ":" in host else host
 
 
 def is_loopback(host: str) -> bool:
     """Whether only this machine can reach what listens there.  Of names only `localhost` is known to be that."""
-    address = address_of(host)
+    address = parse_address(host)
     return host == "localhost" if address is None else address.is_loopback
 
 
@@ -72,41 +72,43 @@ def is_loopback(host: str) -> bool:
 # others, and on Linux which each interface has.
 
 
-_OUTSIDE = ((socket.AF_INET, "192.0.2.1"), (socket.AF_INET6, "2001:db8::1"))
+_PROBE_TARGETS = ((socket.AF_INET, "192.0.2.1"), (socket.AF_INET6, "2001:db8::1"))
 """Addresses of examples, which are nobody's (RFC 5737, RFC 3849): the way to them is the way to everybody."""
 _SIOCGIFADDR = 0x8915
 """Linux: the IPv4 address of an interface."""
 _IFNAMSIZ = 15
 
 
-def is_every_address(host: str) -> bool:
+def is_wildcard_address(host: str) -> bool:
     """Whether listening there means listening on all addresses of the machine (`0.0.0.0`, `::`)."""
-    address = address_of(host)
+    address = parse_address(host)
     return address is not None and address.is_unspecified
 
 
-def own_name() -> str:
+def local_hostname() -> str:
     """The name of this machine, "" where it has none that can stand in a URL."""
-    name = spelled(socket.gethostname())
-    return "" if name == "localhost" or address_of(name) is not None else name
+    name = normalize_host(socket.gethostname())
+    return "" if name == "localhost" or parse_address(name) is not None else name
 
 
-def own_addresses() -> list[str]:
+def local_addresses() -> list[str]:
     """By which others may reach this machine, the likeliest first: no loopback, none for one link only."""
-    found = dict.fromkeys(spelled(address) for address in (*_on_the_way_out(), *_of_interfaces()))
+    found = dict.fromkeys(normalize_host(address) for address in (*_outbound_addresses(), *_interface_addresses()))
     return [
-        text for text in found if (address := address_of(text)) and not (address.is_loopback or address.is_link_local)
+        text
+        for text in found
+        if (address := parse_address(text)) and not (address.is_loopback or address.is_link_local)
     ]
 
 
-def _on_the_way_out() -> Iterator[str]:
-    for family, target in _OUTSIDE:
+def _outbound_addresses() -> Iterator[str]:
+    for family, target in _PROBE_TARGETS:
         with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as way:
             way.connect((target, 9))  # of datagrams that sends nothing
             yield way.getsockname()[0]
 
 
-def _of_interfaces() -> Iterator[str]:
+def _interface_addresses() -> Iterator[str]:
     if sys.platform != "linux":
         return
     import fcntl
@@ -118,14 +120,14 @@ def _of_interfaces() -> Iterator[str]:
                 yield socket.inet_ntoa(fcntl.ioctl(asked, _SIOCGIFADDR, request)[20:24])
 
 
-def served_hosts(host: str, allowed_hosts: Sequence[str]) -> list[str]:
+def certificate_hosts(host: str, allowed_hosts: Sequence[str]) -> list[str]:
     """Return the names and addresses for the self-signed certificate of a server that listens on `host`."""
-    machine = [own_name(), *own_addresses()] if is_every_address(host) else []
+    machine = [local_hostname(), *local_addresses()] if is_wildcard_address(host) else []
     return [host, *allowed_hosts, *filter(None, machine)]
 
 
-def reachable(host: str) -> str:
+def client_host(host: str) -> str:
     """Return the URL host at which local clients reach a server that listens on `host`."""
-    if is_every_address(host):
+    if is_wildcard_address(host):
         host = "::1" if ":" in host else "127.0.0.1"
-    return bracketed(host)
+    return format_url_host(host)

@@ -15,7 +15,7 @@ ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
 """The letters of generated names (apimachinery `util/rand`): no vowels, so no words."""
 
 
-class Ids:
+class IdGenerator:
     """reached: the revision that an earlier run came to; 0: there was none.
 
     called: (type, new object without a name) -> its name; "" where that is left to chance.
@@ -28,15 +28,15 @@ class Ids:
         self._random = random.Random(chosen)  # without a seed it takes one from the machine
         self._origin = "" if chosen is None else str(chosen)
 
-    def turn_off(self, marker: int) -> None:
+    def reseed(self, marker: int) -> None:
         """Go another way from here, the same for the same marker: what comes may not be what others have been given."""
         self._random = random.Random(f"{self._random.getrandbits(64)} and {marker}")
 
-    def branch(self, moment: str) -> Ids:
+    def fork(self, moment: str) -> IdGenerator:
         """Others than these, the same every time for the same moment.  These go on as if nobody had asked."""
         if not self._origin:
             self._origin = str(self._random.getrandbits(64))
-        made = Ids(0)
+        made = IdGenerator(0)
         made._origin = f"{self._origin}, branch at {moment}"
         made._random = random.Random(made._origin)
         return made

@@ -15,14 +15,14 @@ from kube32_sim.apimachinery.util.clock import RealClock
 stopwatch = RealClock().monotonic
 """Seconds since some moment, of the machine's time."""
 
-REQUEST_SECONDS = (
+REQUEST_BUCKETS = (
     *(0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1.0, 1.25, 1.5, 2.0, 3.0),
     *(4.0, 5.0, 6.0, 8.0, 10.0, 15.0, 20.0, 30.0, 45.0, 60.0),
 )
 """Bounds of kube-apiserver's histogram of request durations."""
-WORK_SECONDS = (1e-6, 1e-5, 1e-4, 1e-3, 1e-2, 0.1, 1.0, 10.0)
+WORK_BUCKETS = (1e-6, 1e-5, 1e-4, 1e-3, 1e-2, 0.1, 1.0, 10.0)
 """Of controllers' work queues (upstream has 1e-8 and 1e-7 too)."""
-ATTEMPT_SECONDS = tuple(0.001 * 2**power for power in range(15))
+ATTEMPT_BUCKETS = tuple(0.001 * 2**power for power in range(15))
 """Of kube-scheduler's attempts."""
 
 
@@ -41,7 +41,7 @@ class Histogram:
         self.total += value
 
 
-class LoopMeter:
+class ControllerMetrics:
     """The work of one control loop, as a work queue tells it.
 
     adds: keys that became due.  retries: of them those that had failed.  depth: keys that wait now.
@@ -51,14 +51,14 @@ class LoopMeter:
 
     def __init__(self) -> None:
         self.adds = self.retries = self.depth = self.passes = 0
-        self.duration = Histogram(WORK_SECONDS)
+        self.duration = Histogram(WORK_BUCKETS)
 
-    def note(self, actions: Sequence[object], seconds: float, *, done: bool) -> None:
+    def record(self, actions: Sequence[object], seconds: float, *, done: bool) -> None:
         """A key was looked at, and these were the actions.  done: whether all of them were, and none was refused."""
         self.duration.observe(seconds)
 
 
-class SchedulingMeter:
+class SchedulingMetrics:
     """Attempts to find nodes for pods, by result: `scheduled`, `unschedulable` or `error`."""
 
     __slots__ = ("attempts", "durations")
@@ -67,15 +67,15 @@ class SchedulingMeter:
         self.attempts: Counter[str] = Counter()
         self.durations: dict[str, Histogram] = {}
 
-    def note(self, result: str, seconds: float) -> None:
+    def record(self, result: str, seconds: float) -> None:
         self.attempts[result] += 1
         histogram = self.durations.get(result)
         if histogram is None:
-            histogram = self.durations[result] = Histogram(ATTEMPT_SECONDS)
+            histogram = self.durations[result] = Histogram(ATTEMPT_BUCKETS)
         histogram.observe(seconds)
 
 
-class Waiting(Protocol):
+class SchedulerMetricsSource(Protocol):
     """A scheduler, as far as it is told of."""
 
     profile: str
@@ -83,10 +83,10 @@ class Waiting(Protocol):
     """Its `waiting` are the pods without a node."""
 
 
-class Meters:
+class ClusterMetrics:
     """Of one simulator.  loops: by name, as `--controllers` has them.  scheduler: None where it is switched off."""
 
-    def __init__(self, scheduler: Waiting | None = None) -> None:
+    def __init__(self, scheduler: SchedulerMetricsSource | None = None) -> None:
         self.scheduler = scheduler
-        self.loops: dict[str, LoopMeter] = {}
-        self.scheduling = SchedulingMeter()
+        self.loops: dict[str, ControllerMetrics] = {}
+        self.scheduling = SchedulingMetrics()

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.validation import names
 _STATUSES = ("False", "True", "Unknown")
 _REASON = "[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?"
 _is_reason = re.compile(_REASON).fullmatch
-_REASON_TEXT = names.regex_error(
+_REASON_MSG = names.regex_error(
     "a condition reason must start with alphabetic character, optionally followed by a string of alphanumeric "
     "characters or '_,:', and must end with an alphanumeric character or '_'",
     _REASON,
@@ -22,7 +22,7 @@ _REASON_TEXT = names.regex_error(
     "ReasonA,ReasonB",
     "ReasonA:ReasonB",
 )
-_LONGEST_REASON, _LONGEST_MESSAGE = 1024, 32 * 1024
+_MAX_REASON_LENGTH, _MAX_MESSAGE_LENGTH = 1024, 32 * 1024
 
 
 def validate_conditions(conditions: Iterable[JsonObject] | None, path: str) -> list[FieldError]:
@@ -33,13 +33,13 @@ def validate_conditions(conditions: Iterable[JsonObject] | None, path: str) -> l
         if kind in seen:
             found.append(duplicate(f"{at}.type", kind))
         seen.add(kind)
-        found += _condition(condition, at)
+        found += _validate_condition(condition, at)
     return found
 
 
-def _condition(condition: JsonObject, path: str) -> list[FieldError]:
+def _validate_condition(condition: JsonObject, path: str) -> list[FieldError]:
     kind, status = condition.get("type", ""), condition.get("status", "")
-    found = [invalid_value(f"{path}.type", kind, why) for why in names.qualified_name(kind)]
+    found = [invalid_value(f"{path}.type", kind, reason) for reason in names.validate_qualified_name(kind)]
     if status not in _STATUSES:
         found.append(not_supported(f"{path}.status", status, _STATUSES))
     generation = condition.get("observedGeneration", 0)
@@ -47,17 +47,17 @@ def _condition(condition: JsonObject, path: str) -> list[FieldError]:
         found.append(invalid_value(f"{path}.observedGeneration", generation, "must be greater than or equal to zero"))
     if not condition.get("lastTransitionTime"):
         found.append(required(f"{path}.lastTransitionTime", "must be set"))
-    return found + _reason(condition.get("reason", ""), condition.get("message", ""), path)
+    return found + _validate_reason(condition.get("reason", ""), condition.get("message", ""), path)
 
 
-def _reason(reason: str, message: str, path: str) -> list[FieldError]:
+def _validate_reason(reason: str, message: str, path: str) -> list[FieldError]:
     found: list[FieldError] = []
     if not reason:
         found.append(required(f"{path}.reason", "must be set"))
     elif not _is_reason(reason):
-        found.append(invalid_value(f"{path}.reason", reason, _REASON_TEXT))
-    if names.byte_length(reason) > _LONGEST_REASON:
-        found.append(too_long(f"{path}.reason", _LONGEST_REASON))
-    if names.byte_length(message) > _LONGEST_MESSAGE:
-        found.append(too_long(f"{path}.message", _LONGEST_MESSAGE))
+        found.append(invalid_value(f"{path}.reason", reason, _REASON_MSG))
+    if names.byte_length(reason) > _MAX_REASON_LENGTH:
+        found.append(too_long(f"{path}.reason", _MAX_REASON_LENGTH))
+    if names.byte_length(message) > _MAX_MESSAGE_LENGTH:
+        found.append(too_long(f"{path}.message", _MAX_MESSAGE_LENGTH))
     return found

@@ -11,7 +11,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.errors import (
-    NOT_NEGATIVE,
+    NON_NEGATIVE_MSG,
     FieldError,
     forbidden_field,
     go_value,
@@ -20,17 +20,22 @@ from kube32_sim.apimachinery.errors import (
     too_long,
 )
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.validation.names import byte_length, dns1123_label, label_value, qualified_name
+from kube32_sim.apimachinery.validation.names import (
+    byte_length,
+    validate_dns1123_label,
+    validate_label_value,
+    validate_qualified_name,
+)
 
 if TYPE_CHECKING:
     from kube32_sim.apimachinery.resources import ResourceType
     from kube32_sim.apimachinery.strategy import ResourceInfo
 
 
-ANNOTATIONS_LIMIT = 256 * 1024
+MAX_ANNOTATIONS_SIZE = 256 * 1024
 """Bytes of all annotation keys and values together."""
 
-_SHORT = 150
+_MAX_CACHED_LENGTH = 150
 """Labels that are shorter are the same ones again and again, and remembered; their bound is that of the memory."""
 _STANDARD_FINALIZERS = frozenset(("kubernetes", "orphan", "foregroundDeletion"))
 _ANY_FINALIZER_GROUPS = (
@@ -43,12 +48,12 @@ _ANY_FINALIZER_GROUPS = (
 )
 _OWNER_KEYS = ("apiVersion", "kind", "name", "uid", "controller", "blockOwnerDeletion")
 _BANNED_OWNERS = frozenset((("v1", "Event"),))
-_IMMUTABLE = ("name", "namespace", "uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds")
-_CHECKED = (*_IMMUTABLE, "labels", "annotations", "ownerReferences", "finalizers")
+_IMMUTABLE_FIELDS = ("name", "namespace", "uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds")
+_CHECKED_FIELDS = (*_IMMUTABLE_FIELDS, "labels", "annotations", "ownerReferences", "finalizers")
 """What an update of metadata is checked for: where none of it changed there is nothing to find."""
 
 
-_VALIDATED_AGAIN = frozenset(
+_REVALIDATED_KINDS = frozenset(
     (
         ("", "ConfigMap"),
         ("", "Secret"),
@@ -92,14 +97,14 @@ _WITHOUT_UPDATE_CHECK = {
 }
 """Resources whose own validation does not compare old and new metadata, and how often it checks the new metadata."""
 
-IMMUTABLE = "field is immutable"
+IMMUTABLE_MSG = "field is immutable"
 
 
-def validate_metadata(metadata: JsonObject, row: ResourceType, path: str = "metadata") -> list[FieldError]:
+def validate_metadata(metadata: JsonObject, resource_type: ResourceType, path: str = "metadata") -> list[FieldError]:
     """Failures of a new object's metadata, in upstream's order."""
-    found = validate_object_metadata(metadata, row.namespaced, row.strategy.validate_name, path)
+    found = validate_object_metadata(metadata, resource_type.namespaced, resource_type.strategy.validate_name, path)
     if finalizers := metadata.get("finalizers"):
-        found += validate_finalizer_names(finalizers, row, f"{path}.finalizers")
+        found += validate_finalizer_names(finalizers, resource_type, f"{path}.finalizers")
     return found
 
 
@@ -130,11 +135,13 @@ def _validate_identity(
     found: list[FieldError] = []
     prefix = metadata.get("generateName")
     if prefix:
-        found += [invalid_value(f"{path}.generateName", prefix, why) for why in validate_name(prefix, prefix=True)]
+        found += [
+            invalid_value(f"{path}.generateName", prefix, reason) for reason in validate_name(prefix, prefix=True)
+        ]
     name = metadata.get("name")
     if name:
         if wrong := validate_name(name, prefix=False):
-            found += [invalid_value(f"{path}.name", name, why) for why in wrong]
+            found += [invalid_value(f"{path}.name", name, reason) for reason in wrong]
     else:
         found.append(required(f"{path}.name", "name or generateName is required"))
     namespace = metadata.get("namespace")
@@ -143,8 +150,8 @@ def _validate_identity(
             found.append(forbidden_field(f"{path}.namespace", "not allowed on this type"))
     elif not namespace:
         found.append(required(f"{path}.namespace"))
-    elif wrong := dns1123_label(namespace):
-        found += [invalid_value(f"{path}.namespace", namespace, why) for why in wrong]
+    elif wrong := validate_dns1123_label(namespace):
+        found += [invalid_value(f"{path}.namespace", namespace, reason) for reason in wrong]
     return found
 
 
@@ -153,7 +160,7 @@ def _validate_rest(metadata: JsonObject, path: str) -> list[FieldError]:
     found: list[FieldError] = []
     generation = metadata.get("generation", 0)
     if generation < 0:
-        found.append(invalid_value(f"{path}.generation", generation, NOT_NEGATIVE))
+        found.append(invalid_value(f"{path}.generation", generation, NON_NEGATIVE_MSG))
     return found + _validate_maps_and_owners(metadata, path)
 
 
@@ -171,35 +178,35 @@ def _validate_maps_and_owners(metadata: JsonObject, path: str) -> list[FieldErro
 def validate_labels(labels: Mapping[str, str], path: str) -> list[FieldError]:
     """Failures of label keys and values; each names the whole map, as upstream's do."""
     for key, value in labels.items():
-        if len(key) + len(value) > _SHORT or not _is_label(key, value):
-            return _wrong_labels(labels, path)
+        if len(key) + len(value) > _MAX_CACHED_LENGTH or not _is_valid_label(key, value):
+            return _label_errors(labels, path)
     return []
 
 
-def _wrong_labels(labels: Mapping[str, str], path: str) -> list[FieldError]:
+def _label_errors(labels: Mapping[str, str], path: str) -> list[FieldError]:
     found: list[FieldError] = []
     for key in sorted(labels):
-        found += [invalid_value(path, key, why) for why in qualified_name(key)]
+        found += [invalid_value(path, key, reason) for reason in validate_qualified_name(key)]
         value = labels[key]
-        found += [invalid_value(path, value, why) for why in label_value(value)]
+        found += [invalid_value(path, value, reason) for reason in validate_label_value(value)]
     return found
 
 
 @lru_cache(4096)
-def _is_label(key: str, value: str) -> bool:
-    return not qualified_name(key) and not label_value(value)
+def _is_valid_label(key: str, value: str) -> bool:
+    return not validate_qualified_name(key) and not validate_label_value(value)
 
 
 def validate_annotations(annotations: Mapping[str, str], path: str) -> list[FieldError]:
     found: list[FieldError] = []
     size = 0
     for key in sorted(annotations):
-        found += [invalid_value(path, key, why) for why in qualified_name(key.lower())]
+        found += [invalid_value(path, key, reason) for reason in validate_qualified_name(key.lower())]
         size += len(key) + len(annotations[key])
-    if size > ANNOTATIONS_LIMIT // 4:  # bytes are at most four times the characters
+    if size > MAX_ANNOTATIONS_SIZE // 4:  # bytes are at most four times the characters
         size = sum(byte_length(text) for item in annotations.items() for text in item)
-        if size > ANNOTATIONS_LIMIT:
-            found.append(too_long(path, ANNOTATIONS_LIMIT))
+        if size > MAX_ANNOTATIONS_SIZE:
+            found.append(too_long(path, MAX_ANNOTATIONS_SIZE))
     return found
 
 
@@ -211,12 +218,12 @@ def validate_owner_references(owners: Sequence[JsonObject], path: str) -> list[F
         if owner.get("controller"):
             current = f"{owner.get('kind', '')}/{owner.get('name', '')}"
             if controller:
-                shown = [_as_go_shows(each) for each in owners]
-                why = (
+                shown = [_format_owner(each) for each in owners]
+                reason = (
                     "Only one reference can have Controller set to true. "
                     f'Found "true" in references for {controller} and {current}'
                 )
-                found.append(invalid_value(path, shown, why))
+                found.append(invalid_value(path, shown, reason))
             else:
                 controller = current
     return found
@@ -232,12 +239,12 @@ def _validate_owner(owner: JsonObject, path: str) -> list[FieldError]:
             found.append(invalid_value(f"{path}.{key}", "", "must not be empty"))
     if (api_version, owner.get("kind")) in _BANNED_OWNERS:
         group, _, version = api_version.rpartition("/")
-        why = f"{group}/{version}, Kind={owner['kind']} is disallowed from being an owner"
-        found.append(invalid_value(path, _as_go_shows(owner), why))
+        reason = f"{group}/{version}, Kind={owner['kind']} is disallowed from being an owner"
+        found.append(invalid_value(path, _format_owner(owner), reason))
     return found
 
 
-def _as_go_shows(owner: JsonObject) -> JsonObject:
+def _format_owner(owner: JsonObject) -> JsonObject:
     """An owner reference with its fields in the order of Go's struct, the four required ones always there."""
     return {
         key: owner.get(key, "") for key in _OWNER_KEYS if key in owner or key in ("apiVersion", "kind", "name", "uid")
@@ -247,10 +254,10 @@ def _as_go_shows(owner: JsonObject) -> JsonObject:
 def validate_finalizers(finalizers: Sequence[str], path: str) -> list[FieldError]:
     found: list[FieldError] = []
     for finalizer in finalizers:
-        found += [invalid_value(path, finalizer, why) for why in qualified_name(finalizer)]
+        found += [invalid_value(path, finalizer, reason) for reason in validate_qualified_name(finalizer)]
     if "orphan" in finalizers and "foregroundDeletion" in finalizers:
-        why = "finalizer orphan and foregroundDeletion cannot be both set"
-        found.append(invalid_value(path, list(finalizers), why))
+        reason = "finalizer orphan and foregroundDeletion cannot be both set"
+        found.append(invalid_value(path, list(finalizers), reason))
     return found
 
 
@@ -258,9 +265,9 @@ def validate_finalizer_names(finalizers: Sequence[str], row: ResourceInfo, path:
     """Require standard or domain-qualified finalizers, for the resource types where upstream does."""
     if row.custom is not None or row.group in _ANY_FINALIZER_GROUPS or (row.group, row.kind) == ("", "Event"):
         return []
-    why = "name is neither a standard finalizer name nor is it fully qualified"
+    reason = "name is neither a standard finalizer name nor is it fully qualified"
     return [
-        invalid_value(f"{path}[{index}]", finalizer, why)
+        invalid_value(f"{path}[{index}]", finalizer, reason)
         for index, finalizer in enumerate(finalizers)
         if "/" not in finalizer and finalizer not in _STANDARD_FINALIZERS
     ]
@@ -278,29 +285,39 @@ def finalizer_warnings(new: JsonObject, old: JsonObject) -> list[str]:
 
 
 def validate_metadata_update(
-    new: JsonObject, old: JsonObject, row: ResourceType | None = None, subresource: str = "", path: str = "metadata"
+    new: JsonObject,
+    old: JsonObject,
+    resource_type: ResourceType | None = None,
+    subresource: str = "",
+    path: str = "metadata",
 ) -> list[FieldError]:
     """Failures of changed metadata (which has what the server set, as it was).
 
     Upstream checks an update several times over: once as a new object's metadata and once as a change for every kind,
     once more in the kind's own validation, and some kinds then validate the whole object.  Every pass adds its causes,
-    so the answer repeats them alike; without `row` it is a single pass.
+    so the answer repeats them alike; without `resource_type` it is a single pass.
     """
-    if all(new.get(key) == old.get(key) for key in _CHECKED) and new.get("generation", 0) >= old.get("generation", 0):
+    if all(new.get(key) == old.get(key) for key in _CHECKED_FIELDS) and new.get("generation", 0) >= old.get(
+        "generation", 0
+    ):
         return []
     changed = _validate_changed(new, old, path)
-    if row is None:
+    if resource_type is None:
         return changed
     finalizers = new.get("finalizers") or ()
     fresh = _validate_rest(new, path) + validate_finalizers(finalizers, f"{path}.finalizers")
-    names = validate_finalizer_names(finalizers, row, f"{path}.finalizers")
+    names = validate_finalizer_names(finalizers, resource_type, f"{path}.finalizers")
     if not (changed or fresh or names):
         return []
-    target = f"{row.plural}/{subresource}" if subresource else row.plural
-    if (passes := _WITHOUT_UPDATE_CHECK.get(row.group, {}).get(target)) is not None:
+    target = f"{resource_type.plural}/{subresource}" if subresource else resource_type.plural
+    if (passes := _WITHOUT_UPDATE_CHECK.get(resource_type.group, {}).get(target)) is not None:
         return [*fresh, *changed, *(fresh + names) * passes]
     found = [*fresh, *changed, *changed, *names]
-    return [*found, *fresh, *names] if (row.group, row.kind) in _VALIDATED_AGAIN and not subresource else found
+    return (
+        [*found, *fresh, *names]
+        if (resource_type.group, resource_type.kind) in _REVALIDATED_KINDS and not subresource
+        else found
+    )
 
 
 def _validate_changed(new: JsonObject, old: JsonObject, path: str) -> list[FieldError]:
@@ -309,9 +326,9 @@ def _validate_changed(new: JsonObject, old: JsonObject, path: str) -> list[Field
         found += _validate_no_new_finalizers(new, old, path)
     if new.get("generation", 0) < old.get("generation", 0):
         found.append(invalid_value(f"{path}.generation", new.get("generation", 0), "must not be decremented"))
-    for key in _IMMUTABLE:
+    for key in _IMMUTABLE_FIELDS:
         if new.get(key) != old.get(key):
-            found.append(invalid_value(f"{path}.{key}", new.get(key), IMMUTABLE))
+            found.append(invalid_value(f"{path}.{key}", new.get(key), IMMUTABLE_MSG))
     return found + _validate_maps_and_owners(new, path)
 
 
@@ -320,5 +337,5 @@ def _validate_no_new_finalizers(new: JsonObject, old: JsonObject, path: str) -> 
     if not extra:
         return []
     shown = "[]string{" + ", ".join(go_value(each) for each in extra) + "}"
-    why = f"no new finalizers can be added if the object is being deleted, found new finalizers {shown}"
-    return [forbidden_field(f"{path}.finalizers", why)]
+    reason = f"no new finalizers can be added if the object is being deleted, found new finalizers {shown}"
+    return [forbidden_field(f"{path}.finalizers", reason)]

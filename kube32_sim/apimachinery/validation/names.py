@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 
-NONE: list[str] = []
+NO_ERRORS: list[str] = []
 """Shared answer for a good value: callers only read it."""
 
 _LABEL = "[a-z0-9]([-a-z0-9]*[a-z0-9])?"
@@ -38,7 +38,7 @@ _is_plain_key = re.compile(
     rf"(?:(?=[^/]{{1,253}}/){_PLAIN_LABEL}(?:\.{_PLAIN_LABEL})*/)?(?:[A-Za-z0-9][-A-Za-z0-9_.]{{0,61}})?[A-Za-z0-9]"
 ).fullmatch
 
-EMPTY = "must be non-empty"
+EMPTY_MSG = "must be non-empty"
 MAX_USER_ID = 2147483647
 
 
@@ -48,15 +48,15 @@ def regex_error(message: str, pattern: str, *examples: str) -> str:
     return f"{message} (e.g. {shown}regex used for validation is '{pattern}')"
 
 
-def max_characters(length: int) -> str:
+def max_len_error(length: int) -> str:
     return f"must be no more than {length} characters"
 
 
-def max_bytes(length: int) -> str:
+def max_bytes_error(length: int) -> str:
     return f"must be no more than {length} bytes"
 
 
-def in_range(low: int, high: int) -> str:
+def range_error(low: int, high: int) -> str:
     return f"must be between {low} and {high}, inclusive"
 
 
@@ -65,40 +65,40 @@ def byte_length(value: str) -> int:
     return len(value) if value.isascii() else len(value.encode("utf-8", "surrogatepass"))
 
 
-def _masked(value: str, prefix: bool) -> str:
+def _mask_trailing_dash(value: str, prefix: bool) -> str:
     """A prefix may end in a dash: look at it as if a letter followed (upstream's maskTrailingDash)."""
     return f"{value[:-2]}a" if prefix and len(value) > 1 and value.endswith("-") else value
 
 
-_LABEL_TEXT = regex_error(
+_LABEL_MSG = regex_error(
     "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end "
     "with an alphanumeric character",
     _LABEL,
     "my-name",
     "123-abc",
 )
-_SUBDOMAIN_TEXT = regex_error(
+_SUBDOMAIN_MSG = regex_error(
     "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start "
     "and end with an alphanumeric character",
     _SUBDOMAIN,
     "example.com",
 )
-_DNS1035_TEXT = regex_error(
+_DNS1035_MSG = regex_error(
     "a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an alphabetic character, "
     "and end with an alphanumeric character",
     _DNS1035,
     "my-name",
     "abc-123",
 )
-_KEY_RULE = (
+_KEY_RULE_MSG = (
     "must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character"
 )
-_KEY_NAME_TEXT = regex_error(f"name part {_KEY_RULE}", _KEY_NAME, "MyName", "my.name", "123-abc")
-_KEY_TEXT = (
-    regex_error(f"a valid label key {_KEY_RULE}", _KEY_NAME, "MyName", "my.name", "123-abc")
+_KEY_NAME_MSG = regex_error(f"name part {_KEY_RULE_MSG}", _KEY_NAME, "MyName", "my.name", "123-abc")
+_KEY_MSG = (
+    regex_error(f"a valid label key {_KEY_RULE_MSG}", _KEY_NAME, "MyName", "my.name", "123-abc")
     + " with an optional DNS subdomain prefix and '/' (e.g. 'example.com/MyName')"
 )
-_LABEL_VALUE_TEXT = regex_error(
+_LABEL_VALUE_MSG = regex_error(
     "a valid label must be an empty string or consist of alphanumeric characters, '-', '_' or '.', and must start "
     "and end with an alphanumeric character",
     _LABEL_VALUE,
@@ -106,101 +106,101 @@ _LABEL_VALUE_TEXT = regex_error(
     "my_value",
     "12345",
 )
-_CONFIG_KEY_TEXT = regex_error(
+_CONFIG_KEY_MSG = regex_error(
     "a valid config key must consist of alphanumeric characters, '-', '_' or '.'",
     _CONFIG_KEY,
     "key.name",
     "KEY_NAME",
     "key-name",
 )
-_HTTP_HEADER_TEXT = regex_error(
+_HTTP_HEADER_MSG = regex_error(
     "a valid HTTP header must consist of alphanumeric characters or '-'", _HTTP_HEADER, "X-Header-Name"
 )
-_WILDCARD_TEXT = regex_error(
+_WILDCARD_MSG = regex_error(
     "a wildcard DNS-1123 subdomain must start with '*.', followed by a valid DNS subdomain, which must consist of "
     "lower case alphanumeric characters, '-' or '.' and end with an alphanumeric character",
     _WILDCARD,
     "*.example.com",
 )
-_PERCENT_TEXT = regex_error(
+_PERCENT_MSG = regex_error(
     "a valid percent string must be a numeric string followed by an ending '%'", _PERCENT, "1%", "93%"
 )
-_ENV_NAME_TEXT = "a valid environment variable name must consist only of printable ASCII characters other than '='"
+_ENV_NAME_MSG = "a valid environment variable name must consist only of printable ASCII characters other than '='"
 
 
-def dns1123_label(value: str, *, prefix: bool = False) -> list[str]:
-    value = _masked(value, prefix)
-    found = [max_characters(63)] if byte_length(value) > 63 else NONE
+def validate_dns1123_label(value: str, *, prefix: bool = False) -> list[str]:
+    value = _mask_trailing_dash(value, prefix)
+    found = [max_len_error(63)] if byte_length(value) > 63 else NO_ERRORS
     if not _is_label(value):
-        found = [*found, "must not contain dots" if _is_subdomain(value) else _LABEL_TEXT]
+        found = [*found, "must not contain dots" if _is_subdomain(value) else _LABEL_MSG]
     return found
 
 
-def dns1123_subdomain(value: str, *, prefix: bool = False) -> list[str]:
-    value = _masked(value, prefix)
-    found = [max_characters(253)] if byte_length(value) > 253 else NONE
+def validate_dns1123_subdomain(value: str, *, prefix: bool = False) -> list[str]:
+    value = _mask_trailing_dash(value, prefix)
+    found = [max_len_error(253)] if byte_length(value) > 253 else NO_ERRORS
     if not _is_subdomain(value):
-        found = [*found, _SUBDOMAIN_TEXT]
+        found = [*found, _SUBDOMAIN_MSG]
     return found
 
 
-def dns1035(value: str, *, prefix: bool = False) -> list[str]:
-    value = _masked(value, prefix)
-    found = [max_characters(63)] if byte_length(value) > 63 else NONE
+def validate_dns1035_label(value: str, *, prefix: bool = False) -> list[str]:
+    value = _mask_trailing_dash(value, prefix)
+    found = [max_len_error(63)] if byte_length(value) > 63 else NO_ERRORS
     if not _is_dns1035(value):
-        found = [*found, _DNS1035_TEXT]
+        found = [*found, _DNS1035_MSG]
     return found
 
 
-def path_segment(value: str, *, prefix: bool = False) -> list[str]:
+def validate_path_segment(value: str, *, prefix: bool = False) -> list[str]:
     """Any name that can stand in a path (RBAC objects, among others)."""
     if not prefix and value in (".", ".."):
         return [f"may not be '{value}'"]
     return [f"may not contain '{part}'" for part in ("/", "%") if part in value]
 
 
-def wildcard_subdomain(value: str) -> list[str]:
-    found = [max_characters(253)] if byte_length(value) > 253 else NONE
+def validate_wildcard_subdomain(value: str) -> list[str]:
+    found = [max_len_error(253)] if byte_length(value) > 253 else NO_ERRORS
     if not _is_wildcard(value):
-        found = [*found, _WILDCARD_TEXT]
+        found = [*found, _WILDCARD_MSG]
     return found
 
 
-def qualified_name(value: str) -> list[str]:
+def validate_qualified_name(value: str) -> list[str]:
     """A label key: `name`, or `prefix/name` with a DNS subdomain before the slash."""
     if _is_plain_key(value):
-        return NONE
+        return NO_ERRORS
     head, slash, name = value.partition("/")
     if "/" in name:
-        return [_KEY_TEXT]
+        return [_KEY_MSG]
     found: list[str] = []
     if not slash:
         name = head
     elif not head:
-        found.append(f"prefix part {EMPTY}")
+        found.append(f"prefix part {EMPTY_MSG}")
     else:
-        found.extend(f"prefix part {why}" for why in dns1123_subdomain(head))
+        found.extend(f"prefix part {reason}" for reason in validate_dns1123_subdomain(head))
     if not name:
-        found.append(f"name part {EMPTY}")
+        found.append(f"name part {EMPTY_MSG}")
     elif byte_length(name) > 63:
-        found.append(f"name part {max_bytes(63)}")
+        found.append(f"name part {max_bytes_error(63)}")
     if not _is_key_name(name):
-        found.append(_KEY_NAME_TEXT)
+        found.append(_KEY_NAME_MSG)
     return found
 
 
-def label_value(value: str) -> list[str]:
-    found = [max_bytes(63)] if byte_length(value) > 63 else NONE
+def validate_label_value(value: str) -> list[str]:
+    found = [max_bytes_error(63)] if byte_length(value) > 63 else NO_ERRORS
     if not _is_label_value(value):
-        found = [*found, _LABEL_VALUE_TEXT]
+        found = [*found, _LABEL_VALUE_MSG]
     return found
 
 
-def port_name(value: str) -> list[str]:
+def validate_port_name(value: str) -> list[str]:
     """The IANA service name of a port: at most 15 of `[-a-z0-9]`, at least one letter."""
     found = []
     if byte_length(value) > 15:
-        found.append(max_characters(15))
+        found.append(max_len_error(15))
     if not _is_port_name(value):
         found.append("must contain only alpha-numeric characters (a-z, 0-9), and hyphens (-)")
     if not _has_letter(value):
@@ -212,40 +212,40 @@ def port_name(value: str) -> list[str]:
     return found
 
 
-def port_number(value: int) -> list[str]:
-    return NONE if 1 <= value <= 65535 else [in_range(1, 65535)]
+def validate_port_number(value: int) -> list[str]:
+    return NO_ERRORS if 1 <= value <= 65535 else [range_error(1, 65535)]
 
 
-def config_map_key(value: str) -> list[str]:
-    found = [max_characters(253)] if byte_length(value) > 253 else NONE
+def validate_config_map_key(value: str) -> list[str]:
+    found = [max_len_error(253)] if byte_length(value) > 253 else NO_ERRORS
     if not _is_config_key(value):
-        return [*found, _CONFIG_KEY_TEXT]
-    return [*found, *directory_change(value)]
+        return [*found, _CONFIG_KEY_MSG]
+    return [*found, *validate_no_chdir_prefix(value)]
 
 
-def directory_change(value: str) -> list[str]:
+def validate_no_chdir_prefix(value: str) -> list[str]:
     if value == ".":
         return ["must not be '.'"]
     if value == "..":
         return ["must not be '..'"]
-    return ["must not start with '..'"] if value.startswith("..") else NONE
+    return ["must not start with '..'"] if value.startswith("..") else NO_ERRORS
 
 
-def environment_name(value: str) -> list[str]:
+def validate_env_var_name(value: str) -> list[str]:
     if not value:
-        return [f"environment variable name {EMPTY}"]
+        return [f"environment variable name {EMPTY_MSG}"]
     if value.isascii() and value.isprintable() and "=" not in value:
-        return NONE
-    return [_ENV_NAME_TEXT]
+        return NO_ERRORS
+    return [_ENV_NAME_MSG]
 
 
-def http_header_name(value: str) -> list[str]:
-    return NONE if _is_http_header(value) else [_HTTP_HEADER_TEXT]
+def validate_http_header_name(value: str) -> list[str]:
+    return NO_ERRORS if _is_http_header(value) else [_HTTP_HEADER_MSG]
 
 
-def percent(value: str) -> list[str]:
-    return NONE if _is_percent(value) else [_PERCENT_TEXT]
+def validate_percent(value: str) -> list[str]:
+    return NO_ERRORS if _is_percent(value) else [_PERCENT_MSG]
 
 
-def user_or_group_id(value: int) -> list[str]:
-    return NONE if 0 <= value <= MAX_USER_ID else [in_range(0, MAX_USER_ID)]
+def validate_user_or_group_id(value: int) -> list[str]:
+    return NO_ERRORS if 0 <= value <= MAX_USER_ID else [range_error(0, MAX_USER_ID)]

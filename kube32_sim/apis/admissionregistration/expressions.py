@@ -1,7 +1,7 @@
 """The expressions of admission: which variables they see, whether they compile, what they evaluate to.
 
-An expression is checked against the types that Kubernetes declares for its place (`Scope`), and evaluated with whatever
-values there are.  Words and types are upstream's `apiserver/pkg/admission/plugin/cel`.
+An expression is checked against the types that Kubernetes declares for its place (`ExpressionCompiler`), and evaluated
+with whatever values there are.  Words and types are upstream's `apiserver/pkg/admission/plugin/cel`.
 """
 
 from __future__ import annotations
@@ -11,7 +11,13 @@ from collections.abc import Mapping, Sequence
 from functools import cache
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from kube32_sim.apis.admissionregistration.literals import JSON_PATCH_TYPE, OBJECT, Literals, as_written, read_literals
+from kube32_sim.apis.admissionregistration.literals import (
+    JSON_PATCH_TYPE,
+    OBJECT,
+    RewrittenSource,
+    restore_type_names,
+    rewrite_literals,
+)
 from kube32_sim.apis.cel.messages import CompileError, EvaluationError
 from kube32_sim.apis.cel.types import (
     AUTHORIZER,
@@ -88,20 +94,20 @@ NAMESPACE = object_type(
     },
 )
 
-_ALWAYS = {"object": DYN, "oldObject": DYN, "namespaceObject": NAMESPACE, "request": REQUEST}
+_BASE_VARIABLES = {"object": DYN, "oldObject": DYN, "namespaceObject": NAMESPACE, "request": REQUEST}
 _PARAMS = {"params": DYN}
 _AUTHORIZER = {"authorizer": AUTHORIZER, "authorizer.requestResource": RESOURCE_CHECK}
 VARIABLES = "variables"
 APPLY, JSON_PATCH = "ApplyConfiguration", "JSONPatch"
-RETURNS = {APPLY: CelType(OBJECT), JSON_PATCH: list_of(JSON_PATCH_TYPE)}
+RETURN_TYPES = {APPLY: CelType(OBJECT), JSON_PATCH: list_of(JSON_PATCH_TYPE)}
 """The types of patches -> what the expressions of mutations evaluate to."""
-FIELDS = {APPLY: "applyConfiguration", JSON_PATCH: "jsonPatch"}
+PATCH_FIELDS = {APPLY: "applyConfiguration", JSON_PATCH: "jsonPatch"}
 """The types of patches -> in which field of a mutation their expressions are."""
 
-_uses = re.compile(rf"\b{VARIABLES}\s*+\.\s*+\??\s*+([_a-zA-Z]\w*)").findall
-_KEPT = (BOOL, BYTES, DOUBLE, DURATION, INT, NULL, STRING, TIMESTAMP, UINT)
+_find_variable_refs = re.compile(rf"\b{VARIABLES}\s*+\.\s*+\??\s*+([_a-zA-Z]\w*)").findall
+_PRESERVED_TYPES = (BOOL, BYTES, DOUBLE, DURATION, INT, NULL, STRING, TIMESTAMP, UINT)
 """The types of variables that the expressions after them know; of all others they know nothing."""
-_INSIDE = (BOOL, BYTES, DOUBLE, DYN, INT, NULL, STRING, UINT)
+_NESTABLE_TYPES = (BOOL, BYTES, DOUBLE, DYN, INT, NULL, STRING, UINT)
 
 
 class ExpressionError(ValueError):
@@ -109,25 +115,25 @@ class ExpressionError(ValueError):
 
 
 class Expression(NamedTuple):
-    """source: as it was written.  program: None where it does not compile, then `fault` says why.
+    """source: as it was written.  program: None where it does not compile, then `compile_error` says why.
 
-    uses: the names of `variables` that it may ask for.  asks: whether it may ask for the authorizer.
+    uses: the names of `variables` that it may ask for.  uses_authorizer: whether it may ask for the authorizer.
     """
 
     source: str
     type: CelType
     program: Program | None
-    fault: str
+    compile_error: str
     uses: tuple[str, ...]
 
     @property
-    def asks(self) -> bool:
+    def uses_authorizer(self) -> bool:
         return "authorizer" in self.source
 
     def evaluate(self, activation: Activation) -> Any:
         """Raises ExpressionError."""
         if self.program is None:
-            raise ExpressionError(f"compilation error: {self.fault}")
+            raise ExpressionError(f"compilation error: {self.compile_error}")
         try:
             return self.program.evaluate(activation)
         except (CompileError, EvaluationError) as error:
@@ -135,22 +141,22 @@ class Expression(NamedTuple):
 
 
 @cache
-def running() -> Environment:
-    """Where expressions are evaluated, but for those that see a variable that `stands_alone`."""
+def runtime_environment() -> Environment:
+    """Where expressions are evaluated, but for those that see a variable that `needs_own_binding`."""
     from kube32_sim.apis.cel.environment import Environment
 
-    return Environment(dict.fromkeys((*_ALWAYS, *_PARAMS, *_AUTHORIZER, VARIABLES), DYN))
+    return Environment(dict.fromkeys((*_BASE_VARIABLES, *_PARAMS, *_AUTHORIZER, VARIABLES), DYN))
 
 
 @cache
-def _environment(params: bool, authorizer: bool) -> Environment:
+def _checker_environment(params: bool, authorizer: bool) -> Environment:
     """Where they are checked, as long as there are no variables."""
     from kube32_sim.apis.cel.environment import Environment
 
-    return Environment(_ALWAYS | (_PARAMS if params else {}) | (_AUTHORIZER if authorizer else {}))
+    return Environment(_BASE_VARIABLES | (_PARAMS if params else {}) | (_AUTHORIZER if authorizer else {}))
 
 
-class Scope:
+class ExpressionCompiler:
     """What the expressions of one policy, binding or webhook see.
 
     params: whether there is a paramKind.  composed: whether there are `variables` (those added so far).
@@ -170,9 +176,9 @@ class Scope:
         """The expression of a variable, which those after it see."""
         made = self.compile(source)
         if self._variables is not None:
-            self._variables[name] = DYN if made.fault else _kept(made.type)
+            self._variables[name] = DYN if made.compile_error else _variable_type(made.type)
             self._environments.clear()
-            if stands_alone(made.type):
+            if needs_own_binding(made.type):
                 self._alone[f"{VARIABLES}.{name}"] = made.type
         return made
 
@@ -180,21 +186,25 @@ class Scope:
         self, source: str, *, returns: Sequence[CelType] = (), authorizer: bool = True, patch: bool = False
     ) -> Expression:
         """returns: the types that it may have, exactly; none for any.  patch: it may write objects and JSON patches."""
-        literals = read_literals(source) if patch else Literals(source, source, {}, {})
+        literals = rewrite_literals(source) if patch else RewrittenSource(source, source, {}, {})
         environment = self._checking(literals.types, authorizer)
-        uses = tuple(dict.fromkeys(_uses(source)))
+        uses = tuple(dict.fromkeys(_find_variable_refs(source)))
         try:
             kind = environment.check(literals.checked)
         except CompileError as error:
-            return Expression(source, DYN, None, f"compilation failed: {as_written(str(error), literals)}", uses)
+            return Expression(
+                source, DYN, None, f"compilation failed: {restore_type_names(str(error), literals)}", uses
+            )
         if returns and kind not in returns:
-            return Expression(source, kind, None, as_written(_wrong_type(returns, kind), literals), uses)
-        return Expression(source, kind, _program(literals.evaluated, kind, self._alone), "", uses)
+            return Expression(
+                source, kind, None, restore_type_names(_wrong_type_message(returns, kind), literals), uses
+            )
+        return Expression(source, kind, _build_program(literals.evaluated, kind, self._alone), "", uses)
 
     def _checking(self, literals: Mapping[str, CelType], authorizer: bool) -> Environment:
         environment = self._environments.get(authorizer)
         if environment is None:
-            environment = _environment(self._params, authorizer)
+            environment = _checker_environment(self._params, authorizer)
             more = dict(self._types)
             if self._variables is not None:
                 more[VARIABLES] = object_type("kubernetes.variables", dict(self._variables))
@@ -204,30 +214,30 @@ class Scope:
         return environment.extend({f"_literal_{name}": kind for name, kind in literals.items()})
 
 
-def _program(source: str, kind: CelType, alone: Mapping[str, CelType]) -> Program:
+def _build_program(source: str, kind: CelType, alone: Mapping[str, CelType]) -> Program:
     from kube32_sim.apis.cel.environment import Program
 
-    return Program(running().extend(alone) if alone else running(), source, kind)
+    return Program(runtime_environment().extend(alone) if alone else runtime_environment(), source, kind)
 
 
-def stands_alone(kind: CelType) -> bool:
+def needs_own_binding(kind: CelType) -> bool:
     """Whether values of a type cannot be inside others: a variable of such a type is bound by its whole name."""
-    return kind not in _INSIDE and kind.name not in ("list", "map")
+    return kind not in _NESTABLE_TYPES and kind.name not in ("list", "map")
 
 
-def _wrong_type(returns: Sequence[CelType], kind: CelType) -> str:
-    shown = list(map(_shown, returns))
+def _wrong_type_message(returns: Sequence[CelType], kind: CelType) -> str:
+    shown = list(map(_format_type, returns))
     wanted = shown[0] if len(shown) == 1 else f"one of [{' '.join(shown)}]"
-    return f"must evaluate to {wanted} but got {_shown(kind)}"
+    return f"must evaluate to {wanted} but got {_format_type(kind)}"
 
 
-def _shown(kind: CelType) -> str:
-    return "null_type" if kind == NULL else kind.shown()
+def _format_type(kind: CelType) -> str:
+    return "null_type" if kind == NULL else kind.display_name()
 
 
-def _kept(kind: CelType) -> CelType:
-    if kind in _KEPT:
+def _variable_type(kind: CelType) -> CelType:
+    if kind in _PRESERVED_TYPES:
         return kind
     if kind.name in ("list", "map"):
-        return CelType(kind.name, tuple(map(_kept, kind.parameters)))
+        return CelType(kind.name, tuple(map(_variable_type, kind.parameters)))
     return DYN

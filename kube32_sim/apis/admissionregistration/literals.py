@@ -30,7 +30,7 @@ _TOKEN = re.compile(
 _OPENING, _CLOSING = "([{", ")]}"
 
 
-class Literals(NamedTuple):
+class RewrittenSource(NamedTuple):
     """checked, evaluated: the source for either purpose; the first has the length of the original.
 
     types: of the literals, by the names that `checked` gives them.  names: these -> as they are written.
@@ -54,7 +54,7 @@ class _Frame:
         """Whether the value being read is inside a `dyn(...)`, without which a map's values must be of one type."""
 
 
-class _Reader:
+class _LiteralScanner:
     """One walk over a source.  open: what encloses the place, innermost last.  starts: a field may begin here."""
 
     def __init__(self) -> None:
@@ -119,40 +119,40 @@ class _Reader:
         self.fields[frame.type].setdefault(text, DYN)
 
 
-def read_literals(source: str) -> Literals:
+def rewrite_literals(source: str) -> RewrittenSource:
     """What an expression's literals are.  A source that is no CEL comes out as something that is none either."""
-    reader = _Reader()
+    reader = _LiteralScanner()
     reader.read(source)
     types = {name: object_type(name, fields) for name, fields in reader.fields.items() if name != JSON_PATCH}
     if JSON_PATCH in reader.fields:
         types[JSON_PATCH] = JSON_PATCH_TYPE
-    return Literals("".join(reader.checked), "".join(reader.evaluated), types, reader.names)
+    return RewrittenSource("".join(reader.checked), "".join(reader.evaluated), types, reader.names)
 
 
-def as_written(text: str, literals: Literals) -> str:
+def restore_type_names(text: str, literals: RewrittenSource) -> str:
     """A message about `checked` with the types' names as they were written."""
     for flat, name in literals.names.items():
         text = re.sub(rf"\b{flat}\b", name, text)
     return text
 
 
-def plain(value: Any) -> Any:
+def strip_type_tags(value: Any) -> Any:
     """A value without what its literals remember."""
     if isinstance(value, dict):
-        return {name: plain(item) for name, item in value.items() if name != TYPE_KEY}
-    return [plain(item) for item in value] if isinstance(value, list) else value
+        return {name: strip_type_tags(item) for name, item in value.items() if name != TYPE_KEY}
+    return [strip_type_tags(item) for item in value] if isinstance(value, list) else value
 
 
-def type_faults(value: Any) -> list[str]:
+def validate_type_names(value: Any) -> list[str]:
     """Where the types of literals do not say the path at which they stand, in upstream's words."""
     named = value.get(TYPE_KEY) if isinstance(value, dict) else None
-    return _type_faults(value, named) if named is not None else []
+    return _validate_type_names(value, named) if named is not None else []
 
 
-def _type_faults(value: Any, path: str) -> list[str]:
+def _validate_type_names(value: Any, path: str) -> list[str]:
     """path: the type that a literal here must have."""
     if isinstance(value, list):
-        return [fault for item in value for fault in _type_faults(item, path)]
+        return [fault for item in value for fault in _validate_type_names(item, path)]
     if not isinstance(value, dict):
         return []
     found, named = [], value.get(TYPE_KEY)
@@ -161,5 +161,5 @@ def _type_faults(value: Any, path: str) -> list[str]:
         found.append(f'unexpected type name "{named}", expected "{path}", {what}')
     for name, item in value.items():
         if name != TYPE_KEY:
-            found += _type_faults(item, path if named is None else f"{path}.{name}")
+            found += _validate_type_names(item, path if named is None else f"{path}.{name}")
     return found

@@ -19,27 +19,33 @@ from kube32_sim.apimachinery.errors import (
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.conditions import validate_conditions
-from kube32_sim.apis.admissionregistration.expressions import APPLY, FIELDS, JSON_PATCH, RETURNS, Scope
+from kube32_sim.apis.admissionregistration.expressions import (
+    APPLY,
+    JSON_PATCH,
+    PATCH_FIELDS,
+    RETURN_TYPES,
+    ExpressionCompiler,
+)
 from kube32_sim.apis.admissionregistration.webhook_validation import (
     FAILURE_POLICIES,
     OPERATIONS,
-    REINVOCATIONS,
-    expression_faults,
-    optional_choice,
-    required_choice,
+    REINVOCATION_POLICIES,
+    validate_expression,
     validate_match,
     validate_match_conditions,
+    validate_optional_enum,
+    validate_required_enum,
 )
 from kube32_sim.apis.cel.types import BOOL, NULL, STRING
 from kube32_sim.apis.validation import validate_label_selector
 
 _REASONS = ("Forbidden", "Invalid", "RequestEntityTooLarge")
 _ACTIONS = ("Audit", "Deny", "Warn")
-_NOT_FOUND = ("Deny", "Allow")
-_PATCHES = (APPLY, JSON_PATCH)
-_MUTABLE = ("*", "CONNECT", "CREATE", "UPDATE")
-_MOST_ANNOTATIONS, _LONGEST_VALUE = 20, 5 * 1024
-_NOTHING_TO_DO = "validations or auditAnnotations must contain at least one item"
+_NOT_FOUND_ACTIONS = ("Deny", "Allow")
+_PATCH_TYPES = (APPLY, JSON_PATCH)
+_MUTATING_OPERATIONS = ("*", "CONNECT", "CREATE", "UPDATE")
+_MAX_ANNOTATIONS, _MAX_VALUE_LENGTH = 20, 5 * 1024
+_EMPTY_POLICY_MSG = "validations or auditAnnotations must contain at least one item"
 _RESERVED = frozenset(
     "true false null in as break const continue else for function if import let loop package "  # noqa: SIM905
     "namespace return var void while".split()
@@ -50,14 +56,17 @@ _is_identifier = re.compile("[_a-zA-Z][_a-zA-Z0-9]*").fullmatch
 def validate_policy(policy: JsonObject) -> list[FieldError]:
     """A ValidatingAdmissionPolicy."""
     spec, path = policy["spec"], "spec"
-    scope = Scope(params=spec.get("paramKind") is not None, composed=bool(spec.get("variables")))
-    found = _common(spec, path, scope)
+    scope = ExpressionCompiler(params=spec.get("paramKind") is not None, composed=bool(spec.get("variables")))
+    found = _validate_common(spec, path, scope)
     validations, annotations = spec.get("validations") or [], spec.get("auditAnnotations") or []
     if not validations and not annotations:
-        return [*found, *(required(f"{path}.{field}", _NOTHING_TO_DO) for field in ("validations", "auditAnnotations"))]
+        return [
+            *found,
+            *(required(f"{path}.{field}", _EMPTY_POLICY_MSG) for field in ("validations", "auditAnnotations")),
+        ]
     for index, validation in enumerate(validations):
-        found += _validation(validation, f"{path}.validations[{index}]", scope)
-    return found + _audit_annotations(
+        found += _validate_validation(validation, f"{path}.validations[{index}]", scope)
+    return found + _validate_audit_annotations(
         annotations, policy["metadata"].get("name", ""), f"{path}.auditAnnotations", scope
     )
 
@@ -65,19 +74,21 @@ def validate_policy(policy: JsonObject) -> list[FieldError]:
 def validate_mutating_policy(policy: JsonObject) -> list[FieldError]:
     """A MutatingAdmissionPolicy."""
     spec, path = policy["spec"], "spec"
-    scope = Scope(params=spec.get("paramKind") is not None, composed=True)
-    found = _common(spec, path, scope, _MUTABLE)
+    scope = ExpressionCompiler(params=spec.get("paramKind") is not None, composed=True)
+    found = _validate_common(spec, path, scope, _MUTATING_OPERATIONS)
     if not spec.get("mutations"):
         found.append(required(f"{path}.mutations", "mutations must contain at least one item"))
     for index, mutation in enumerate(spec.get("mutations") or ()):
-        found += _mutation(mutation, f"{path}.mutations[{index}]", scope)
-    return found + required_choice(spec, path, "reinvocationPolicy", REINVOCATIONS)
+        found += _validate_mutation(mutation, f"{path}.mutations[{index}]", scope)
+    return found + validate_required_enum(spec, path, "reinvocationPolicy", REINVOCATION_POLICIES)
 
 
-def _common(spec: JsonObject, path: str, scope: Scope, operations: Sequence[str] = OPERATIONS) -> list[FieldError]:
-    found = required_choice(spec, path, "failurePolicy", FAILURE_POLICIES)
+def _validate_common(
+    spec: JsonObject, path: str, scope: ExpressionCompiler, operations: Sequence[str] = OPERATIONS
+) -> list[FieldError]:
+    found = validate_required_enum(spec, path, "failurePolicy", FAILURE_POLICIES)
     if spec.get("paramKind") is not None:
-        found += _param_kind(spec["paramKind"], f"{path}.paramKind")
+        found += _validate_param_kind(spec["paramKind"], f"{path}.paramKind")
     match = spec.get("matchConstraints")
     if match is None:
         found.append(required(f"{path}.matchConstraints"))
@@ -85,15 +96,15 @@ def _common(spec: JsonObject, path: str, scope: Scope, operations: Sequence[str]
         found += validate_match(match, f"{path}.matchConstraints")
         if not match.get("resourceRules"):
             found.append(required(f"{path}.matchConstraints.resourceRules"))
-        found += _operations(match, f"{path}.matchConstraints", operations)
+        found += _validate_operations(match, f"{path}.matchConstraints", operations)
     params = spec.get("paramKind") is not None
     found += validate_match_conditions(spec, f"{path}.matchConditions", params=params)
     for index, variable in enumerate(spec.get("variables") or ()):
-        found += _variable(variable, f"{path}.variables[{index}]", scope)
+        found += _validate_variable(variable, f"{path}.variables[{index}]", scope)
     return found
 
 
-def _operations(match: JsonObject, path: str, supported: Sequence[str]) -> list[FieldError]:
+def _validate_operations(match: JsonObject, path: str, supported: Sequence[str]) -> list[FieldError]:
     """Operations that such a policy cannot be for, wherever they are: upstream does not tell."""
     if supported is OPERATIONS:
         return []
@@ -105,129 +116,133 @@ def _operations(match: JsonObject, path: str, supported: Sequence[str]) -> list[
     ]
 
 
-def _param_kind(kind: JsonObject, path: str) -> list[FieldError]:
+def _validate_param_kind(kind: JsonObject, path: str) -> list[FieldError]:
     version, name, found = kind.get("apiVersion", ""), kind.get("kind", ""), []
     if not version:
         found.append(required(f"{path}.apiVersion"))
     elif version.count("/") > 1:
-        why = f"unexpected GroupVersion string: {version}"
-        found.append(invalid_value(f"{path}.apiVersion", version, why))
+        reason = f"unexpected GroupVersion string: {version}"
+        found.append(invalid_value(f"{path}.apiVersion", version, reason))
     else:
-        found += _group_version(version, f"{path}.apiVersion")
+        found += _validate_group_version(version, f"{path}.apiVersion")
     if not name:
         found.append(required(f"{path}.kind"))
-    elif reasons := names.dns1035(name.lower()):
-        why = f"may have mixed case, but should otherwise match: {','.join(reasons)}"
-        found.append(invalid_value(f"{path}.kind", name, why))
+    elif reasons := names.validate_dns1035_label(name.lower()):
+        reason = f"may have mixed case, but should otherwise match: {','.join(reasons)}"
+        found.append(invalid_value(f"{path}.kind", name, reason))
     return found
 
 
-def _group_version(text: str, path: str) -> list[FieldError]:
+def _validate_group_version(text: str, path: str) -> list[FieldError]:
     group, _, version = text.rpartition("/")
     found: list[FieldError] = []
-    if group and (reasons := names.dns1123_subdomain(group)):
+    if group and (reasons := names.validate_dns1123_subdomain(group)):
         found.append(invalid_value(path, group, ",".join(reasons)))
     if not version:
         found.append(invalid_value(path, text, "version must be specified"))
-    elif reasons := names.dns1035(version):
+    elif reasons := names.validate_dns1035_label(version):
         found.append(invalid_value(path, version, ",".join(reasons)))
     return found
 
 
-def _variable(variable: JsonObject, path: str, scope: Scope) -> list[FieldError]:
+def _validate_variable(variable: JsonObject, path: str, scope: ExpressionCompiler) -> list[FieldError]:
     name, found = variable.get("name", ""), []
     if not name.strip():
         found.append(required(f"{path}.name", "name is not specified"))
     elif not _is_identifier(name) or name in _RESERVED:
         found.append(invalid_value(f"{path}.name", name, "name is not a valid CEL identifier"))
-    found += _expression(variable, path, "expression")
+    found += _validate_expression(variable, path, "expression")
     source = variable.get("expression", "")
-    return found + expression_faults(scope.add(name, source), f"{path}.expression") if source.strip() else found
+    return found + validate_expression(scope.add(name, source), f"{path}.expression") if source.strip() else found
 
 
-def _expression(owner: JsonObject, path: str, field: str) -> list[FieldError]:
+def _validate_expression(owner: JsonObject, path: str, field: str) -> list[FieldError]:
     return [] if owner.get(field, "").strip() else [required(f"{path}.{field}", f"{field} is not specified")]
 
 
-def _validation(validation: JsonObject, path: str, scope: Scope) -> list[FieldError]:
-    found, source = _expression(validation, path, "expression"), validation.get("expression", "")
+def _validate_validation(validation: JsonObject, path: str, scope: ExpressionCompiler) -> list[FieldError]:
+    found, source = _validate_expression(validation, path, "expression"), validation.get("expression", "")
     if source.strip():
-        found += expression_faults(scope.compile(source, returns=(BOOL,)), f"{path}.expression")
+        found += validate_expression(scope.compile(source, returns=(BOOL,)), f"{path}.expression")
     built, message = validation.get("messageExpression", ""), validation.get("message", "")
     if built and not built.strip():
         found.append(invalid_value(f"{path}.messageExpression", built, "must be non-empty if specified"))
     elif built:
         made = scope.compile(built, returns=(STRING,), authorizer=False)
-        found += expression_faults(made, f"{path}.messageExpression")
+        found += validate_expression(made, f"{path}.messageExpression")
     if message and not message.strip():
         found.append(invalid_value(f"{path}.message", message, "message must be non-empty if specified"))
     elif re.search(r"[\n\r]", message.strip()):
         found.append(invalid_value(f"{path}.message", message, "message must not contain line breaks"))
-    return found + optional_choice(validation, path, "reason", _REASONS)
+    return found + validate_optional_enum(validation, path, "reason", _REASONS)
 
 
-def _audit_annotations(annotations: Sequence[JsonObject], policy: str, path: str, scope: Scope) -> list[FieldError]:
+def _validate_audit_annotations(
+    annotations: Sequence[JsonObject], policy: str, path: str, scope: ExpressionCompiler
+) -> list[FieldError]:
     found: list[FieldError] = []
-    if len(annotations) > _MOST_ANNOTATIONS:
+    if len(annotations) > _MAX_ANNOTATIONS:
         shown = [
             {"Key": each.get("key", ""), "ValueExpression": each.get("valueExpression", "")} for each in annotations
         ]
-        found.append(invalid_value(path, shown, f"must not have more than {_MOST_ANNOTATIONS} auditAnnotations"))
+        found.append(invalid_value(path, shown, f"must not have more than {_MAX_ANNOTATIONS} auditAnnotations"))
     seen: set[str] = set()
     for index, annotation in enumerate(annotations):
         at, key = f"{path}[{index}]", annotation.get("key", "")
         whole = f"{policy}/{key}"
-        found += [invalid_value(f"{at}.key", whole, why) for why in names.qualified_name(whole)]
-        found += _expression(annotation, at, "valueExpression")
+        found += [invalid_value(f"{at}.key", whole, reason) for reason in names.validate_qualified_name(whole)]
+        found += _validate_expression(annotation, at, "valueExpression")
         value = annotation.get("valueExpression", "")
-        if names.byte_length(value.strip()) > _LONGEST_VALUE:
-            found.append(required(f"{at}.valueExpression", f"must not exceed {_LONGEST_VALUE} bytes in length"))
+        if names.byte_length(value.strip()) > _MAX_VALUE_LENGTH:
+            found.append(required(f"{at}.valueExpression", f"must not exceed {_MAX_VALUE_LENGTH} bytes in length"))
         elif value.strip():
             made = scope.compile(value.strip(), returns=(STRING, NULL))
-            found += expression_faults(made, f"{at}.valueExpression", value)
+            found += validate_expression(made, f"{at}.valueExpression", value)
         if key in seen:
             found.append(duplicate(f"{at}.key", key))
         seen.add(key)
     return found
 
 
-def _mutation(mutation: JsonObject, path: str, scope: Scope) -> list[FieldError]:
+def _validate_mutation(mutation: JsonObject, path: str, scope: ExpressionCompiler) -> list[FieldError]:
     kind = mutation.get("patchType", "")
     if not kind:
         return [required(f"{path}.patchType")]
-    if kind not in _PATCHES:
-        return [not_supported(f"{path}.patchType", kind, _PATCHES)]
-    field, other = (FIELDS[name] for name in (_PATCHES if kind == _PATCHES[0] else _PATCHES[::-1]))
+    if kind not in _PATCH_TYPES:
+        return [not_supported(f"{path}.patchType", kind, _PATCH_TYPES)]
+    field, other = (PATCH_FIELDS[name] for name in (_PATCH_TYPES if kind == _PATCH_TYPES[0] else _PATCH_TYPES[::-1]))
     found: list[FieldError] = []
     if mutation.get(field) is None:
         found.append(required(f"{path}.{field}", f"must be specified when patchType is {kind}"))
     else:
         source, at = mutation[field].get("expression", "").strip(), f"{path}.{field}.expression"
-        made = scope.compile(source, returns=(RETURNS[kind],), patch=True) if source else None
-        found += [required(at)] if made is None else expression_faults(made, at)
+        made = scope.compile(source, returns=(RETURN_TYPES[kind],), patch=True) if source else None
+        found += [required(at)] if made is None else validate_expression(made, at)
     if mutation.get(other) is not None:
-        why = f"must not be specified when patchType is {kind}"
-        found.append(invalid_value(f"{path}.{other}", f"{{{other}}}", why))
+        reason = f"must not be specified when patchType is {kind}"
+        found.append(invalid_value(f"{path}.{other}", f"{{{other}}}", reason))
     return found
 
 
 def validate_policy_binding(spec: JsonObject, *, validating: bool) -> list[FieldError]:
     name = spec.get("policyName", "")
     found = [] if name else [required("spec.policyName")]
-    found += [invalid_value("spec.policyName", name, why) for why in names.dns1123_subdomain(name) if name]
+    found += [
+        invalid_value("spec.policyName", name, reason) for reason in names.validate_dns1123_subdomain(name) if name
+    ]
     if spec.get("paramRef") is not None:
-        found += _param_ref(spec["paramRef"], "spec.paramRef")
+        found += _validate_param_ref(spec["paramRef"], "spec.paramRef")
     match = spec.get("matchResources")
     found += validate_match(match, "spec.matchResources")
     if validating:
-        return found + _validation_actions(spec.get("validationActions") or [], "spec.validationActions")
-    return found + _operations(match or {}, "spec.matchResources", _MUTABLE)
+        return found + _validate_actions(spec.get("validationActions") or [], "spec.validationActions")
+    return found + _validate_operations(match or {}, "spec.matchResources", _MUTATING_OPERATIONS)
 
 
-def _param_ref(reference: JsonObject, path: str) -> list[FieldError]:
+def _validate_param_ref(reference: JsonObject, path: str) -> list[FieldError]:
     name, selector = reference.get("name", ""), reference.get("selector")
     both = "name and selector are mutually exclusive"
-    found = [invalid_value(f"{path}.name", name, why) for why in names.path_segment(name)]
+    found = [invalid_value(f"{path}.name", name, reason) for reason in names.validate_path_segment(name)]
     if name and selector is not None:
         found.append(forbidden_field(f"{path}.name", both))
     found += validate_label_selector(selector, f"{path}.selector")
@@ -238,12 +253,12 @@ def _param_ref(reference: JsonObject, path: str) -> list[FieldError]:
     action = reference.get("parameterNotFoundAction", "")
     if not action:
         found.append(required(f"{path}.parameterNotFoundAction"))
-    elif action not in _NOT_FOUND:
-        found.append(not_supported(f"{path}.parameterNotFoundAction", action, _NOT_FOUND))
+    elif action not in _NOT_FOUND_ACTIONS:
+        found.append(not_supported(f"{path}.parameterNotFoundAction", action, _NOT_FOUND_ACTIONS))
     return found
 
 
-def _validation_actions(actions: Sequence[str], path: str) -> list[FieldError]:
+def _validate_actions(actions: Sequence[str], path: str) -> list[FieldError]:
     found: list[FieldError] = []
     for index, action in enumerate(actions):
         if action not in _ACTIONS:
@@ -251,11 +266,11 @@ def _validation_actions(actions: Sequence[str], path: str) -> list[FieldError]:
         if action in actions[:index]:
             found.append(duplicate(f"{path}[{index}]", action))
     if "Deny" in actions and "Warn" in actions:
-        why = (
+        reason = (
             "must not contain both Deny and Warn (repeating the same validation failure information in the API "
             "response and headers serves no purpose)"
         )
-        found.append(invalid_value(path, list(actions), why))
+        found.append(invalid_value(path, list(actions), reason))
     return found if actions else [*found, required(path, "at least one validation action is required")]
 
 

@@ -6,7 +6,7 @@ What checks them knows CEL and is imported late: a start can do without.
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import FieldError
-from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.admissionregistration import permissions
 from kube32_sim.apis.base_strategies import ALL_METADATA, SpecStrategy
@@ -42,7 +42,7 @@ def default_match(match: JsonObject | None) -> None:
 _GROUP = "admissionregistration.k8s.io"
 
 
-class Webhooks(Strategy):
+class WebhookConfigurationStrategy(Strategy):
     """ValidatingWebhookConfiguration and MutatingWebhookConfiguration."""
 
     unconditional_update = False
@@ -54,17 +54,17 @@ class Webhooks(Strategy):
         for webhook in obj.get("webhooks") or ():
             default_webhook(webhook, mutating=self.mutating)
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         from kube32_sim.apis.admissionregistration.webhook_validation import validate_webhooks
 
         return validate_webhooks(obj)
 
 
-class AdmissionPolicy(SpecStrategy):
+class AdmissionPolicyStrategy(SpecStrategy):
     """ValidatingAdmissionPolicy and MutatingAdmissionPolicy."""
 
     unconditional_update = False
-    status_locks = ALL_METADATA
+    status_reset_metadata = ALL_METADATA
 
     def __init__(self, *, mutating: bool) -> None:
         self.mutating = mutating
@@ -73,25 +73,25 @@ class AdmissionPolicy(SpecStrategy):
         spec.setdefault("failurePolicy", "Fail")
         default_match(spec.get("matchConstraints"))
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return self._validate(obj, None, context)
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return self._validate(obj, old, context)
 
-    def _validate(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[FieldError]:
+    def _validate(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[FieldError]:
         from kube32_sim.apis.admissionregistration import policy_validation as policies
 
         found = policies.validate_mutating_policy(obj) if self.mutating else policies.validate_policy(obj)
-        return found or permissions.policy_permission(obj, old, context)
+        return found or permissions.authorize_policy(obj, old, context)
 
-    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         from kube32_sim.apis.admissionregistration.policy_validation import validate_policy_status
 
         return validate_policy_status(obj.get("status") or {})
 
 
-class AdmissionPolicyBinding(SpecStrategy):
+class AdmissionPolicyBindingStrategy(SpecStrategy):
     unconditional_update = False
 
     def __init__(self, *, mutating: bool) -> None:
@@ -100,19 +100,19 @@ class AdmissionPolicyBinding(SpecStrategy):
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         default_match(spec.get("matchResources"))
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         from kube32_sim.apis.admissionregistration.policy_validation import validate_policy_binding
 
         found = validate_policy_binding(obj["spec"], validating=not self.mutating)
         bound = (_GROUP, f"{'mutating' if self.mutating else 'validating'}admissionpolicies")
-        return found or permissions.binding_permission(obj, bound, context)
+        return found or permissions.authorize_binding(obj, bound, context)
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {
-    (_GROUP, "ValidatingWebhookConfiguration"): Webhooks(mutating=False),
-    (_GROUP, "MutatingWebhookConfiguration"): Webhooks(mutating=True),
-    (_GROUP, "ValidatingAdmissionPolicy"): AdmissionPolicy(mutating=False),
-    (_GROUP, "MutatingAdmissionPolicy"): AdmissionPolicy(mutating=True),
-    (_GROUP, "ValidatingAdmissionPolicyBinding"): AdmissionPolicyBinding(mutating=False),
-    (_GROUP, "MutatingAdmissionPolicyBinding"): AdmissionPolicyBinding(mutating=True),
+    (_GROUP, "ValidatingWebhookConfiguration"): WebhookConfigurationStrategy(mutating=False),
+    (_GROUP, "MutatingWebhookConfiguration"): WebhookConfigurationStrategy(mutating=True),
+    (_GROUP, "ValidatingAdmissionPolicy"): AdmissionPolicyStrategy(mutating=False),
+    (_GROUP, "MutatingAdmissionPolicy"): AdmissionPolicyStrategy(mutating=True),
+    (_GROUP, "ValidatingAdmissionPolicyBinding"): AdmissionPolicyBindingStrategy(mutating=False),
+    (_GROUP, "MutatingAdmissionPolicyBinding"): AdmissionPolicyBindingStrategy(mutating=True),
 }

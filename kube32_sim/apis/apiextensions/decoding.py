@@ -5,11 +5,11 @@ from __future__ import annotations
 from kube32_sim.apimachinery.errors import bad_request, invalid, invalid_value
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.schema import OBJECT_META
-from kube32_sim.apimachinery.serializer.decode import DecodeError, cannot_be_handled, decode_value
+from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_error, decode_value
 from kube32_sim.apimachinery.types import JsonObject
 
 
-def decode_custom(value: JsonObject, kind: str, row: ResourceType) -> tuple[JsonObject, list[str]]:
+def decode_custom(value: JsonObject, kind: str, resource_type: ResourceType) -> tuple[JsonObject, list[str]]:
     """A custom object without apiVersion and kind, and the paths of unknown fields in its metadata; raises ApiError."""
     metadata = value.get("metadata")
     if metadata is not None and not isinstance(metadata, dict):
@@ -17,16 +17,16 @@ def decode_custom(value: JsonObject, kind: str, row: ResourceType) -> tuple[Json
     try:
         typed, unknown = decode_value(metadata or {}, OBJECT_META)
     except DecodeError as error:
-        raise cannot_be_handled(row.kind, row.version, row.kind, str(error)) from None
-    if kind and kind != row.kind:
-        fault = invalid_value("kind", kind, f"must be {row.kind}")
-        raise invalid(row.group, kind, str(typed.get("name", "")), [fault])
+        raise decode_error(resource_type.kind, resource_type.version, resource_type.kind, str(error)) from None
+    if kind and kind != resource_type.kind:
+        fault = invalid_value("kind", kind, f"must be {resource_type.kind}")
+        raise invalid(resource_type.group, kind, str(typed.get("name", "")), [fault])
     made = {name: item for name, item in value.items() if name not in ("apiVersion", "kind", "metadata")}
     obj, paths = {"metadata": typed, **made}, [f"metadata.{path}" for path in unknown]
-    if row.custom is None:
+    if resource_type.custom is None:
         return obj, paths
     try:
-        obj, dropped = row.custom.pruned(obj)
+        obj, dropped = resource_type.custom.prune(obj)
     except DecodeError as error:
-        raise cannot_be_handled(row.kind, row.version, row.kind, str(error)) from None
+        raise decode_error(resource_type.kind, resource_type.version, resource_type.kind, str(error)) from None
     return obj, [*paths, *dropped]

@@ -35,7 +35,7 @@ class JSONPath:
         inner = text.strip()
         if inner.startswith("{") and inner.endswith("}"):
             inner = inner[1:-1]
-        self._steps = tuple(_steps(inner.removeprefix("$")))
+        self._steps = tuple(_parse_steps(inner.removeprefix("$")))
 
     def find(self, value: Any) -> list[Any]:
         """Every value that is there at the path."""
@@ -47,14 +47,14 @@ class JSONPath:
         return found
 
 
-def _steps(text: str) -> Iterator[Step]:
+def _parse_steps(text: str) -> Iterator[Step]:
     position = 0
     while position < len(text):
         if text.startswith("..", position):
             position += 1
-            yield _everything_below
+            yield _iter_descendants
             continue
-        for pattern, made in _KINDS:
+        for pattern, made in _STEP_PARSERS:
             match = pattern.match(text, position)
             if match is not None:
                 yield made(match)
@@ -64,17 +64,17 @@ def _steps(text: str) -> Iterator[Step]:
             raise PathError(f"unrecognized character in action: {text[position]!r} of {text!r}")
 
 
-def _field(match: re.Match[str]) -> Step:
+def _parse_field(match: re.Match[str]) -> Step:
     name = re.sub(r"\\(.)", r"\1", match.group(1))
-    return _every if name == "*" else _named(name)
+    return _iter_children if name == "*" else _field_step(name)
 
 
-def _quoted(match: re.Match[str]) -> Step:
+def _parse_quoted(match: re.Match[str]) -> Step:
     text = match.group(1) if match.group(1) is not None else match.group(2)
-    return _named(re.sub(r"\\(.)", r"\1", text))
+    return _field_step(re.sub(r"\\(.)", r"\1", text))
 
 
-def _named(name: str) -> Step:
+def _field_step(name: str) -> Step:
     def step(value: Any) -> Iterator[Any]:
         if isinstance(value, dict) and name in value:
             yield value[name]
@@ -82,23 +82,23 @@ def _named(name: str) -> Step:
     return step
 
 
-def _every(value: Any) -> Iterator[Any]:
+def _iter_children(value: Any) -> Iterator[Any]:
     if isinstance(value, dict):
         yield from value.values()
     elif isinstance(value, list):
         yield from value
 
 
-def _everything_below(value: Any) -> Iterator[Any]:
+def _iter_descendants(value: Any) -> Iterator[Any]:
     yield value
-    for inner in _every(value):
-        yield from _everything_below(inner)
+    for inner in _iter_children(value):
+        yield from _iter_descendants(inner)
 
 
-def _sliced(match: re.Match[str]) -> Step:
+def _parse_slice(match: re.Match[str]) -> Step:
     first, second, third = match.groups()
     if second is None and third is None:
-        return _indexed(int(first or 0))  # `[]` is the first item, as in client-go
+        return _index_step(int(first or 0))  # `[]` is the first item, as in client-go
     part = slice(*(int(text) if text else None for text in (first, second, third)))
     if part.step == 0:
         raise PathError("step must be > 0")
@@ -110,7 +110,7 @@ def _sliced(match: re.Match[str]) -> Step:
     return step
 
 
-def _indexed(index: int) -> Step:
+def _index_step(index: int) -> Step:
     def step(value: Any) -> Iterator[Any]:
         if isinstance(value, list) and -len(value) <= index < len(value):
             yield value[index]
@@ -118,12 +118,12 @@ def _indexed(index: int) -> Step:
     return step
 
 
-def _all_items(match: re.Match[str]) -> Step:
-    return _every
+def _parse_wildcard(match: re.Match[str]) -> Step:
+    return _iter_children
 
 
-def _filtered(match: re.Match[str]) -> Step:
-    holds = _condition(match.group(1).strip())
+def _parse_filter(match: re.Match[str]) -> Step:
+    holds = _parse_condition(match.group(1).strip())
 
     def step(value: Any) -> Iterator[Any]:
         if isinstance(value, list):
@@ -132,7 +132,7 @@ def _filtered(match: re.Match[str]) -> Step:
     return step
 
 
-def _united(match: re.Match[str]) -> Step:
+def _parse_union(match: re.Match[str]) -> Step:
     """`[0,2]`, `['a','b']`: what each of the parts finds."""
     parts = [JSONPath(f"[{part.strip()}]") for part in match.group(1).split(",")]
 
@@ -143,17 +143,17 @@ def _united(match: re.Match[str]) -> Step:
     return step
 
 
-def _condition(text: str) -> Callable[[Any], bool]:
+def _parse_condition(text: str) -> Callable[[Any], bool]:
     match = _COMPARISON.fullmatch(text)
     if match is None:
-        exists = _operand(text)
+        exists = _parse_operand(text)
         return lambda item: bool(exists(item))
-    left, operator, right = _operand(match[1]), match[2], _operand(match[3].strip())
-    compare = _COMPARE[operator]
+    left, operator, right = _parse_operand(match[1]), match[2], _parse_operand(match[3].strip())
+    compare = _COMPARATORS[operator]
     return lambda item: compare(left(item), right(item))
 
 
-def _operand(text: str) -> Callable[[Any], Sequence[Any]]:
+def _parse_operand(text: str) -> Callable[[Any], Sequence[Any]]:
     if text.startswith("@"):
         return JSONPath(text[1:]).find
     match = _LITERAL.fullmatch(text)
@@ -169,7 +169,7 @@ def _operand(text: str) -> Callable[[Any], Sequence[Any]]:
     return lambda item: (literal,)
 
 
-def _comparing(compare: Callable[[Any, Any], bool]) -> Callable[[Sequence[Any], Sequence[Any]], bool]:
+def _comparator(compare: Callable[[Any, Any], bool]) -> Callable[[Sequence[Any], Sequence[Any]], bool]:
     """Of one value on each side; what is not there, or of another kind, does not compare."""
 
     def holds(left: Sequence[Any], right: Sequence[Any]) -> bool:
@@ -183,26 +183,26 @@ def _comparing(compare: Callable[[Any, Any], bool]) -> Callable[[Sequence[Any], 
     return holds
 
 
-_COMPARE: dict[str, Callable[[Sequence[Any], Sequence[Any]], bool]] = {
-    "==": _comparing(lambda one, other: one == other),
-    "!=": _comparing(lambda one, other: one != other),
-    "<": _comparing(lambda one, other: one < other),
-    ">": _comparing(lambda one, other: one > other),
-    "<=": _comparing(lambda one, other: one <= other),
-    ">=": _comparing(lambda one, other: one >= other),
+_COMPARATORS: dict[str, Callable[[Sequence[Any], Sequence[Any]], bool]] = {
+    "==": _comparator(lambda one, other: one == other),
+    "!=": _comparator(lambda one, other: one != other),
+    "<": _comparator(lambda one, other: one < other),
+    ">": _comparator(lambda one, other: one > other),
+    "<=": _comparator(lambda one, other: one <= other),
+    ">=": _comparator(lambda one, other: one >= other),
 }
 
-_KINDS: Sequence[tuple[re.Pattern[str], Callable[[re.Match[str]], Step]]] = (
-    (_FILTER, _filtered),
-    (_QUOTED, _quoted),
-    (re.compile(r"\[\*\]"), _all_items),
-    (_SLICE, _sliced),
-    (_UNION, _united),
-    (_FIELD, _field),
+_STEP_PARSERS: Sequence[tuple[re.Pattern[str], Callable[[re.Match[str]], Step]]] = (
+    (_FILTER, _parse_filter),
+    (_QUOTED, _parse_quoted),
+    (re.compile(r"\[\*\]"), _parse_wildcard),
+    (_SLICE, _parse_slice),
+    (_UNION, _parse_union),
+    (_FIELD, _parse_field),
 )
 
 
-def simple_path(text: str) -> tuple[str, ...]:
+def parse_simple_path(text: str) -> tuple[str, ...]:
     """The names of a path of plain fields, `.spec.replicas` -> (spec, replicas); () where there is none."""
     if not text:
         return ()

@@ -12,16 +12,16 @@ from kube32_sim.apimachinery.errors import aggregate
 from kube32_sim.apimachinery.meta import conditions_of
 from kube32_sim.apimachinery.types import JsonObject
 
-DEFINITIONS = ("apiextensions.k8s.io", "customresourcedefinitions")
+CRD_RESOURCE = ("apiextensions.k8s.io", "customresourcedefinitions")
 """(group, plural) of the definitions themselves."""
 FINALIZER = "customresourcecleanup.apiextensions.k8s.io"
-APPROVED = "api-approved.kubernetes.io"
-_PROTECTED = ("k8s.io", "kubernetes.io")
+APPROVAL_ANNOTATION = "api-approved.kubernetes.io"
+_PROTECTED_DOMAINS = ("k8s.io", "kubernetes.io")
 _RESOURCE_NAMES = (("plural", "PluralConflict"), ("singular", "SingularConflict"))
 _KIND_NAMES = (("kind", "KindConflict"), ("listKind", "ListKindConflict"))
 
 
-class Taken:
+class UsedNames:
     """The names that definitions of a group have, each as often as it is had."""
 
     def __init__(self, definitions: Iterable[JsonObject] = ()) -> None:
@@ -38,7 +38,7 @@ class Taken:
         self.resources.update(_resource_names(names))
         self.kinds.update(_kind_names(names))
 
-    def drop(self, names: JsonObject) -> None:
+    def remove(self, names: JsonObject) -> None:
         """The names of one that has them no more."""
         for counter, had in ((self.resources, _resource_names(names)), (self.kinds, _kind_names(names))):
             for name in had:
@@ -56,48 +56,48 @@ def _kind_names(names: JsonObject) -> list[str]:
     return [names[field] for field, _ in _KIND_NAMES if names.get(field)]
 
 
-def is_true(crd: JsonObject, kind: str) -> bool:
+def is_condition_true(crd: JsonObject, kind: str) -> bool:
     """Whether the condition of that type is."""
     return any(each["type"] == kind and each["status"] == "True" for each in conditions_of(crd))
 
 
-def names_of(crd: JsonObject) -> JsonObject:
+def effective_names(crd: JsonObject) -> JsonObject:
     """What a type is called: as has been accepted, or as is asked where no names, or only some, have been."""
     accepted = (crd.get("status") or {}).get("acceptedNames") or {}
     found: JsonObject = accepted if accepted.get("plural") and accepted.get("kind") else crd["spec"]["names"]
     return found
 
 
-def status_of(crd: JsonObject, taken: Taken, now: str) -> JsonObject:
+def compute_status(crd: JsonObject, taken: UsedNames, now: str) -> JsonObject:
     """The status of a definition as it should be; the one it has where nothing changes.
 
     taken: the names of the others of its group.  now: RFC 3339.
     """
     status = crd.get("status") or {}
-    accepted, conflict = _accepted(crd["spec"]["names"], status.get("acceptedNames") or {}, taken)
+    accepted, conflict = _accept_names(crd["spec"]["names"], status.get("acceptedNames") or {}, taken)
     if conflict is None:
         named = ("NamesAccepted", "True", "NoConflicts", "no conflicts found")
     else:
         named = ("NamesAccepted", "False", *conflict)
     wanted = [named]
-    if not is_true(crd, "Established"):
+    if not is_condition_true(crd, "Established"):
         if conflict is None:
             wanted.append(("Established", "True", "InitialNamesAccepted", "the initial names have been accepted"))
         else:
             wanted.append(("Established", "False", "NotAccepted", "not all names are accepted"))
-    wanted += _approval(crd)
+    wanted += _approval_conditions(crd)
     conditions = conditions_of(crd)
     for condition in wanted:
         conditions = with_condition(conditions, *condition, now)
     return {**status, "acceptedNames": accepted, "conditions": conditions}
 
 
-def _accepted(asked: JsonObject, had: JsonObject, taken: Taken) -> tuple[JsonObject, tuple[str, str] | None]:
+def _accept_names(asked: JsonObject, had: JsonObject, taken: UsedNames) -> tuple[JsonObject, tuple[str, str] | None]:
     """(the names that it has from now on, reason and message of the last conflict)."""
     names, conflict = {**had, "categories": list(asked.get("categories") or [])}, None
     for field, reason in (*_RESOURCE_NAMES, ("shortNames", "ShortNamesConflict"), *_KIND_NAMES):
         used = taken.kinds if (field, reason) in _KIND_NAMES else taken.resources
-        clashes = [f'"{name}" is already in use' for name in _new(field, asked, had) if name in used]
+        clashes = [f'"{name}" is already in use' for name in _new_names(field, asked, had) if name in used]
         if clashes:
             conflict = reason, aggregate(clashes)
         else:
@@ -105,7 +105,7 @@ def _accepted(asked: JsonObject, had: JsonObject, taken: Taken) -> tuple[JsonObj
     return {field: value for field, value in names.items() if value or field in ("plural", "kind")}, conflict
 
 
-def _new(field: str, asked: JsonObject, had: JsonObject) -> list[str]:
+def _new_names(field: str, asked: JsonObject, had: JsonObject) -> list[str]:
     """The names of that field that the definition does not have yet."""
     wanted, own = asked.get(field) or "", had.get(field) or ""
     if isinstance(wanted, str):
@@ -113,13 +113,13 @@ def _new(field: str, asked: JsonObject, had: JsonObject) -> list[str]:
     return [name for name in wanted if name not in own]
 
 
-def _approval(crd: JsonObject) -> list[tuple[str, str, str, str]]:
+def _approval_conditions(crd: JsonObject) -> list[tuple[str, str, str, str]]:
     """Groups of Kubernetes itself want to be approved of."""
     group: str = crd["spec"]["group"]
-    if not any(group == each or group.endswith(f".{each}") for each in _PROTECTED):
+    if not any(group == each or group.endswith(f".{each}") for each in _PROTECTED_DOMAINS):
         return []
     kind = "KubernetesAPIApprovalPolicyConformant"
-    value = (crd["metadata"].get("annotations") or {}).get(APPROVED, "")
+    value = (crd["metadata"].get("annotations") or {}).get(APPROVAL_ANNOTATION, "")
     if value.startswith("unapproved"):
         return [(kind, "False", "UnapprovedAnnotation", f'not approved: "{value}"')]
     return [(kind, "True", "ApprovedAnnotation", f"approved in {value}")] if value else []
@@ -138,7 +138,7 @@ def with_condition(
     return [made if each is old else each for each in conditions]
 
 
-def terminating(crd: JsonObject, status: str, reason: str, message: str, now: str) -> JsonObject:
+def terminating_status(crd: JsonObject, status: str, reason: str, message: str, now: str) -> JsonObject:
     """The status of a definition that is being deleted."""
     conditions = with_condition(conditions_of(crd), "Terminating", status, reason, message, now)
     return {**(crd.get("status") or {}), "conditions": conditions}

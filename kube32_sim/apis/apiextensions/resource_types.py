@@ -13,13 +13,13 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.resources import ResourceType, Subresource
-from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.tables import Age, Cell, ColumnDefinition, Columns
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import finalizer_warnings
 from kube32_sim.apis.apiextensions.jsonpath import JSONPath, PathError
-from kube32_sim.apis.apiextensions.naming import names_of
-from kube32_sim.apis.apiextensions.version import CustomType, CustomVersion, paths_of
+from kube32_sim.apis.apiextensions.naming import effective_names
+from kube32_sim.apis.apiextensions.version import CustomType, CustomVersion, selectable_paths
 from kube32_sim.apis.printers.helpers import NAME
 
 _RFC3339 = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d([.,]\d+)?(Z|[+-]\d\d:\d\d)")
@@ -32,15 +32,15 @@ _AGE: JsonObject = {
 }
 
 
-def columns_of(version: JsonObject) -> Columns:
+def build_columns(version: JsonObject) -> Columns:
     """Of one entry of spec.versions."""
     definitions, readers = [NAME], []
     for column in version.get("additionalPrinterColumns") or [_AGE]:
         try:
-            readers.append(_reader(column))
+            readers.append(_cell_reader(column))
         except PathError:  # validation lets more through than can be read: upstream shows the columns before it
             break
-        definitions.append(_definition(column))
+        definitions.append(_build_definition(column))
 
     def cells(obj: JsonObject) -> Sequence[Cell]:
         return [name_of(obj), *(read(obj) for read in readers)]
@@ -48,7 +48,7 @@ def columns_of(version: JsonObject) -> Columns:
     return Columns(tuple(definitions), cells)
 
 
-def _definition(column: JsonObject) -> ColumnDefinition:
+def _build_definition(column: JsonObject) -> ColumnDefinition:
     path = column["jsonPath"]
     described = column.get("description") or f"Custom resource definition column (in JSONPath format): {path}"
     return ColumnDefinition(
@@ -56,9 +56,9 @@ def _definition(column: JsonObject) -> ColumnDefinition:
     )
 
 
-def _reader(column: JsonObject) -> Callable[[JsonObject], Cell]:
+def _cell_reader(column: JsonObject) -> Callable[[JsonObject], Cell]:
     path = JSONPath(column["jsonPath"])
-    convert = _CONVERT.get(column["type"], _text)
+    convert = _CONVERTERS.get(column["type"], _format_value)
 
     def read(obj: JsonObject) -> Cell:
         found = path.find(obj)
@@ -67,21 +67,21 @@ def _reader(column: JsonObject) -> Callable[[JsonObject], Cell]:
     return read
 
 
-def _text(value: Any) -> str:
+def _format_value(value: Any) -> str:
     """As Go prints the value, or its JSON where it has parts."""
     if isinstance(value, str):
         return value
     if value is None:
         return "<no value>"
     if isinstance(value, float):
-        return _shortest(value)
+        return _format_float(value)
     if isinstance(value, bool):
         return "true" if value else "false"
     text = orjson.dumps(value, option=orjson.OPT_SORT_KEYS).decode()
     return text.replace("<", "\\u003c").replace(">", "\\u003e").replace("&", "\\u0026")
 
 
-def _shortest(value: float) -> str:
+def _format_float(value: float) -> str:
     """A float64 as `%v` writes it: no more digits than tell it from others, an exponent below -4 and from 6 on."""
     exact = Decimal(repr(value)).normalize()
     if -4 <= exact.adjusted() < 6:
@@ -90,22 +90,22 @@ def _shortest(value: float) -> str:
     return f"{mantissa}e{int(power):+03}"
 
 
-def _integer(value: Any) -> Cell:
+def _integer_cell(value: Any) -> Cell:
     if isinstance(value, bool):
         return None
     return int(value) if isinstance(value, int | float) else None
 
 
-def _number(value: Any) -> Cell:
+def _number_cell(value: Any) -> Cell:
     is_number = isinstance(value, int | float) and not isinstance(value, bool)
     return float(value) if is_number else None
 
 
-def _boolean(value: Any) -> Cell:
+def _boolean_cell(value: Any) -> Cell:
     return value if isinstance(value, bool) else None
 
 
-def _date(value: Any) -> Cell:
+def _date_cell(value: Any) -> Cell:
     """How long ago it was."""
     if not isinstance(value, str):
         return None
@@ -114,18 +114,18 @@ def _date(value: Any) -> Cell:
     return Age(value) if _RFC3339.fullmatch(value) else "<invalid>"
 
 
-_CONVERT: dict[str, Callable[[Any], Cell]] = {
-    "integer": _integer,
-    "number": _number,
-    "boolean": _boolean,
-    "date": _date,
+_CONVERTERS: dict[str, Callable[[Any], Cell]] = {
+    "integer": _integer_cell,
+    "number": _number_cell,
+    "boolean": _boolean_cell,
+    "date": _date_cell,
 }
 
 
-TERMINATING = "create not allowed while custom resource definition is terminating"
+TERMINATING_MSG = "create not allowed while custom resource definition is terminating"
 
 
-class CustomStrategy(Strategy):
+class CustomResourceStrategy(Strategy):
     """Of one version."""
 
     unconditional_update = False
@@ -134,19 +134,19 @@ class CustomStrategy(Strategy):
         self._version = version
 
     def default(self, obj: JsonObject) -> None:
-        self._version.fill(obj)
+        self._version.apply_defaults(obj)
 
     def reset_status(self, obj: JsonObject) -> None:
         obj.pop("status", None)
 
-    def check_served(self, context: Context) -> None:
+    def check_served(self, context: WriteContext) -> None:
         kind = self._version.type
-        if kind.gone:
+        if kind.deleted:
             raise errors.path_not_found()
         if kind.terminating:
-            raise errors.terminating_definition(context.row.group, context.row.plural, TERMINATING)
+            raise errors.crd_terminating(context.resource_type.group, context.resource_type.plural, TERMINATING_MSG)
 
-    def prepare_create(self, obj: JsonObject, context: Context) -> None:
+    def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         self.check_served(context)
         super().prepare_create(obj, context)
 
@@ -155,7 +155,7 @@ class CustomStrategy(Strategy):
         left = ("metadata", "status") if self._version.has_status else ("metadata",)
         return {key: value for key, value in obj.items() if key not in left}
 
-    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         """Only the status changes: of the metadata nothing but who manages it."""
         super().prepare_status_update(obj, old, context)
         written = obj["metadata"]
@@ -165,46 +165,48 @@ class CustomStrategy(Strategy):
                 kept[name] = written[name]
         obj["metadata"] = kept
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return self._version.validate(obj, None)
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return self._version.validate(obj, old)
 
-    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return self._version.validate(obj, old, only_status=True)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return finalizer_warnings(obj["metadata"], old["metadata"] if old else {})
 
 
 VERBS = ("delete", "deletecollection", "get", "list", "patch", "create", "update", "watch")
-_CHANGES = ("get", "patch", "update")
+_SUBRESOURCE_VERBS = ("get", "patch", "update")
 
 
-def rows_of(crd: JsonObject, kind: CustomType) -> list[ResourceType]:
+def build_resource_types(crd: JsonObject, kind: CustomType) -> list[ResourceType]:
     """Of a definition whose names have been accepted.  The first row is the stored version's, served or not."""
     spec = crd["spec"]
     entries = sorted(spec["versions"], key=lambda version: not version.get("storage"))
     stored = CustomVersion(kind, spec, entries[0], None)
     versions = [stored, *(CustomVersion(kind, spec, entry, stored) for entry in entries[1:])]
     kind.versions = {version.api_version: version for version in versions}
-    fields = paths_of(versions)
+    fields = selectable_paths(versions)
     return [
-        _row(crd, entry, version, fields if version is stored else version.fields)
+        _build_resource_type(crd, entry, version, fields if version is stored else version.fields)
         for entry, version in zip(entries, versions, strict=True)
         if version is stored or entry.get("served")
     ]
 
 
-def _row(crd: JsonObject, entry: JsonObject, version: CustomVersion, fields: tuple[str, ...]) -> ResourceType:
-    spec, names = crd["spec"], names_of(crd)
+def _build_resource_type(
+    crd: JsonObject, entry: JsonObject, version: CustomVersion, fields: tuple[str, ...]
+) -> ResourceType:
+    spec, names = crd["spec"], effective_names(crd)
     group, plural, kind = spec["group"], names["plural"], names["kind"]
     subresources = []
     if version.has_status:
-        subresources.append(Subresource("status", _CHANGES, kind))
+        subresources.append(Subresource("status", _SUBRESOURCE_VERBS, kind))
     if version.scale is not None:
-        subresources.append(Subresource("scale", _CHANGES, "Scale", "autoscaling", "v1"))
+        subresources.append(Subresource("scale", _SUBRESOURCE_VERBS, "Scale", "autoscaling", "v1"))
     return ResourceType(
         group=group,
         version=entry["name"],
@@ -217,11 +219,11 @@ def _row(crd: JsonObject, entry: JsonObject, version: CustomVersion, fields: tup
         categories=tuple(names.get("categories") or ()),
         verbs=VERBS if entry.get("served") else (),
         subresources=tuple(subresources),
-        storage=(group, plural),
+        group_resource=(group, plural),
         fields=fields,
         generation=True,
-        strategy=CustomStrategy(version),
-        columns=columns_of(entry),
+        strategy=CustomResourceStrategy(version),
+        columns=build_columns(entry),
         names_in_list=True,
         list_kind=names.get("listKind") or f"{kind}List",
         custom=version,

@@ -7,13 +7,13 @@ The rules are many and imported late: a start can do without.  What it defines c
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import FieldError
-from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.naming import FINALIZER
-from kube32_sim.apis.base_strategies import Unversioned
+from kube32_sim.apis.base_strategies import ConditionalUpdateStrategy
 
 
-class CustomResourceDefinition(Unversioned):
+class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
     """A status write changes metadata too: upstream means to keep it, and keeps the new for the new."""
 
     returns_deleted = True
@@ -46,7 +46,7 @@ class CustomResourceDefinition(Unversioned):
             "storedVersions": [storage] if storage else None,
         }
 
-    def prepare_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+    def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         """A version that becomes the storage version is one that something may be stored in from now on."""
         super().prepare_update(obj, old, context)
         status, storage = obj.get("status") or {}, _storage_version(obj)
@@ -54,17 +54,17 @@ class CustomResourceDefinition(Unversioned):
         if storage and storage not in stored:
             obj["status"] = status | {"storedVersions": [*stored, storage]}
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         from kube32_sim.apis.apiextensions.validation import validate_crd
 
         return validate_crd(obj)
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         from kube32_sim.apis.apiextensions.validation import validate_crd_update
 
         return validate_crd_update(obj, old)
 
-    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         from kube32_sim.apis.apiextensions.validation import validate_crd_status
 
         return validate_crd_status(obj)
@@ -72,7 +72,7 @@ class CustomResourceDefinition(Unversioned):
     def deletion_finalizers(self, obj: JsonObject) -> tuple[str, ...]:
         return (FINALIZER,)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         from kube32_sim.apis.apiextensions.validation.schemas import format_warnings
 
         return format_warnings(obj["spec"], old["spec"] if old else None)
@@ -85,5 +85,5 @@ def _storage_version(obj: JsonObject) -> str:
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {
-    ("apiextensions.k8s.io", "CustomResourceDefinition"): CustomResourceDefinition(),
+    ("apiextensions.k8s.io", "CustomResourceDefinition"): CustomResourceDefinitionStrategy(),
 }

@@ -13,8 +13,8 @@ from kube32_sim.apimachinery.errors import FieldError, invalid_value, too_large
 from kube32_sim.apimachinery.managedfields.shapes import Shape
 from kube32_sim.apimachinery.resources import version_rank
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.apiextensions.jsonpath import simple_path
-from kube32_sim.apis.apiextensions.scale import ScalePaths, spec_faults, status_faults
+from kube32_sim.apis.apiextensions.jsonpath import parse_simple_path
+from kube32_sim.apis.apiextensions.scale import ScalePaths, validate_scale_spec, validate_scale_status
 from kube32_sim.apis.apiextensions.structural import StructuralSchema
 from kube32_sim.apis.apiextensions.structural.defaulting import DefaultingLimitError
 
@@ -22,9 +22,11 @@ if TYPE_CHECKING:
     from kube32_sim.apis.cel.rules import SchemaRules
 
 
-_BLOCKING = frozenset(f"FieldValue{kind}" for kind in ("Required", "TooLong", "TooMany", "NotSupported", "TypeInvalid"))
+_BLOCKING_REASONS = frozenset(
+    f"FieldValue{kind}" for kind in ("Required", "TooLong", "TooMany", "NotSupported", "TypeInvalid")
+)
 """Failures after which upstream evaluates no rules."""
-_NOT_CHECKED = (
+_RULES_SKIPPED_MSG = (
     "some validation rules were not checked because the object was invalid; correct the existing errors to complete "
     "validation"
 )
@@ -41,7 +43,7 @@ class CustomType:
         self.name = name
         self.versions: Mapping[str, CustomVersion] = {}
         self.terminating = False
-        self.gone = False
+        self.deleted = False
 
 
 class CustomVersion:
@@ -60,14 +62,14 @@ class CustomVersion:
             self.schema = stored.schema
         subresources = version.get("subresources") or {}
         self.has_status = "status" in subresources
-        self.scale = _scale(subresources.get("scale"))
+        self.scale = _parse_scale_paths(subresources.get("scale"))
         self.fields = tuple(
             each["jsonPath"].removeprefix(".") for each in version.get("selectableFields") or () if each.get("jsonPath")
         )
-        self.deprecation = _deprecation(version, spec)
+        self.deprecation = _deprecation_warning(version, spec)
 
     @property
-    def declared(self) -> JsonObject:
+    def openapi_schema(self) -> JsonObject:
         """The schema as the definition has it; never to be changed."""
         return self._raw
 
@@ -86,38 +88,38 @@ class CustomVersion:
     def sibling(self, api_version: str) -> CustomVersion | None:
         return self.type.versions.get(api_version)
 
-    def pruned(self, obj: JsonObject) -> tuple[JsonObject, list[str]]:
+    def prune(self, obj: JsonObject) -> tuple[JsonObject, list[str]]:
         """An object without apiVersion and kind as decoding leaves it, and the paths of unknown fields."""
         return self.schema.prune(obj, preserve=self._preserves)
 
-    def _fitted(self, obj: JsonObject) -> JsonObject:
+    def _coerce(self, obj: JsonObject) -> JsonObject:
         """An object that is stored, or was in another version: what does not fit is left out, not refused."""
         return self.schema.prune(obj, preserve=self._preserves, stored=True)[0]
 
-    def shown(self, stored: JsonObject) -> JsonObject:
+    def from_storage(self, stored: JsonObject) -> JsonObject:
         """A stored object in this version: no more than its schema knows."""
-        return stored if self.as_stored else self._fitted(stored)
+        return stored if self.as_stored else self._coerce(stored)
 
-    def to_store(self, obj: JsonObject) -> JsonObject:
+    def to_storage(self, obj: JsonObject) -> JsonObject:
         """An object in this version as it is stored: what the stored version does not know is lost, as upstream.
 
         The stored version's defaults come in, which upstream adds whenever it reads the object.
         """
         if self.as_stored or self._stored is None:
             return obj
-        self.fill(obj)
-        return self._stored.reformed(obj)
+        self.apply_defaults(obj)
+        return self._stored.migrate(obj)
 
-    def fill(self, obj: JsonObject) -> None:
+    def apply_defaults(self, obj: JsonObject) -> None:
         """Give an object its defaults, in place; raises ApiError 413 where there would be far too many."""
         try:
             self.schema.default(obj)
         except DefaultingLimitError:
             raise too_large("the object would be too large with its defaults") from None
 
-    def reformed(self, obj: JsonObject) -> JsonObject:
+    def migrate(self, obj: JsonObject) -> JsonObject:
         """An object stored under an earlier schema as this one shows it."""
-        made = self._fitted(obj)
+        made = self._coerce(obj)
         with suppress(DefaultingLimitError):  # then it lacks some of those that came with the new schema
             self.schema.default(made)
         return made
@@ -127,26 +129,28 @@ class CustomVersion:
 
         only_status: the status is written by itself; how many replicas are wanted is not looked at then.
         """
-        shown = self.shown(obj)
-        before = None if old is None else self.shown(old)
+        shown = self.from_storage(obj)
+        before = None if old is None else self.from_storage(old)
         found = self.schema.validate(shown, before)
         if self.scale is not None:
-            found += ([] if only_status else spec_faults(self.scale, shown)) + status_faults(self.scale, shown)
+            found += ([] if only_status else validate_scale_spec(self.scale, shown)) + validate_scale_status(
+                self.scale, shown
+            )
         if self.rules is None:
             return found
-        if any(fault.reason in _BLOCKING for fault in found):
-            return [*found, invalid_value("<nil>", None, _NOT_CHECKED)]
+        if any(fault.reason in _BLOCKING_REASONS for fault in found):
+            return [*found, invalid_value("<nil>", None, _RULES_SKIPPED_MSG)]
         return found + self.rules.validate(shown, before, api_version=self.api_version, kind=self._kind)
 
 
-def _scale(scale: JsonObject | None) -> ScalePaths | None:
+def _parse_scale_paths(scale: JsonObject | None) -> ScalePaths | None:
     if scale is None:
         return None
     paths = (scale.get(name, "") for name in ("specReplicasPath", "statusReplicasPath", "labelSelectorPath"))
-    return ScalePaths(*map(simple_path, paths))
+    return ScalePaths(*map(parse_simple_path, paths))
 
 
-def _deprecation(version: JsonObject, spec: JsonObject) -> str | None:
+def _deprecation_warning(version: JsonObject, spec: JsonObject) -> str | None:
     """Return the warning for a deprecated version. The default text recommends the best newer version, if any."""
     if not version.get("deprecated"):
         return None
@@ -158,6 +162,6 @@ def _deprecation(version: JsonObject, spec: JsonObject) -> str | None:
     return f"{group}/{name} {kind} is deprecated" + (f"; use {group}/{best} {kind}" if best != name else "")
 
 
-def paths_of(versions: Sequence[CustomVersion]) -> tuple[str, ...]:
+def selectable_paths(versions: Sequence[CustomVersion]) -> tuple[str, ...]:
     """All that objects may be selected by in any version."""
     return tuple(dict.fromkeys(path for version in versions for path in version.fields))

@@ -9,83 +9,83 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from kube32_sim.apimachinery.errors import NOT_NEGATIVE, FieldError, invalid_value, required
-from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.errors import NON_NEGATIVE_MSG, FieldError, invalid_value, required
+from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.validation.names import dns1123_label
+from kube32_sim.apimachinery.validation.names import validate_dns1123_label
 from kube32_sim.apis.apps import validation
 from kube32_sim.apis.apps import validation as apps
-from kube32_sim.apis.apps.rollouts import keep_notes
+from kube32_sim.apis.apps.rollouts import preserve_rollout_annotations
 from kube32_sim.apis.base_strategies import SpecStrategy
 from kube32_sim.apis.core.pod.defaults import default_pod_template
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template
 from kube32_sim.apis.core.pod.validation.warnings import name_warning, pod_template_warnings
 from kube32_sim.apis.core.volume.validation import claim_warnings
-from kube32_sim.apis.validation import immutable, selector_value
+from kube32_sim.apis.validation import format_selector, validate_immutable
 
 _TEMPLATE_GENERATION = "deprecated.daemonset.template.generation"
 _NUMBER = re.compile(r"-?[0-9]{1,18}").fullmatch
 
 
-def warn(template: JsonObject, old: JsonObject | None, path: str) -> list[str]:
+def template_warnings(template: JsonObject, old: JsonObject | None, path: str) -> list[str]:
     """Warnings about a pod template; none where it is the old one."""
     return [] if template == old else pod_template_warnings(template, path)
 
 
-def same_generation(obj: JsonObject, old: JsonObject | None) -> bool:
+def is_same_generation(obj: JsonObject, old: JsonObject | None) -> bool:
     """Whether an update has changed nothing that counts, so that nobody is warned again."""
     return old is not None and obj["metadata"].get("generation") == old["metadata"].get("generation")
 
 
-def warn_about_name(obj: JsonObject, old: JsonObject | None) -> list[str]:
+def name_warnings(obj: JsonObject, old: JsonObject | None) -> list[str]:
     """Pods take the names of their owners, and hosts the names of pods: one that is no DNS label earns a warning."""
     return name_warning(obj["metadata"].get("name", ""), "Pod names and hostnames") if old is None else []
 
 
-class Workload(SpecStrategy):
+class WorkloadStrategy(SpecStrategy):
     """A kind whose spec has a pod template at `spec.template`."""
 
     #: the selector may not change.
-    fixed_selector = True
+    immutable_selector = True
     #: how often upstream validates the new spec of an update: its causes are told so often.
     checks_of_update = 1
     #: pods take their names from it: one that is no DNS label is warned about.
     names_pods = False
     #: what its status may say.
-    counts = validation.Counts(())
+    counts = validation.StatusCounters(())
 
     def default(self, obj: JsonObject) -> None:
         spec = obj.setdefault("spec", {})
         default_pod_template(spec.setdefault("template", {}))
         self.default_spec(obj, spec)
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         found = self.validate(obj, context) * self.checks_of_update
-        if self.fixed_selector:
+        if self.immutable_selector:
             new = obj["spec"].get("selector")
             if new != old["spec"].get("selector"):
-                shown = selector_value(new)
-                found += immutable(new, old["spec"].get("selector"), "spec.selector", shown)
+                shown = format_selector(new)
+                found += validate_immutable(new, old["spec"].get("selector"), "spec.selector", shown)
         return found
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
-        if same_generation(obj, old):
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+        if is_same_generation(obj, old):
             return []
-        found = warn_about_name(obj, old) if self.names_pods else []
+        found = name_warnings(obj, old) if self.names_pods else []
         return found + pod_template_warnings(obj["spec"].get("template") or {}, "spec.template")
 
-    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return validation.validate_counts(obj.get("status") or {}, old.get("status") or {}, self.counts)
 
 
-class Deployment(Workload):
-    status_locks = ("labels",)
-    annotations_count = True
+class DeploymentStrategy(WorkloadStrategy):
+    status_reset_metadata = ("labels",)
+    annotations_bump_generation = True
     names_pods = True
     counts = validation.DEPLOYMENT
 
-    def prepare_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
-        keep_notes(obj["metadata"], old["metadata"])
+    def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
+        preserve_rollout_annotations(obj["metadata"], old["metadata"])
         super().prepare_update(obj, old, context)
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
@@ -98,11 +98,11 @@ class Deployment(Workload):
             rolling.setdefault("maxUnavailable", "25%")
             rolling.setdefault("maxSurge", "25%")
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return apps.validate_deployment(obj["spec"])
 
 
-class ReplicaSet(Workload):
+class ReplicaSetStrategy(WorkloadStrategy):
     counters = ("replicas",)
     checks_of_update = 2
     names_pods = True
@@ -111,15 +111,15 @@ class ReplicaSet(Workload):
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("replicas", 1)
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return apps.validate_replica_set(obj["spec"])
 
 
-class ReplicationController(Workload):
+class ReplicationControllerStrategy(WorkloadStrategy):
     """The first of its kind: its selector is a plain map, and its pods are orphaned unless the deletion says else."""
 
     counters = ("replicas",)
-    fixed_selector = False
+    immutable_selector = False
     checks_of_update = 2
     names_pods = True
     counts = validation.REPLICATION_CONTROLLER
@@ -143,11 +143,11 @@ class ReplicationController(Workload):
         if not obj["metadata"].get("labels"):
             obj["metadata"]["labels"] = dict(labels)
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return apps.validate_replication_controller(obj["spec"])
 
 
-class DaemonSet(Workload):
+class DaemonSetStrategy(WorkloadStrategy):
     """Besides `metadata.generation` it counts the changes of its template, in an annotation kept for old clients."""
 
     counters = ("currentNumberScheduled", "numberMisscheduled", "desiredNumberScheduled", "numberReady")
@@ -162,24 +162,24 @@ class DaemonSet(Workload):
             rolling.setdefault("maxUnavailable", 1)
             rolling.setdefault("maxSurge", 0)
 
-    def prepare_create(self, obj: JsonObject, context: Context) -> None:
+    def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)
         _set_template_generation(obj, max(_template_generation(obj), 1))
 
-    def prepare_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+    def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_update(obj, old, context)
         changed = obj["spec"]["template"] != old["spec"]["template"]
         _set_template_generation(obj, _template_generation(old) + changed)
 
-    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_status_update(obj, old, context)
         _set_template_generation(obj, _template_generation(old))
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return apps.validate_daemon_set(obj["spec"])
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
-        return warn(obj["spec"]["template"], old and old["spec"].get("template"), "spec.template")
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+        return template_warnings(obj["spec"]["template"], old and old["spec"].get("template"), "spec.template")
 
 
 def _template_generation(obj: JsonObject) -> int:
@@ -192,7 +192,7 @@ def _set_template_generation(obj: JsonObject, generation: int) -> None:
     obj["metadata"]["annotations"] = {**annotations, _TEMPLATE_GENERATION: str(generation)}
 
 
-class StatefulSet(Workload):
+class StatefulSetStrategy(WorkloadStrategy):
     counters = ("replicas", "availableReplicas")
     counts = validation.STATEFUL_SET
 
@@ -212,25 +212,25 @@ class StatefulSet(Workload):
         for claim in spec.get("volumeClaimTemplates") or ():
             _default_claim(claim)
 
-    def prepare_create(self, obj: JsonObject, context: Context) -> None:
+    def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)
         _drop_max_unavailable(obj)
 
-    def prepare_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+    def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         _drop_max_unavailable(obj)
         super().prepare_update(obj, old, context)
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
-        return dns1123_label(name, prefix=prefix)
+        return validate_dns1123_label(name, prefix=prefix)
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return apps.validate_stateful_set(obj["spec"], new=True)
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         found = apps.validate_stateful_set(obj["spec"], new=False)
-        return found + apps.stateful_set_locked(obj["spec"], old["spec"])
+        return found + apps.validate_stateful_set_update(obj["spec"], old["spec"])
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         if context.subresource == "status":
             return []
         found = super().warnings(obj, old, context)
@@ -238,11 +238,11 @@ class StatefulSet(Workload):
             path = f"spec.volumeClaimTemplates[{index}]"
             found += claim_warnings(claim.get("spec") or {}, path if old is None else f"{path}.Spec")
         if obj["spec"].get("revisionHistoryLimit", 0) < 0:
-            found.append(_NEGATIVE_LIMIT)
+            found.append(_NEGATIVE_LIMIT_WARNING)
         return found
 
 
-_NEGATIVE_LIMIT = (
+_NEGATIVE_LIMIT_WARNING = (
     "spec.revisionHistoryLimit: a negative value retains all historical revisions; a value >= 0 is recommended"
 )
 
@@ -262,41 +262,41 @@ def _default_claim(claim: JsonObject) -> None:
     claim.setdefault("status", {}).setdefault("phase", "Pending")
 
 
-class PodTemplate(Strategy):
+class PodTemplateStrategy(Strategy):
     returns_deleted = True
 
     def default(self, obj: JsonObject) -> None:
         default_pod_template(obj.setdefault("template", {}))
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_pod_template(obj["template"], "template")
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
-        return warn(obj["template"], old and old.get("template"), "template")
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+        return template_warnings(obj["template"], old and old.get("template"), "template")
 
 
-class ControllerRevision(Strategy):
+class ControllerRevisionStrategy(Strategy):
     """A snapshot: its data never changes."""
 
     def default(self, obj: JsonObject) -> None:
         obj.setdefault("revision", 0)
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         found = [required("data", "data is mandatory")] if obj.get("data") is None else []
         if obj["revision"] < 0:
-            found.append(invalid_value("revision", obj["revision"], NOT_NEGATIVE))
+            found.append(invalid_value("revision", obj["revision"], NON_NEGATIVE_MSG))
         return found
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
-        return self.validate(obj, context) + immutable(obj.get("data"), old.get("data"), "data")
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
+        return self.validate(obj, context) + validate_immutable(obj.get("data"), old.get("data"), "data")
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {
-    ("apps", "Deployment"): Deployment(),
-    ("apps", "ReplicaSet"): ReplicaSet(),
-    ("apps", "DaemonSet"): DaemonSet(),
-    ("apps", "StatefulSet"): StatefulSet(),
-    ("apps", "ControllerRevision"): ControllerRevision(),
-    ("", "ReplicationController"): ReplicationController(),
-    ("", "PodTemplate"): PodTemplate(),
+    ("apps", "Deployment"): DeploymentStrategy(),
+    ("apps", "ReplicaSet"): ReplicaSetStrategy(),
+    ("apps", "DaemonSet"): DaemonSetStrategy(),
+    ("apps", "StatefulSet"): StatefulSetStrategy(),
+    ("apps", "ControllerRevision"): ControllerRevisionStrategy(),
+    ("", "ReplicationController"): ReplicationControllerStrategy(),
+    ("", "PodTemplate"): PodTemplateStrategy(),
 }

@@ -28,7 +28,7 @@ _SOURCES = {
     "Object": "object",
     "External": "external",
 }
-_FORMS: dict[str, tuple[dict[str, str], dict[str, str], dict[str, str]]] = {
+_V1_FIELD_MAPPINGS: dict[str, tuple[dict[str, str], dict[str, str], dict[str, str]]] = {
     # by type: fields of the source, of its target, and of its current values: path in v2 -> name in v1
     "Resource": (
         {"name": "name"},
@@ -84,7 +84,7 @@ _V1_ORDER = (
 )
 """Fields of v1's metrics in the order of its structs, which the texts of annotations show."""
 
-_ALWAYS = {
+_ALWAYS_WRITTEN = {
     ("Object", "target"): "targetValue",
     ("Object", "current"): "currentValue",
     ("Pods", "target"): "targetAverageValue",
@@ -101,13 +101,13 @@ def _metric_to_v1(metric: JsonObject, part: str) -> JsonObject:
     key = _SOURCES.get(kind, "")
     if not key:
         return metric
-    fields, targets, currents = _FORMS[kind]
+    fields, targets, currents = _V1_FIELD_MAPPINGS[kind]
     source = metric.get(key) or {}
     values = source.get(part) or {}
     flat = {**source, **{f"metric.{name}": value for name, value in (source.get("metric") or {}).items()}}
     form = {new: flat[old] for old, new in fields.items() if old in flat}
     form.update((new, values[old]) for old, new in (targets if part == "target" else currents).items() if old in values)
-    if always := _ALWAYS.get((kind, part)):
+    if always := _ALWAYS_WRITTEN.get((kind, part)):
         form.setdefault(always, "0")
     return {"type": kind, key: {field: form[field] for field in _V1_ORDER if field in form}}
 
@@ -115,20 +115,20 @@ def _metric_to_v1(metric: JsonObject, part: str) -> JsonObject:
 def _metric_to_v2(metric: Any, part: str) -> JsonObject | None:
     """The way back; None for what is no metric."""
     kind = metric.get("type") if isinstance(metric, dict) else None
-    if not isinstance(kind, str) or kind not in _FORMS:
+    if not isinstance(kind, str) or kind not in _V1_FIELD_MAPPINGS:
         return None
     key = _SOURCES[kind]
     form = metric.get(key)
     if not isinstance(form, dict):
         return None
-    fields, targets, currents = _FORMS[kind]
+    fields, targets, currents = _V1_FIELD_MAPPINGS[kind]
     source: JsonObject = {}
     for old, new in fields.items():
         if new in form:
             holder = source.setdefault("metric", {}) if old.startswith("metric.") else source
             holder[old.removeprefix("metric.")] = form[new]
     names = {new: old for old, new in (targets if part == "target" else currents).items() if new in form}
-    always = _ALWAYS.get((kind, part), "")
+    always = _ALWAYS_WRITTEN.get((kind, part), "")
     if len(names) > 1 and form.get(always) == "0":
         del names[always]  # it is there only because v1 cannot leave it out
     values = {old: form[new] for new, old in names.items()}
@@ -137,15 +137,17 @@ def _metric_to_v2(metric: Any, part: str) -> JsonObject | None:
         source[part] = {"type": named, **values}
     else:
         source[part] = values
-    return _fitting({"type": kind, key: source}, "MetricSpec" if part == "target" else "MetricStatus")
+    return _try_decode({"type": kind, key: source}, "MetricSpec" if part == "target" else "MetricStatus")
 
 
-def _behavior_text(behavior: JsonObject) -> str:
+def _encode_behavior(behavior: JsonObject) -> str:
     """As Go writes a struct without field names: keys begin with a capital, and what is not there is null."""
-    return _text({"ScaleUp": _rules(behavior.get("scaleUp")), "ScaleDown": _rules(behavior.get("scaleDown"))})
+    return _to_json(
+        {"ScaleUp": _encode_rules(behavior.get("scaleUp")), "ScaleDown": _encode_rules(behavior.get("scaleDown"))}
+    )
 
 
-def _rules(rules: JsonObject | None) -> JsonObject | None:
+def _encode_rules(rules: JsonObject | None) -> JsonObject | None:
     if rules is None:
         return None
     policies = [
@@ -160,20 +162,20 @@ def _rules(rules: JsonObject | None) -> JsonObject | None:
     }
 
 
-def _uncapitalized(value: Any) -> Any:
+def _uncapitalize_keys(value: Any) -> Any:
     if isinstance(value, dict):
-        return {key[:1].lower() + key[1:]: _uncapitalized(part) for key, part in value.items() if part is not None}
-    return [_uncapitalized(part) for part in value] if isinstance(value, list) else value
+        return {key[:1].lower() + key[1:]: _uncapitalize_keys(part) for key, part in value.items() if part is not None}
+    return [_uncapitalize_keys(part) for part in value] if isinstance(value, list) else value
 
 
-def _text(value: Any) -> str:
+def _to_json(value: Any) -> str:
     return orjson.dumps(value).decode()
 
 
 _V2 = "io.k8s.api.autoscaling.v2."
 
 
-def _fitting(value: Any, kind: str) -> JsonObject | None:
+def _try_decode(value: Any, kind: str) -> JsonObject | None:
     """The value as a v2 type; None where it does not fit (annotations are whatever a client wrote)."""
     try:
         return decode_value(value, f"{_V2}{kind}")[0] if isinstance(value, dict) else None
@@ -181,7 +183,7 @@ def _fitting(value: Any, kind: str) -> JsonObject | None:
         return None
 
 
-def _parsed(text: Any) -> Any:
+def _try_parse_json(text: Any) -> Any:
     """The JSON of an annotation; None where it is none (upstream ignores it then)."""
     try:
         return orjson.loads(text) if isinstance(text, str) else None
@@ -211,9 +213,9 @@ def _spec_to_v1(spec: JsonObject, annotations: dict[str, str]) -> JsonObject:
         else:
             result["targetCPUUtilizationPercentage"] = utilization
     if others:
-        annotations[METRICS] = _text(others)
+        annotations[METRICS] = _to_json(others)
     if spec.get("behavior"):
-        annotations[BEHAVIOR] = _behavior_text(spec["behavior"])
+        annotations[BEHAVIOR] = _encode_behavior(spec["behavior"])
     return result
 
 
@@ -226,11 +228,11 @@ def _status_to_v1(status: JsonObject, annotations: dict[str, str]) -> JsonObject
         if utilization is not None:
             result["currentCPUUtilizationPercentage"] = utilization
     if metrics:
-        annotations[CURRENT_METRICS] = _text([_metric_to_v1(metric, "current") for metric in metrics])
+        annotations[CURRENT_METRICS] = _to_json([_metric_to_v1(metric, "current") for metric in metrics])
     if status.get("conditions"):
         order = ("type", "status", "lastTransitionTime", "reason", "message")
         ordered = [{field: each[field] for field in order if field in each} for each in status["conditions"]]
-        annotations[CONDITIONS] = _text(ordered)
+        annotations[CONDITIONS] = _to_json(ordered)
     return result
 
 
@@ -251,7 +253,7 @@ def hpa_v1_to_v2(hpa: JsonObject) -> JsonObject:
 
 
 def _metrics_to_v2(text: Any, part: str) -> list[JsonObject]:
-    parsed = _parsed(text)
+    parsed = _try_parse_json(text)
     converted = [_metric_to_v2(metric, part) for metric in parsed] if isinstance(parsed, list) else []
     return [metric for metric in converted if metric is not None]
 
@@ -268,7 +270,9 @@ def _spec_to_v2(spec: JsonObject, annotations: JsonObject) -> JsonObject:
         metrics.append(_cpu_metric("target", {"type": "Utilization", "averageUtilization": utilization}))
     if metrics:
         result["metrics"] = metrics
-    behavior = _fitting(_uncapitalized(_parsed(annotations.get(BEHAVIOR))), "HorizontalPodAutoscalerBehavior")
+    behavior = _try_decode(
+        _uncapitalize_keys(_try_parse_json(annotations.get(BEHAVIOR))), "HorizontalPodAutoscalerBehavior"
+    )
     if behavior:
         result["behavior"] = behavior
     return result
@@ -281,9 +285,9 @@ def _status_to_v2(status: JsonObject, annotations: JsonObject) -> JsonObject:
     if utilization is not None and not metrics:
         metrics.append(_cpu_metric("current", {"averageUtilization": utilization}))
     result["currentMetrics"] = metrics or None
-    parsed = _parsed(annotations.get(CONDITIONS))
+    parsed = _try_parse_json(annotations.get(CONDITIONS))
     fitting = (
-        [_fitting(item, "HorizontalPodAutoscalerCondition") for item in parsed] if isinstance(parsed, list) else []
+        [_try_decode(item, "HorizontalPodAutoscalerCondition") for item in parsed] if isinstance(parsed, list) else []
     )
     conditions = [condition for condition in fitting if condition]
     if conditions:

@@ -3,47 +3,47 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import FieldError
-from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.autoscaling.validation import validate_autoscaler, validate_autoscaler_status
 from kube32_sim.apis.base_strategies import SpecStrategy
 
-_CPU_USE = 80
+_DEFAULT_CPU_UTILIZATION = 80
 
 
-class HorizontalPodAutoscaler(SpecStrategy):
+class HorizontalPodAutoscalerStrategy(SpecStrategy):
     """Defaults of autoscaling/v2, which v1 is a view of: average CPU use of 80 % where no metric is named."""
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("minReplicas", 1)
         if not spec.get("metrics") and "targetCPUUtilizationPercentage" not in spec:
-            target = {"type": "Utilization", "averageUtilization": _CPU_USE}
+            target = {"type": "Utilization", "averageUtilization": _DEFAULT_CPU_UTILIZATION}
             spec["metrics"] = [{"type": "Resource", "resource": {"name": "cpu", "target": target}}]
         behavior = spec.get("behavior")
         if behavior is not None:
-            _default_rules(behavior.setdefault("scaleUp", {}), _UP)
-            _default_rules(behavior.setdefault("scaleDown", {}), _DOWN)
+            _default_rules(behavior.setdefault("scaleUp", {}), _DEFAULT_SCALE_UP)
+            _default_rules(behavior.setdefault("scaleDown", {}), _DEFAULT_SCALE_DOWN)
 
     def reset_status(self, obj: JsonObject) -> None:
         obj["status"] = {"currentMetrics": None, "desiredReplicas": 0}
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_autoscaler(obj, None)
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_autoscaler(obj, old)
 
-    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_autoscaler_status(obj.get("status") or {})
 
 
-_QUARTER_MINUTE = 15
-_UP: JsonObject = {
+_DEFAULT_PERIOD_SECONDS = 15
+_DEFAULT_SCALE_UP: JsonObject = {
     "stabilizationWindowSeconds": 0,
     "selectPolicy": "Max",
     "policies": (("Pods", 4), ("Percent", 100)),
 }
-_DOWN: JsonObject = {"selectPolicy": "Max", "policies": (("Percent", 100),)}
+_DEFAULT_SCALE_DOWN: JsonObject = {"selectPolicy": "Max", "policies": (("Percent", 100),)}
 
 
 def _default_rules(rules: JsonObject, defaults: JsonObject) -> None:
@@ -52,10 +52,11 @@ def _default_rules(rules: JsonObject, defaults: JsonObject) -> None:
         rules.setdefault("stabilizationWindowSeconds", defaults["stabilizationWindowSeconds"])
     if rules.get("policies") is None:
         rules["policies"] = [
-            {"type": kind, "value": value, "periodSeconds": _QUARTER_MINUTE} for kind, value in defaults["policies"]
+            {"type": kind, "value": value, "periodSeconds": _DEFAULT_PERIOD_SECONDS}
+            for kind, value in defaults["policies"]
         ]
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {
-    ("autoscaling", "HorizontalPodAutoscaler"): HorizontalPodAutoscaler(),
+    ("autoscaling", "HorizontalPodAutoscaler"): HorizontalPodAutoscalerStrategy(),
 }

@@ -11,12 +11,12 @@ import re
 from functools import cache
 
 
-def _names(text: str) -> list[str]:
+def _split_names(text: str) -> list[str]:
     return text.split()
 
 
-_MONTHS = {name: n for n, name in enumerate(_names("jan feb mar apr may jun jul aug sep oct nov dec"), 1)}
-_DAYS = {name: n for n, name in enumerate(_names("sun mon tue wed thu fri sat"))}
+_MONTHS = {name: n for n, name in enumerate(_split_names("jan feb mar apr may jun jul aug sep oct nov dec"), 1)}
+_DAYS = {name: n for n, name in enumerate(_split_names("sun mon tue wed thu fri sat"))}
 _FIELDS: tuple[tuple[int, int, dict[str, int]], ...] = (
     (0, 59, {}),
     (0, 23, {}),
@@ -24,16 +24,16 @@ _FIELDS: tuple[tuple[int, int, dict[str, int]], ...] = (
     (1, 12, _MONTHS),
     (0, 6, _DAYS),
 )
-_MOST = 2**63 - 1
+_MAX_INT64 = 2**63 - 1
 _DESCRIPTORS = ("@yearly", "@annually", "@monthly", "@weekly", "@daily", "@midnight", "@hourly")
 _UNITS = frozenset(("ns", "us", "µs", "μs", "ms", "s", "m", "h"))
 _AMOUNT = re.compile(r"(?=\.?[0-9])[0-9]*\.?[0-9]*").match
 _UNIT = re.compile(r"[^.0-9]*").match
 _ZONE_PART = re.compile(r"[A-Za-z._0-9+-]{1,14}").fullmatch
-_LOCAL = "timeZone must be an explicit time zone as defined in https://www.iana.org/time-zones"
+_LOCAL_MSG = "timeZone must be an explicit time zone as defined in https://www.iana.org/time-zones"
 
 
-def schedule_errors(schedule: str, zone: str | None, *, zoned_before: bool) -> list[str]:
+def validate_schedule(schedule: str, zone: str | None, *, zoned_before: bool) -> list[str]:
     """Why a schedule is refused.  zoned_before: the old one named a time zone in the schedule, as one could once."""
     wrong = _schedule_error(schedule)
     found = [wrong] if wrong else []
@@ -48,7 +48,7 @@ def schedule_errors(schedule: str, zone: str | None, *, zoned_before: bool) -> l
 def _schedule_error(schedule: str) -> str:
     if schedule.startswith(("TZ=", "CRON_TZ=")):
         zone, _, schedule = schedule.partition("=")[2].partition(" ")
-        if not _loads(zone):
+        if not _is_known_time_zone(zone):
             return f"provided bad location {zone}: unknown time zone {zone}"
         schedule = schedule.strip()
     if schedule.startswith("@"):
@@ -58,8 +58,8 @@ def _schedule_error(schedule: str) -> str:
         return f"expected exactly 5 fields, found {len(fields)}: [{' '.join(fields)}]"
     for text, (low, high, names) in zip(fields, _FIELDS, strict=True):
         for part in text.split(","):
-            if part and (why := _part_error(part, low, high, names)):
-                return why
+            if part and (reason := _part_error(part, low, high, names)):
+                return reason
     return ""
 
 
@@ -69,8 +69,8 @@ def _descriptor_error(schedule: str) -> str:
     every = "@every "
     if not schedule.startswith(every):
         return f"unrecognized descriptor: {schedule}"
-    why = _duration_error(schedule.removeprefix(every))
-    return f"failed to parse duration {schedule}: time: {why}" if why else ""
+    reason = _duration_error(schedule.removeprefix(every))
+    return f"failed to parse duration {schedule}: time: {reason}" if reason else ""
 
 
 def _duration_error(text: str) -> str:
@@ -102,19 +102,19 @@ def _part_error(part: str, low: int, high: int, names: dict[str, int]) -> str:
     ends = pieces[0].split("-")
     start, end = low, high
     if ends[0] not in ("*", "?"):
-        start, why = _number(ends[0], names)
-        if why or len(ends) > 2:
-            return why or f"too many hyphens: {part}"
-        end, why = _number(ends[1], names) if len(ends) > 1 else (start, "")
-        if why:
-            return why
+        start, reason = _parse_number(ends[0], names)
+        if reason or len(ends) > 2:
+            return reason or f"too many hyphens: {part}"
+        end, reason = _parse_number(ends[1], names) if len(ends) > 1 else (start, "")
+        if reason:
+            return reason
     if len(pieces) > 2:
         return f"too many slashes: {part}"
     step = 1
     if len(pieces) > 1:
-        step, why = _number(pieces[1], {})
-        if why:
-            return why
+        step, reason = _parse_number(pieces[1], {})
+        if reason:
+            return reason
         end = high if len(ends) == 1 else end
     return _range_error(start, end, low, high, part) or (
         "" if step else f"step of range should be a positive number: {part}"
@@ -131,14 +131,14 @@ def _range_error(start: int, end: int, low: int, high: int, part: str) -> str:
     return ""
 
 
-def _number(text: str, names: dict[str, int]) -> tuple[int, str]:
+def _parse_number(text: str, names: dict[str, int]) -> tuple[int, str]:
     if text.lower() in names:
         return names[text.lower()], ""
     digits = text[1:] if text[:1] in ("-", "+") else text
     cannot = f"failed to parse int from {text}: strconv.Atoi: parsing {json.dumps(text, ensure_ascii=False)}"
     if not digits.isascii() or not digits.isdigit():
         return 0, f"{cannot}: invalid syntax"
-    if len(digits.lstrip("0")) > 19 or int(digits) > _MOST:
+    if len(digits.lstrip("0")) > 19 or int(digits) > _MAX_INT64:
         return 0, f"{cannot}: value out of range"
     number = -int(digits) if text.startswith("-") else int(digits)
     return number, f"negative number ({number}) not allowed: {text}" if number < 0 else ""
@@ -152,12 +152,12 @@ def _time_zone_names() -> frozenset[str]:
     return frozenset(files("tzdata").joinpath("zones").read_text(encoding="utf-8").split())
 
 
-def _loads(zone: str) -> bool:
+def _is_known_time_zone(zone: str) -> bool:
     """Whether Go's `time.LoadLocation` knows a time zone."""
     return zone in ("", "Local") or zone in _time_zone_names()
 
 
-def time_zone_errors(zone: str) -> list[str]:
+def validate_time_zone(zone: str) -> list[str]:
     """Why a time zone is refused."""
     if not zone:
         return ["timeZone must be nil or non-empty string"]
@@ -165,5 +165,5 @@ def time_zone_errors(zone: str) -> list[str]:
     for part in zone.split("/"):
         if part in (".", "..") or part.startswith("-") or not _ZONE_PART(part):
             return [unknown]
-    found = [_LOCAL] if zone.lower() == "local" else []
-    return found if _loads(zone) else [*found, unknown]
+    found = [_LOCAL_MSG] if zone.lower() == "local" else []
+    return found if _is_known_time_zone(zone) else [*found, unknown]

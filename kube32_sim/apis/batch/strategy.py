@@ -6,10 +6,10 @@ Their validation is in `kube32_sim.apis.batch.validation` and its neighbours.
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import FieldError
-from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apps import validation as apps
-from kube32_sim.apis.apps.strategy import Workload, same_generation, warn_about_name
+from kube32_sim.apis.apps.strategy import WorkloadStrategy, is_same_generation, name_warnings
 from kube32_sim.apis.base_strategies import SpecStrategy
 from kube32_sim.apis.batch import validation as batch
 from kube32_sim.apis.batch.status_validation import validate_job_status
@@ -17,10 +17,10 @@ from kube32_sim.apis.core.pod.defaults import default_pod_template
 from kube32_sim.apis.core.pod.validation.warnings import pod_template_warnings
 
 
-class Job(Workload):
+class JobStrategy(WorkloadStrategy):
     """Selector and labels are made from the Job's own uid and name (which must be set before `prepare_create`)."""
 
-    fixed_selector = False
+    immutable_selector = False
     orphans_by_default = True
     orphan_warning = (
         "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to remove them or "
@@ -41,7 +41,7 @@ class Job(Workload):
         unconditional = spec.get("podFailurePolicy") is None
         spec.setdefault("podReplacementPolicy", "TerminatingOrFailed" if unconditional else "Failed")
 
-    def prepare_create(self, obj: JsonObject, context: Context) -> None:
+    def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)
         if not obj["spec"].get("manualSelector"):
             template = obj["spec"]["template"]["metadata"]
@@ -55,19 +55,19 @@ class Job(Workload):
         if labels := obj["metadata"].get("labels"):
             obj["metadata"]["labels"] = dict(labels)  # Stop sharing the map with the template.
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return batch.validate_job(obj)
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return batch.validate_job_update(obj, old)
 
-    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_job_status(obj, old)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
-        if same_generation(obj, old):
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+        if is_same_generation(obj, old):
             return []
-        return warn_about_name(obj, old) + _job_warnings(obj["spec"], "spec")
+        return name_warnings(obj, old) + _job_warnings(obj["spec"], "spec")
 
 
 def _job_warnings(spec: JsonObject, path: str) -> list[str]:
@@ -93,13 +93,13 @@ def _generate_selector(job: JsonObject) -> None:
     spec, metadata = job["spec"], job["metadata"]
     uid, name = metadata.get("uid", ""), metadata.get("name", "")
     template = spec["template"]["metadata"]
-    made = {batch.OLD_NAME_LABEL: name, batch.NAME_LABEL: name, batch.OLD_UID_LABEL: uid, batch.UID_LABEL: uid}
+    made = {batch.LEGACY_NAME_LABEL: name, batch.NAME_LABEL: name, batch.LEGACY_UID_LABEL: uid, batch.UID_LABEL: uid}
     template["labels"] = made | (template.get("labels") or {})
     selector = spec.setdefault("selector", {})
     selector["matchLabels"] = {batch.UID_LABEL: uid} | (selector.get("matchLabels") or {})
 
 
-class CronJob(SpecStrategy):
+class CronJobStrategy(SpecStrategy):
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("concurrencyPolicy", "Allow")
         spec.setdefault("suspend", False)
@@ -111,30 +111,30 @@ class CronJob(SpecStrategy):
         default_pod_template(job.setdefault("template", {}))
         _default_failure_policy(job)
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return batch.validate_cron_job(obj, None)
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return batch.validate_cron_job(obj, old)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         if context.subresource == "status":
             return []
-        found = warn_about_name(obj, old)
-        if not same_generation(obj, old):
+        found = name_warnings(obj, old)
+        if not is_same_generation(obj, old):
             found += _job_warnings(obj["spec"]["jobTemplate"]["spec"], "spec.jobTemplate.spec")
         if old is not None and "TZ" in obj["spec"].get("schedule", ""):
-            found.append(_ZONE_IN_SCHEDULE)
+            found.append(_ZONE_IN_SCHEDULE_MSG)
         return found
 
 
-_ZONE_IN_SCHEDULE = (
+_ZONE_IN_SCHEDULE_MSG = (
     "cannot use TZ or CRON_TZ in spec.spec.schedule, use timeZone instead, see "
     "https://kubernetes.io/docs/concepts/workloads/controllers/cron-jobs/ for more details"
 )
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {
-    ("batch", "Job"): Job(),
-    ("batch", "CronJob"): CronJob(),
+    ("batch", "Job"): JobStrategy(),
+    ("batch", "CronJob"): CronJobStrategy(),
 }

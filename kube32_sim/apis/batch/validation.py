@@ -20,76 +20,76 @@ from kube32_sim.apimachinery.errors import (
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
-from kube32_sim.apis.apps.validation import mismatch, template_labels
-from kube32_sim.apis.batch.cron import schedule_errors, time_zone_errors
+from kube32_sim.apis.apps.validation import selector_mismatch, template_labels
+from kube32_sim.apis.batch.cron import validate_schedule, validate_time_zone
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template
 from kube32_sim.apis.validation import (
-    domain_prefixed_path,
-    immutable,
-    non_negative,
-    one_of,
-    selector_value,
-    selects,
+    format_selector,
+    selector_matches,
+    validate_domain_prefixed_path,
+    validate_immutable,
     validate_label_selector,
+    validate_non_negative,
+    validate_one_of,
 )
 
 _ACTIONS = ("Count", "FailIndex", "FailJob", "Ignore")
-_MOST_RULES, _MOST_CONDITIONS, _MOST_EXIT_CODES = 20, 20, 255
-_LONGEST_INDEXES = 64 * 1024
+_MAX_RULES, _MAX_CONDITIONS, _MAX_EXIT_CODES = 20, 20, 255
+_MAX_INDEXES_LENGTH = 64 * 1024
 
 
-def pod_failure_policy(policy: JsonObject, spec: JsonObject, path: str) -> list[FieldError]:
+def validate_pod_failure_policy(policy: JsonObject, spec: JsonObject, path: str) -> list[FieldError]:
     rules = policy.get("rules") or []
     pod = spec["template"].get("spec") or {}
     containers = {each.get("name") for key in ("containers", "initContainers") for each in pod.get(key) or ()}
-    found = _not_too_many(rules, f"{path}.rules", _MOST_RULES)
+    found = _validate_max_items(rules, f"{path}.rules", _MAX_RULES)
     for index, rule in enumerate(rules):
-        found += _failure_rule(rule, spec, containers, f"{path}.rules[{index}]")
+        found += _validate_failure_rule(rule, spec, containers, f"{path}.rules[{index}]")
     return found
 
 
-def _not_too_many(items: Sequence[Any], path: str, most: int) -> list[FieldError]:
-    return [too_many(path, len(items), most)] if len(items) > most else []
+def _validate_max_items(items: Sequence[Any], path: str, maximum: int) -> list[FieldError]:
+    return [too_many(path, len(items), maximum)] if len(items) > maximum else []
 
 
-def _choice(owner: JsonObject, path: str, field: str, supported: Sequence[str]) -> list[FieldError]:
-    """As `one_of`, but a missing value is told what it may be, as Go prints a list."""
+def _validate_enum(owner: JsonObject, path: str, field: str, supported: Sequence[str]) -> list[FieldError]:
+    """As `validate_one_of`, but a missing value is told what it may be, as Go prints a list."""
     if owner.get(field):
-        return one_of(owner, path, field, supported)
+        return validate_one_of(owner, path, field, supported)
     return [required(f"{path}.{field}", f"valid values: [{' '.join(json.dumps(each) for each in supported)}]")]
 
 
-def _failure_rule(rule: JsonObject, spec: JsonObject, containers: set[Any], path: str) -> list[FieldError]:
-    found = _choice(rule, path, "action", _ACTIONS)
+def _validate_failure_rule(rule: JsonObject, spec: JsonObject, containers: set[Any], path: str) -> list[FieldError]:
+    found = _validate_enum(rule, path, "action", _ACTIONS)
     action = rule.get("action", "")
     if action == "FailIndex" and spec.get("backoffLimitPerIndex") is None:
         found.append(invalid_value(f"{path}.action", action, "requires the backoffLimitPerIndex to be set"))
     codes, conditions = rule.get("onExitCodes"), rule.get("onPodConditions") or []
     if codes is not None:
-        found += _exit_codes(codes, containers, f"{path}.onExitCodes")
-    found += _not_too_many(conditions, f"{path}.onPodConditions", _MOST_CONDITIONS)
+        found += _validate_exit_codes(codes, containers, f"{path}.onExitCodes")
+    found += _validate_max_items(conditions, f"{path}.onPodConditions", _MAX_CONDITIONS)
     for index, condition in enumerate(conditions):
-        found += _pod_condition(condition, f"{path}.onPodConditions[{index}]")
+        found += _validate_pod_condition(condition, f"{path}.onPodConditions[{index}]")
     if codes is not None and conditions:
-        why = "Invalid value: specifying both OnExitCodes and OnPodConditions is not supported"
-        found.append(FieldError("FieldValueInvalid", path, why))
+        reason = "Invalid value: specifying both OnExitCodes and OnPodConditions is not supported"
+        found.append(FieldError("FieldValueInvalid", path, reason))
     if codes is None and not conditions:
-        why = "Invalid value: specifying one of OnExitCodes and OnPodConditions is required"
-        found.append(FieldError("FieldValueInvalid", path, why))
+        reason = "Invalid value: specifying one of OnExitCodes and OnPodConditions is required"
+        found.append(FieldError("FieldValueInvalid", path, reason))
     return found
 
 
-def _exit_codes(codes: JsonObject, containers: set[Any], path: str) -> list[FieldError]:
-    found = _choice(codes, path, "operator", ("In", "NotIn"))
+def _validate_exit_codes(codes: JsonObject, containers: set[Any], path: str) -> list[FieldError]:
+    found = _validate_enum(codes, path, "operator", ("In", "NotIn"))
     name = codes.get("containerName")
     if name is not None and name not in containers:
-        why = "must be one of the container or initContainer names in the pod template"
-        found.append(invalid_value(f"{path}.containerName", name, why))
+        reason = "must be one of the container or initContainer names in the pod template"
+        found.append(invalid_value(f"{path}.containerName", name, reason))
     given: Sequence[int] | None = codes.get("values")
     values = given or []
     if not values:
         found.append(invalid_value(f"{path}.values", given, "at least one value is required"))
-    found += _not_too_many(values, f"{path}.values", _MOST_EXIT_CODES)
+    found += _validate_max_items(values, f"{path}.values", _MAX_EXIT_CODES)
     seen: set[int] = set()
     for index, value in enumerate(values):
         if value == 0 and codes.get("operator") == "In":
@@ -102,13 +102,13 @@ def _exit_codes(codes: JsonObject, containers: set[Any], path: str) -> list[Fiel
     return found
 
 
-def _pod_condition(condition: JsonObject, path: str) -> list[FieldError]:
+def _validate_pod_condition(condition: JsonObject, path: str) -> list[FieldError]:
     kind = condition.get("type", "")
-    found = [invalid_value(f"{path}.type", kind, why) for why in names.qualified_name(kind)]
-    return found + _choice(condition, path, "status", ("False", "True", "Unknown"))
+    found = [invalid_value(f"{path}.type", kind, reason) for reason in names.validate_qualified_name(kind)]
+    return found + _validate_enum(condition, path, "status", ("False", "True", "Unknown"))
 
 
-def success_policy(policy: JsonObject, spec: JsonObject, path: str) -> list[FieldError]:
+def validate_success_policy(policy: JsonObject, spec: JsonObject, path: str) -> list[FieldError]:
     rules = policy.get("rules") or []
     if spec.get("completionMode") != "Indexed":
         shown = [
@@ -118,31 +118,31 @@ def success_policy(policy: JsonObject, spec: JsonObject, path: str) -> list[Fiel
         return [invalid_value(path, {"Rules": shown or policy.get("rules")}, "requires indexed completion mode")]
     found: list[FieldError] = []
     if not rules:
-        why = "at least one rules must be specified when the successPolicy is specified"
-        found.append(required(f"{path}.rules", why))
-    found += _not_too_many(rules, f"{path}.rules", _MOST_RULES)
+        reason = "at least one rules must be specified when the successPolicy is specified"
+        found.append(required(f"{path}.rules", reason))
+    found += _validate_max_items(rules, f"{path}.rules", _MAX_RULES)
     completions: int = spec.get("completions") or 0
     for index, rule in enumerate(rules):
-        found += _success_rule(rule, completions, f"{path}.rules[{index}]")
+        found += _validate_success_rule(rule, completions, f"{path}.rules[{index}]")
     return found
 
 
-def _success_rule(rule: JsonObject, completions: int, path: str) -> list[FieldError]:
+def _validate_success_rule(rule: JsonObject, completions: int, path: str) -> list[FieldError]:
     indexes, count = rule.get("succeededIndexes"), rule.get("succeededCount")
     found: list[FieldError] = []
     if indexes is None and count is None:
         found.append(required(path, "at least one of succeededCount or succeededIndexes must be specified"))
     total = 0
     if indexes is not None:
-        if len(indexes) > _LONGEST_INDEXES:
-            found.append(too_long(f"{path}.succeededIndexes", _LONGEST_INDEXES))
+        if len(indexes) > _MAX_INDEXES_LENGTH:
+            found.append(too_long(f"{path}.succeededIndexes", _MAX_INDEXES_LENGTH))
         total, problem = count_indexes(indexes, completions)
         if problem:
-            why = f"error parsing succeededIndexes: {problem}"
-            found.append(invalid_value(f"{path}.succeededIndexes", indexes, why))
+            reason = f"error parsing succeededIndexes: {problem}"
+            found.append(invalid_value(f"{path}.succeededIndexes", indexes, reason))
     if count is None:
         return found
-    found += non_negative(rule, path, "succeededCount")
+    found += validate_non_negative(rule, path, "succeededCount")
     limits = [(completions, "the number of specified completions")]
     if indexes is not None:
         limits.append((total, "the number of indexes in the specified succeededIndexes field"))
@@ -157,7 +157,7 @@ def count_indexes(text: str, completions: int) -> tuple[int, str]:
     """(how many indexes `0-2,5` names, what is wrong with it): they ascend and are below `completions`."""
     total, last = 0, -1
     for part in text.split(",") if text else ():
-        interval = _interval(part, completions)
+        interval = _parse_interval(part, completions)
         if isinstance(interval, str):
             return 0, interval
         first, end = interval
@@ -167,13 +167,13 @@ def count_indexes(text: str, completions: int) -> tuple[int, str]:
     return total, ""
 
 
-def intervals(text: str, completions: int) -> list[tuple[int, int]]:
+def parse_intervals(text: str, completions: int) -> list[tuple[int, int]]:
     """First and last of those parts of `0-2,5` that can be read."""
-    parsed = [_interval(part, completions) for part in text.split(",")] if text else []
+    parsed = [_parse_interval(part, completions) for part in text.split(",")] if text else []
     return [each for each in parsed if not isinstance(each, str)]
 
 
-def _interval(part: str, completions: int) -> tuple[int, int] | str:
+def _parse_interval(part: str, completions: int) -> tuple[int, int] | str:
     """The ends of `N-M`, or what is wrong with it."""
     ends = part.split("-")
     if len(ends) > 2:
@@ -195,10 +195,10 @@ def _interval(part: str, completions: int) -> tuple[int, int] | str:
 
 UID_LABEL = "batch.kubernetes.io/controller-uid"
 NAME_LABEL = "batch.kubernetes.io/job-name"
-OLD_UID_LABEL = "controller-uid"
-OLD_NAME_LABEL = "job-name"
+LEGACY_UID_LABEL = "controller-uid"
+LEGACY_NAME_LABEL = "job-name"
 
-_NUMBERS = (
+_NON_NEGATIVE_FIELDS = (
     "parallelism",
     "completions",
     "activeDeadlineSeconds",
@@ -207,16 +207,18 @@ _NUMBERS = (
     "backoffLimitPerIndex",
     "maxFailedIndexes",
 )
-_MOST_INDEXES = 100_000
-_MANY_COMPLETIONS, _MOST_BESIDE_MANY = 100_000, 10_000
+_MAX_INDEXES = 100_000
+_COMPLETIONS_SOFT_LIMIT, _LIMIT_FOR_HIGH_COMPLETIONS = 100_000, 10_000
 """Beyond so many completions with a backoffLimitPerIndex, parallelism and maxFailedIndexes are limited further."""
 
 
 def validate_job(job: JsonObject) -> list[FieldError]:
-    return _generated_selector(job) + _whole_spec(job["spec"], "spec") + _pod_names(job)
+    return (
+        _validate_generated_selector(job) + _validate_spec_and_selector(job["spec"], "spec") + _validate_pod_names(job)
+    )
 
 
-def _whole_spec(spec: JsonObject, path: str) -> list[FieldError]:
+def _validate_spec_and_selector(spec: JsonObject, path: str) -> list[FieldError]:
     """A Job's spec with its selector, which the template of a CronJob does not have."""
     found = validate_job_spec(spec, path)
     selector = spec.get("selector")
@@ -224,30 +226,30 @@ def _whole_spec(spec: JsonObject, path: str) -> list[FieldError]:
         found.append(required(f"{path}.selector"))
     broken = validate_label_selector(selector, f"{path}.selector")
     found += broken
-    if not broken and not selects(selector, template_labels(spec["template"])):
-        found.append(mismatch(spec["template"], f"{path}.template"))
+    if not broken and not selector_matches(selector, template_labels(spec["template"])):
+        found.append(selector_mismatch(spec["template"], f"{path}.template"))
     return found
 
 
-def _pod_names(job: JsonObject) -> list[FieldError]:
+def _validate_pod_names(job: JsonObject) -> list[FieldError]:
     """Pods of an indexed Job are named after their index, which must leave a valid host name."""
     spec, name = job["spec"], job["metadata"].get("name", "")
     completions = spec.get("completions") or 0
     if spec.get("completionMode") != "Indexed" or completions <= 0:
         return []
-    why = names.dns1123_label(f"{name}-{completions - 1}")
+    why = names.validate_dns1123_label(f"{name}-{completions - 1}")
     text = f"will not able to create pod with invalid DNS label: {name}-{completions - 1}"
     return [invalid_value("metadata.name", name, text)] if why else []
 
 
-def _generated_selector(job: JsonObject) -> list[FieldError]:
+def _validate_generated_selector(job: JsonObject) -> list[FieldError]:
     """A selector that was not made for this Job would select the pods of others."""
     spec, metadata = job["spec"], job["metadata"]
     if spec.get("manualSelector") or spec.get("selector") is None:
         return []
     uid, name = metadata.get("uid", ""), metadata.get("name", "")
     labels = template_labels(spec["template"])
-    expected = {OLD_UID_LABEL: uid, OLD_NAME_LABEL: name, UID_LABEL: uid, NAME_LABEL: name}
+    expected = {LEGACY_UID_LABEL: uid, LEGACY_NAME_LABEL: name, UID_LABEL: uid, NAME_LABEL: name}
     found: list[FieldError] = []
     for key, value in expected.items():
         path = "spec.template.metadata.labels"
@@ -256,40 +258,40 @@ def _generated_selector(job: JsonObject) -> list[FieldError]:
         elif labels[key] != value:
             found.append(invalid_value(f"{path}[{key}]", labels[key], f"must be '{value}'"))
     selector = spec["selector"]
-    if not validate_label_selector(selector, "") and not selects(selector, expected):
-        found.append(invalid_value("spec.selector", selector_value(selector), "`selector` not auto-generated"))
+    if not validate_label_selector(selector, "") and not selector_matches(selector, expected):
+        found.append(invalid_value("spec.selector", format_selector(selector), "`selector` not auto-generated"))
     return found
 
 
 def validate_job_spec(spec: JsonObject, path: str) -> list[FieldError]:
     """What a Job and the template of a CronJob have in common."""
-    found = non_negative(spec, path, *_NUMBERS)
+    found = validate_non_negative(spec, path, *_NON_NEGATIVE_FIELDS)
     if spec.get("maxFailedIndexes") is not None and spec.get("backoffLimitPerIndex") is None:
         found.append(required(f"{path}.backoffLimitPerIndex", "when maxFailedIndexes is specified"))
     if spec.get("managedBy") is not None:
-        found += _managed_by(spec["managedBy"], f"{path}.managedBy")
-    found += _completion_mode(spec, path)
+        found += _validate_managed_by(spec["managedBy"], f"{path}.managedBy")
+    found += _validate_completion_mode(spec, path)
     if (policy := spec.get("podFailurePolicy")) is not None:
-        found += pod_failure_policy(policy, spec, f"{path}.podFailurePolicy")
+        found += validate_pod_failure_policy(policy, spec, f"{path}.podFailurePolicy")
     if (success := spec.get("successPolicy")) is not None:
-        found += success_policy(success, spec, f"{path}.successPolicy")
-    found += _replacement_policy(spec, path)
+        found += validate_success_policy(success, spec, f"{path}.successPolicy")
+    found += _validate_replacement_policy(spec, path)
     found += validate_pod_template(spec["template"], f"{path}.template")
-    return found + _restart_policy(spec, f"{path}.template.spec.restartPolicy")
+    return found + _validate_restart_policy(spec, f"{path}.template.spec.restartPolicy")
 
 
-_LONGEST_MANAGER = 63
+_MAX_MANAGER_LENGTH = 63
 
 
-def _managed_by(value: str, path: str) -> list[FieldError]:
-    found = domain_prefixed_path(value, path)
-    return [*found, too_long(path, _LONGEST_MANAGER)] if names.byte_length(value) > _LONGEST_MANAGER else found
+def _validate_managed_by(value: str, path: str) -> list[FieldError]:
+    found = validate_domain_prefixed_path(value, path)
+    return [*found, too_long(path, _MAX_MANAGER_LENGTH)] if names.byte_length(value) > _MAX_MANAGER_LENGTH else found
 
 
-def _completion_mode(spec: JsonObject, path: str) -> list[FieldError]:
+def _validate_completion_mode(spec: JsonObject, path: str) -> list[FieldError]:
     mode = spec.get("completionMode")
     if mode == "Indexed":
-        return _indexed(spec, path)
+        return _validate_indexed(spec, path)
     found: list[FieldError] = []
     if mode is not None and mode != "NonIndexed":
         found.append(not_supported(f"{path}.completionMode", mode, ("NonIndexed", "Indexed")))
@@ -300,43 +302,43 @@ def _completion_mode(spec: JsonObject, path: str) -> list[FieldError]:
     ]
 
 
-def _indexed(spec: JsonObject, path: str) -> list[FieldError]:
+def _validate_indexed(spec: JsonObject, path: str) -> list[FieldError]:
     found: list[FieldError] = []
     completions, parallelism = spec.get("completions"), spec.get("parallelism") or 0
     if completions is None:
         found.append(required(f"{path}.completions", "when completion mode is Indexed"))
-    if parallelism > _MOST_INDEXES:
-        why = f"must be less than or equal to {_MOST_INDEXES} when completion mode is Indexed"
-        found.append(invalid_value(f"{path}.parallelism", parallelism, why))
+    if parallelism > _MAX_INDEXES:
+        reason = f"must be less than or equal to {_MAX_INDEXES} when completion mode is Indexed"
+        found.append(invalid_value(f"{path}.parallelism", parallelism, reason))
     most = spec.get("maxFailedIndexes")
     if most is not None:
         if completions is not None and most > completions:
-            why = "must be less than or equal to completions"
-            found.append(invalid_value(f"{path}.maxFailedIndexes", most, why))
-        if most > _MOST_INDEXES:
-            why = f"must be less than or equal to {_MOST_INDEXES}"
-            found.append(invalid_value(f"{path}.maxFailedIndexes", most, why))
-    if (completions or 0) > _MANY_COMPLETIONS and spec.get("backoffLimitPerIndex") is not None:
-        found += _many_completions(spec, path)
+            reason = "must be less than or equal to completions"
+            found.append(invalid_value(f"{path}.maxFailedIndexes", most, reason))
+        if most > _MAX_INDEXES:
+            reason = f"must be less than or equal to {_MAX_INDEXES}"
+            found.append(invalid_value(f"{path}.maxFailedIndexes", most, reason))
+    if (completions or 0) > _COMPLETIONS_SOFT_LIMIT and spec.get("backoffLimitPerIndex") is not None:
+        found += _validate_high_completions(spec, path)
     return found
 
 
-def _many_completions(spec: JsonObject, path: str) -> list[FieldError]:
+def _validate_high_completions(spec: JsonObject, path: str) -> list[FieldError]:
     """All failed indexes have to fit into a status."""
     found: list[FieldError] = []
     if spec.get("maxFailedIndexes") is None:
-        why = f"must be specified when completions is above {_MANY_COMPLETIONS}"
-        found.append(required(f"{path}.maxFailedIndexes", why))
-    beyond = f"when completions are above {_MANY_COMPLETIONS} and used with backoff limit per index"
-    why = f"must be less than or equal to {_MOST_BESIDE_MANY} {beyond}"
+        reason = f"must be specified when completions is above {_COMPLETIONS_SOFT_LIMIT}"
+        found.append(required(f"{path}.maxFailedIndexes", reason))
+    beyond = f"when completions are above {_COMPLETIONS_SOFT_LIMIT} and used with backoff limit per index"
+    reason = f"must be less than or equal to {_LIMIT_FOR_HIGH_COMPLETIONS} {beyond}"
     return found + [
-        invalid_value(f"{path}.{field}", spec[field], why)
+        invalid_value(f"{path}.{field}", spec[field], reason)
         for field in ("parallelism", "maxFailedIndexes")
-        if (spec.get(field) or 0) > _MOST_BESIDE_MANY
+        if (spec.get(field) or 0) > _LIMIT_FOR_HIGH_COMPLETIONS
     ]
 
 
-def _restart_policy(spec: JsonObject, path: str) -> list[FieldError]:
+def _validate_restart_policy(spec: JsonObject, path: str) -> list[FieldError]:
     policy = (spec["template"].get("spec") or {}).get("restartPolicy", "")
     if policy in ("", "Always"):
         return [required(path, 'valid values: "OnFailure", "Never"')]
@@ -347,7 +349,7 @@ def _restart_policy(spec: JsonObject, path: str) -> list[FieldError]:
     return []
 
 
-def _replacement_policy(spec: JsonObject, path: str) -> list[FieldError]:
+def _validate_replacement_policy(spec: JsonObject, path: str) -> list[FieldError]:
     policy = spec.get("podReplacementPolicy")
     if policy is None:
         return []
@@ -357,45 +359,45 @@ def _replacement_policy(spec: JsonObject, path: str) -> list[FieldError]:
 
 def validate_job_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
     """Failures of a changed Job; upstream looks at the new spec twice, so its failures are told twice."""
-    return validate_job(new) + _whole_spec(new["spec"], "spec") + job_fixed(new, old)
+    return validate_job(new) + _validate_spec_and_selector(new["spec"], "spec") + validate_job_spec_update(new, old)
 
 
-def job_fixed(new: JsonObject, old: JsonObject) -> list[FieldError]:
+def validate_job_spec_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
     """Failures of the change alone."""
     spec, before = new["spec"], old["spec"]
-    found = _completions_update(spec, before)
-    shown = selector_value(spec.get("selector"))
-    found += immutable(spec.get("selector"), before.get("selector"), "spec.selector", shown)
-    found += _template_update(spec, old)
+    found = _validate_completions_update(spec, before)
+    shown = format_selector(spec.get("selector"))
+    found += validate_immutable(spec.get("selector"), before.get("selector"), "spec.selector", shown)
+    found += _validate_template_update(spec, old)
     for field in ("completionMode", "podFailurePolicy", "backoffLimitPerIndex", "managedBy", "successPolicy"):
-        found += immutable(spec.get(field), before.get(field), f"spec.{field}")
+        found += validate_immutable(spec.get(field), before.get(field), f"spec.{field}")
     return found
 
 
-def _completions_update(spec: JsonObject, before: JsonObject) -> list[FieldError]:
+def _validate_completions_update(spec: JsonObject, before: JsonObject) -> list[FieldError]:
     """An indexed Job may grow and shrink, together with its parallelism."""
     completions, path = spec.get("completions"), "spec.completions"
     if spec.get("completionMode") != "Indexed":
-        return immutable(completions, before.get("completions"), path)
+        return validate_immutable(completions, before.get("completions"), path)
     if completions is None or completions in (before.get("completions"), spec.get("parallelism")):
         return []
     return [invalid_value(path, completions, "can only be modified in tandem with spec.parallelism")]
 
 
-_DIRECTIVES = ("nodeSelector", "tolerations", "schedulingGates")
+_SCHEDULING_DIRECTIVES = ("nodeSelector", "tolerations", "schedulingGates")
 
 
-def _template_update(spec: JsonObject, old: JsonObject) -> list[FieldError]:
+def _validate_template_update(spec: JsonObject, old: JsonObject) -> list[FieldError]:
     """The template is fixed, but for where pods may run and what they ask for while the Job is suspended and idle."""
     template, before = spec["template"], old["spec"]["template"]
     if template == before:
         return []
-    if _idle(old) and _fixed_part(template) == _fixed_part(before):
+    if _is_suspended_and_idle(old) and _immutable_fields(template) == _immutable_fields(before):
         return []
-    return immutable(template, before, "spec.template")
+    return validate_immutable(template, before, "spec.template")
 
 
-def _idle(job: JsonObject) -> bool:
+def _is_suspended_and_idle(job: JsonObject) -> bool:
     """Suspended, and without pods of a time before that."""
     status = job.get("status") or {}
     if not job["spec"].get("suspend") or status.get("active"):
@@ -405,10 +407,10 @@ def _idle(job: JsonObject) -> bool:
     return told or not status.get("startTime")
 
 
-def _fixed_part(template: JsonObject) -> JsonObject:
+def _immutable_fields(template: JsonObject) -> JsonObject:
     """A template without what may change in a suspended Job."""
     metadata, spec = template.get("metadata") or {}, template.get("spec") or {}
-    fixed = {key: value for key, value in spec.items() if key not in _DIRECTIVES}
+    fixed = {key: value for key, value in spec.items() if key not in _SCHEDULING_DIRECTIVES}
     affinity = {key: value for key, value in (spec.get("affinity") or {}).items() if key != "nodeAffinity"}
     fixed["affinity"] = affinity or None
     for kind in ("containers", "initContainers"):
@@ -421,7 +423,7 @@ def _fixed_part(template: JsonObject) -> JsonObject:
     }
 
 
-_LONGEST_NAME = 52
+_MAX_NAME_LENGTH = 52
 """Jobs are named after their CronJob, and eleven characters are added to its name."""
 
 
@@ -430,39 +432,41 @@ def validate_cron_job(cron_job: JsonObject, old: JsonObject | None) -> list[Fiel
     spec, path, before = cron_job["spec"], "spec", (old or {}).get("spec") or {}
     schedule, zone = spec.get("schedule", ""), spec.get("timeZone")
     if schedule:
-        reasons = schedule_errors(schedule, zone, zoned_before="TZ" in before.get("schedule", ""))
-        found = [invalid_value(f"{path}.schedule", schedule, why) for why in reasons]
+        reasons = validate_schedule(schedule, zone, zoned_before="TZ" in before.get("schedule", ""))
+        found = [invalid_value(f"{path}.schedule", schedule, reason) for reason in reasons]
     else:
         found = [required(f"{path}.schedule")]
-    found += non_negative(spec, path, "startingDeadlineSeconds")
+    found += validate_non_negative(spec, path, "startingDeadlineSeconds")
     if zone is not None and (old is None or zone != before.get("timeZone")):
-        found += [invalid_value(f"{path}.timeZone", zone, why) for why in time_zone_errors(zone)]
-    found += one_of(spec, path, "concurrencyPolicy", ("Allow", "Forbid", "Replace"))
-    found += _job_template(spec["jobTemplate"], f"{path}.jobTemplate")
-    found += non_negative(spec, path, "successfulJobsHistoryLimit", "failedJobsHistoryLimit")
+        found += [invalid_value(f"{path}.timeZone", zone, reason) for reason in validate_time_zone(zone)]
+    found += validate_one_of(spec, path, "concurrencyPolicy", ("Allow", "Forbid", "Replace"))
+    found += _validate_job_template(spec["jobTemplate"], f"{path}.jobTemplate")
+    found += validate_non_negative(spec, path, "successfulJobsHistoryLimit", "failedJobsHistoryLimit")
     name = cron_job["metadata"].get("name", "")
-    if old is None and len(name) > _LONGEST_NAME:
-        found.append(invalid_value("metadata.name", name, f"must be no more than {_LONGEST_NAME} characters"))
+    if old is None and len(name) > _MAX_NAME_LENGTH:
+        found.append(invalid_value("metadata.name", name, f"must be no more than {_MAX_NAME_LENGTH} characters"))
     return found
 
 
-def _job_template(template: JsonObject, path: str) -> list[FieldError]:
+def _validate_job_template(template: JsonObject, path: str) -> list[FieldError]:
     spec = template["spec"]
     found = validate_job_spec(spec, f"{path}.spec")
     if spec.get("selector") is not None:
-        why = "`selector` will be auto-generated"
-        found.append(invalid_value(f"{path}.spec.selector", selector_value(spec["selector"]), why))
+        reason = "`selector` will be auto-generated"
+        found.append(invalid_value(f"{path}.spec.selector", format_selector(spec["selector"]), reason))
     if spec.get("manualSelector"):
         found.append(not_supported(f"{path}.spec.manualSelector", True, ("nil", "false")))
     return found
 
 
-_MANY_PARALLEL = 10_000
+_PARALLELISM_SOFT_LIMIT = 10_000
 
 
 def job_warnings(spec: JsonObject, path: str) -> list[str]:
     """What a Job's own spec is warned about, apart from its pod template."""
-    many = (spec.get("completions") or 0) > _MANY_COMPLETIONS and (spec.get("parallelism") or 0) > _MANY_PARALLEL
+    many = (spec.get("completions") or 0) > _COMPLETIONS_SOFT_LIMIT and (
+        spec.get("parallelism") or 0
+    ) > _PARALLELISM_SOFT_LIMIT
     if spec.get("completionMode") != "Indexed" or not many:
         return []
     return [

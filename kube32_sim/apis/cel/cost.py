@@ -13,7 +13,7 @@ from functools import reduce
 from typing import NamedTuple
 
 from kube32_sim.apis.cel.cost_calls import Operand, call_cost
-from kube32_sim.apis.cel.cost_sizes import NEVER, NOTHING, ONE, UNKNOWN, Range, SizedType, fixed
+from kube32_sim.apis.cel.cost_sizes import EMPTY_RANGE, ONE, UNKNOWN, ZERO, Range, SizedType, fixed_range
 from kube32_sim.apis.cel.tree import (
     DYN,
     Call,
@@ -39,7 +39,7 @@ _ARITHMETIC = {"_+_", "_-_", "_*_", "_/_", "_%_"}
 _SCALARS = {"bool", "int", "uint", "double", "timestamp", "duration"}
 
 
-class Entries(NamedTuple):
+class EntrySizes(NamedTuple):
     """Sizes of the keys and values of a map, or of the items of a list that the expression itself makes.
 
     kind: list or map.
@@ -49,8 +49,8 @@ class Entries(NamedTuple):
     key: Range
     value: Range
 
-    def union(self, other: Entries | None) -> Entries | None:
-        return other and Entries(self.kind, self.key.union(other.key), self.value.union(other.value))
+    def union(self, other: EntrySizes | None) -> EntrySizes | None:
+        return other and EntrySizes(self.kind, self.key.union(other.key), self.value.union(other.value))
 
 
 class Variable(NamedTuple):
@@ -58,7 +58,7 @@ class Variable(NamedTuple):
 
     path: Path
     size: Range | None
-    entries: Entries | None = None
+    entries: EntrySizes | None = None
 
 
 class CostContext:
@@ -69,14 +69,14 @@ class CostContext:
         self._root = root
         self._paths: dict[int, Path] = {}
         self._sizes: dict[int, Range] = {}
-        self._entries: dict[int, Entries] = {}
+        self._entries: dict[int, EntrySizes] = {}
         self._variables: dict[str, list[Variable]] = {}
 
     def overloads_of(self, expr: Expr) -> tuple[str, ...]:
         return self._tree.overloads_of(expr)
 
     @contextmanager
-    def bound(self, name: str, variable: Variable) -> Iterator[None]:
+    def bind(self, name: str, variable: Variable) -> Iterator[None]:
         """While the part is looked at in which the variable has its value."""
         stack = self._variables.setdefault(name, [])
         stack.append(variable)
@@ -156,19 +156,19 @@ class CostContext:
         if size is not None:
             self._sizes[expr.id] = size
 
-    def extent(self, expr: Expr) -> Range:
+    def size_or_unknown(self, expr: Expr) -> Range:
         """The size, even if nothing is known."""
         size = self.size(expr)
         return UNKNOWN if size is None else size
 
-    def entries(self, expr: Expr) -> Entries | None:
+    def entries(self, expr: Expr) -> EntrySizes | None:
         known = self._entries.get(expr.id)
         if known:
             return known
         variable = self._variable(expr)
         return variable.entries if variable else None
 
-    def set_entries(self, expr: Expr, entries: Entries | None) -> None:
+    def set_entries(self, expr: Expr, entries: EntrySizes | None) -> None:
         if entries is not None:
             self._entries[expr.id] = entries
 
@@ -195,20 +195,20 @@ def _is_scalar(kind: Type) -> bool:
 def _literal_size(expr: Expr) -> Range | None:
     match expr:
         case Constant(value=str() | bytes() as value):
-            return fixed(len(value))
+            return fixed_range(len(value))
         case Constant():
             return ONE
         case ListExpr():
-            return fixed(len(expr.elements))
+            return fixed_range(len(expr.elements))
         case StructExpr(message=""):
-            return fixed(len(expr.entries))
+            return fixed_range(len(expr.entries))
     return None
 
 
-_LIST = fixed(10)
-_MAP = fixed(30)
-_MESSAGE = fixed(40)
-_WITH_FIELDS = {"map", "message", "type_param"}
+_LIST_CREATE_COST = fixed_range(10)
+_MAP_CREATE_COST = fixed_range(30)
+_MESSAGE_CREATE_COST = fixed_range(40)
+_SELECTABLE_KINDS = {"map", "message", "type_param"}
 _OPT_MAP_TARGET = "@target"
 """The variable to which the CEL library binds the receiver of `optMap` and `optFlatMap`."""
 
@@ -219,10 +219,10 @@ def estimate(tree: Tree, root: SizedType | None = None) -> Range:
     tree: of a checked expression; functions of one that is not checked count for nothing.
     root: what the variables `self` and `oldSelf` are; without it nothing bounds strings, lists and maps.
     """
-    return _Estimate(CostContext(tree, root)).cost(tree.root)
+    return _CostEstimator(CostContext(tree, root)).cost(tree.root)
 
 
-class _Estimate:
+class _CostEstimator:
     def __init__(self, known: CostContext) -> None:
         self._known = known
         self._target_costs: list[Range] = []
@@ -230,7 +230,7 @@ class _Estimate:
     def cost(self, expr: Expr) -> Range:
         match expr:
             case Constant():
-                return NOTHING
+                return ZERO
             case Ident():
                 self._known.set_path(expr, self._known.ident_path(expr))
                 return self._target_costs[-1] if expr.name == _OPT_MAP_TARGET else ONE
@@ -252,7 +252,7 @@ class _Estimate:
         if expr.test_only:
             return cost
         # The type first: a path of its own would be the operand's.
-        fields = self._known.type(expr.operand).kind in _WITH_FIELDS
+        fields = self._known.type(expr.operand).kind in _SELECTABLE_KINDS
         self._known.set_path(expr, (*self._known.path(expr.operand), expr.field))
         return cost.plus(ONE) if fields else cost
 
@@ -268,13 +268,13 @@ class _Estimate:
             args.append(known.operand(arg))
         overloads = known.overloads_of(expr)
         if not overloads:
-            return NOTHING
-        total, target = NOTHING, None
+            return ZERO
+        total, target = ZERO, None
         if expr.target is not None:
             total = self.cost(expr.target)
             target = known.operand(expr.target)
-        call, size = NEVER, None
-        for overload in _fitting(overloads, args):
+        call, size = EMPTY_RANGE, None
+        for overload in _matching_overloads(overloads, args):
             one, made = self._function(expr, overload, target, args, costs)
             call = call.union(one)
             size = made if size is None else size.union(made or size)
@@ -312,27 +312,27 @@ class _Estimate:
         yes, no = args[1], args[2]
         entries = self._known.entries(yes.expr)
         self._known.set_entries(expr, entries and entries.union(self._known.entries(no.expr)))
-        return costs[0].plus(costs[1].union(costs[2])), yes.extent.union(no.extent)
+        return costs[0].plus(costs[1].union(costs[2])), yes.size_or_unknown.union(no.size_or_unknown)
 
     def _list(self, expr: ListExpr) -> Range:
-        cost, size = _LIST, NEVER if expr.elements else NOTHING
+        cost, size = _LIST_CREATE_COST, EMPTY_RANGE if expr.elements else ZERO
         for element in expr.elements:
             cost = cost.plus(self.cost(element))
-            size = size.union(self._known.extent(element))
-        self._known.set_entries(expr, Entries("list", ONE, size))
+            size = size.union(self._known.size_or_unknown(element))
+        self._known.set_entries(expr, EntrySizes("list", ONE, size))
         return cost
 
     def _struct(self, expr: StructExpr) -> Range:
-        cost = _MESSAGE if expr.message else _MAP
-        keys = values = NEVER if expr.entries else NOTHING
+        cost = _MESSAGE_CREATE_COST if expr.message else _MAP_CREATE_COST
+        keys = values = EMPTY_RANGE if expr.entries else ZERO
         for entry in expr.entries:
             if not isinstance(entry.key, str):
                 cost = cost.plus(self.cost(entry.key))
-                keys = keys.union(self._known.extent(entry.key))
+                keys = keys.union(self._known.size_or_unknown(entry.key))
             cost = cost.plus(self.cost(entry.value))
-            values = values.union(self._known.extent(entry.value))
+            values = values.union(self._known.size_or_unknown(entry.value))
         if not expr.message:
-            self._known.set_entries(expr, Entries("map", keys, values))
+            self._known.set_entries(expr, EntrySizes("map", keys, values))
         return cost
 
     def _opt_map(self, expr: Comprehension) -> Range:
@@ -343,7 +343,7 @@ class _Estimate:
         """
         known = self._known
         self._target_costs.append(self.cost(expr.accu_init))
-        with known.bound(expr.accu_var, known.local(expr.accu_init)):
+        with known.bind(expr.accu_var, known.local(expr.accu_init)):
             cost = self.cost(expr.result)
         self._target_costs.pop()
         known.copy(expr, expr.result)
@@ -352,7 +352,7 @@ class _Estimate:
     def _bind(self, expr: Comprehension) -> Range:
         known = self._known
         cost = self.cost(expr.iter_range).plus(self.cost(expr.accu_init))
-        with known.bound(expr.accu_var, known.local(expr.accu_init)):
+        with known.bind(expr.accu_var, known.local(expr.accu_init)):
             cost = cost.plus(self.cost(expr.result))
         known.copy(expr, expr.result)
         return cost
@@ -360,10 +360,10 @@ class _Estimate:
     def _comprehension(self, expr: Comprehension) -> Range:
         known = self._known
         cost = self.cost(expr.iter_range).plus(self.cost(expr.accu_init))
-        with known.bound(expr.accu_var, known.local(expr.accu_init)):
+        with known.bind(expr.accu_var, known.local(expr.accu_init)):
             loop = self._loop(expr)
             cost = cost.plus(self.cost(expr.result))
-        rounds = known.extent(expr.iter_range)
+        rounds = known.size_or_unknown(expr.iter_range)
         if isinstance(expr.accu_init, Constant):
             known.set_size(expr, known.size(expr.accu_init))
         elif isinstance(expr.accu_init, (ListExpr, StructExpr)):
@@ -375,9 +375,9 @@ class _Estimate:
         """Cost of one round."""
         known, over = self._known, expr.iter_range
         if not expr.iter_var2:
-            with known.bound(expr.iter_var, known.each(over)):
+            with known.bind(expr.iter_var, known.each(over)):
                 return self.cost(expr.loop_condition).plus(self.cost(expr.loop_step))
-        with known.bound(expr.iter_var, known.each_key(over)), known.bound(expr.iter_var2, known.each_value(over)):
+        with known.bind(expr.iter_var, known.each_key(over)), known.bind(expr.iter_var2, known.each_value(over)):
             return self.cost(expr.loop_condition).plus(self.cost(expr.loop_step))
 
 
@@ -387,10 +387,10 @@ def _is_bind(expr: Comprehension) -> bool:
     return isinstance(over, ListExpr) and not over.elements and isinstance(goes_on, Constant) and goes_on.value is False
 
 
-_TEXTUAL = ("string", "bytes", "list")
+_SEQUENCE_KINDS = ("string", "bytes", "list")
 
 
-def _fitting(overloads: tuple[str, ...], args: list[Operand]) -> tuple[str, ...]:
+def _matching_overloads(overloads: tuple[str, ...], args: list[Operand]) -> tuple[str, ...]:
     """Of several overloads, those for the types that schemas tell of where the checker knew none.
 
     Only the ones that differ in cost matter: those of texts, bytes, lists and maps.
@@ -398,8 +398,8 @@ def _fitting(overloads: tuple[str, ...], args: list[Operand]) -> tuple[str, ...]
     kinds = {arg.type.kind for arg in args} - {"dyn"}
     if len(overloads) == 1 or not kinds:
         return overloads
-    if kinds.isdisjoint((*_TEXTUAL, "map", "message")):
-        fitting = [one for one in overloads if not one.rstrip("_").endswith(_TEXTUAL)]
+    if kinds.isdisjoint((*_SEQUENCE_KINDS, "map", "message")):
+        fitting = [one for one in overloads if not one.rstrip("_").endswith(_SEQUENCE_KINDS)]
     else:
         wanted = tuple("map" if kind == "message" else kind for kind in kinds)
         fitting = [one for one in overloads if one.rstrip("_").endswith(wanted)]

@@ -9,21 +9,21 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from kube32_sim.apis.cel.cost_sizes import MOST, NOTHING, ONE, UNKNOWN, Range, fixed
+from kube32_sim.apis.cel.cost_sizes import MAX_UINT64, ONE, UNKNOWN, ZERO, Range, fixed_range
 from kube32_sim.apis.cel.tree import DYN, Constant, Expr, Type
 
-TRAVERSAL = 0.1
+TRAVERSAL_FACTOR = 0.1
 """Per character of a string that is looked at."""
-_REGEX = 0.25
+_REGEX_FACTOR = 0.25
 """Per character of a regular expression."""
 _MAX_NAME_FORMAT_REGEX = 128
 _MAX_FORMAT_NAME = 64
-_CHECK = 350_000
+_AUTHZ_CHECK_COST = 350_000
 _LIST_CREATE = 10
 _STRUCT_CREATE = 40
-_ADDRESS = Range(4, 16)
+_IP_SIZE = Range(4, 16)
 """Bytes of an IP address."""
-_SAME_AT_ONCE = {
+_CONSTANT_EQUALITY_TYPES = {
     "kubernetes.Quantity",
     "kubernetes.Semver",
     "kubernetes.authorization.Authorizer",
@@ -50,7 +50,7 @@ class Operand:
     element_size: Range | None = None
 
     @property
-    def extent(self) -> Range:
+    def size_or_unknown(self) -> Range:
         return UNKNOWN if self.size is None else self.size
 
 
@@ -62,7 +62,7 @@ class CallCost:
     size: Range | None = None
 
 
-Calculation = Callable[[str, Operand | None, list[Operand]], CallCost | None]
+CostFunction = Callable[[str, Operand | None, list[Operand]], CallCost | None]
 
 
 def call_cost(function: str, overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
@@ -74,7 +74,7 @@ def call_cost(function: str, overload: str, target: Operand | None, args: list[O
     return CallCost(ONE)
 
 
-def _method(calculation: Callable[[Operand, list[Operand]], CallCost]) -> Calculation:
+def _method_only(calculation: Callable[[Operand, list[Operand]], CallCost]) -> CostFunction:
     """Of a function that is only known as a method."""
 
     def cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
@@ -83,221 +83,223 @@ def _method(calculation: Callable[[Operand, list[Operand]], CallCost]) -> Calcul
     return cost
 
 
-def _sets(factor: float) -> Calculation:
+def _sets_cost(factor: float) -> CostFunction:
     def cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
-        return CallCost(args[0].extent.times(args[1].extent).scaled(factor).plus(ONE))
+        return CallCost(args[0].size_or_unknown.times(args[1].size_or_unknown).scaled(factor).plus(ONE))
 
     return cost
 
 
-def _check(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
-    return CallCost(fixed(_CHECK))
+def _authz_check_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+    return CallCost(fixed_range(_AUTHZ_CHECK_COST))
 
 
-def _selector(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
-    size = args[0].extent
+def _selector_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+    size = args[0].size_or_unknown
     requirements = size.scaled(0.5).scaled(_LIST_CREATE + _STRUCT_CREATE)
-    return CallCost(fixed(_LIST_CREATE).plus(size.scaled(TRAVERSAL)).plus(requirements))
+    return CallCost(fixed_range(_LIST_CREATE).plus(size.scaled(TRAVERSAL_FACTOR)).plus(requirements))
 
 
-def _elements(target: Operand, args: list[Operand]) -> CallCost:
+def _scan_cost(target: Operand, args: list[Operand]) -> CallCost:
     """isSorted, sum, max, min of lists; indexOf and lastIndexOf of lists and strings."""
     if target.element_type is None:
-        return CallCost(target.extent.scaled(TRAVERSAL))
+        return CallCost(target.size_or_unknown.scaled(TRAVERSAL_FACTOR))
     each = ONE
     if target.element_type.kind in ("string", "bytes"):
-        each = each.plus((target.element_size or UNKNOWN).scaled(TRAVERSAL))
-    return CallCost(target.extent.times(each))
+        each = each.plus((target.element_size or UNKNOWN).scaled(TRAVERSAL_FACTOR))
+    return CallCost(target.size_or_unknown.times(each))
 
 
-def _parsed(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
-    return CallCost(args[0].extent.scaled(TRAVERSAL), args[0].extent)
+def _sized_parse_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+    return CallCost(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR), args[0].size_or_unknown)
 
 
-def _read(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
+def _parse_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
     """Functions that make a value of a text; None for `ip()` of a CIDR, which has none."""
-    return CallCost(args[0].extent.scaled(TRAVERSAL)) if args else None
+    return CallCost(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR)) if args else None
 
 
-def _canonical(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+def _canonical_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
     """Read, and compared with what it would be written as."""
-    return CallCost(args[0].extent.scaled(2 * TRAVERSAL))
+    return CallCost(args[0].size_or_unknown.scaled(2 * TRAVERSAL_FACTOR))
 
 
-def _traversed(target: Operand, args: list[Operand]) -> CallCost:
-    return CallCost(target.extent.scaled(TRAVERSAL), target.extent)
+def _traversal_cost(target: Operand, args: list[Operand]) -> CallCost:
+    return CallCost(target.size_or_unknown.scaled(TRAVERSAL_FACTOR), target.size_or_unknown)
 
 
-def _replace(target: Operand, args: list[Operand]) -> CallCost:
-    size, old, new = target.extent, args[0].extent, args[1].extent
-    most_replaced, most_kept = _replaced(size.max, old.min, grows=new.max > old.min)
-    least_replaced, least_kept = _replaced(size.min, old.max, grows=old.max > new.min)
+def _replace_cost(target: Operand, args: list[Operand]) -> CallCost:
+    size, old, new = target.size_or_unknown, args[0].size_or_unknown, args[1].size_or_unknown
+    most_replaced, most_kept = _count_replacements(size.max, old.min, grows=new.max > old.min)
+    least_replaced, least_kept = _count_replacements(size.min, old.max, grows=old.max > new.min)
     made = Range(least_replaced, most_replaced).times(new).plus(Range(least_kept, most_kept))
-    return CallCost(size.scaled(2 * TRAVERSAL), made)
+    return CallCost(size.scaled(2 * TRAVERSAL_FACTOR), made)
 
 
-def _replaced(size: int, old: int, *, grows: bool) -> tuple[int, int]:
+def _count_replacements(size: int, old: int, *, grows: bool) -> tuple[int, int]:
     """How often a text of `old` characters is replaced in one of `size`, and how many characters are kept at least.
 
     grows: the result is at its longest (or shortest) with as many replacements as fit.
     """
     if old == 0:  # between all characters
-        return min(size + 1, MOST), size
-    return (_quotient(size, old), 0) if grows else (0, size)
+        return min(size + 1, MAX_UINT64), size
+    return (_ceil_div(size, old), 0) if grows else (0, size)
 
 
-def _quotient(size: int, old: int) -> int:
+def _ceil_div(size: int, old: int) -> int:
     """Rounded up."""
-    return min(-(-size // old), MOST)
+    return min(-(-size // old), MAX_UINT64)
 
 
-def _split(target: Operand, args: list[Operand]) -> CallCost:
-    most = target.extent.max
+def _split_cost(target: Operand, args: list[Operand]) -> CallCost:
+    maximum = target.size_or_unknown.max
     if len(args) > 1:
         limit = args[1].expr
         if isinstance(limit, Constant) and isinstance(limit.value, int):
-            most = limit.value & MOST
-    return CallCost(target.extent.scaled(2 * TRAVERSAL), Range(0, most))
+            maximum = limit.value & MAX_UINT64
+    return CallCost(target.size_or_unknown.scaled(2 * TRAVERSAL_FACTOR), Range(0, maximum))
 
 
-def _join(target: Operand, args: list[Operand]) -> CallCost:
-    items, size = target.extent, NOTHING
+def _join_cost(target: Operand, args: list[Operand]) -> CallCost:
+    items, size = target.size_or_unknown, ZERO
     if target.element_type is not None:
         size = items.times(target.element_size or UNKNOWN)
     if args:
         separators = Range(max(items.min - 1, 0), max(items.max - 1, 0))
-        size = size.plus(args[0].extent.times(separators))
-    return CallCost(size.scaled(TRAVERSAL), size)
+        size = size.plus(args[0].size_or_unknown.times(separators))
+    return CallCost(size.scaled(TRAVERSAL_FACTOR), size)
 
 
-def _regex(text: Operand, pattern: Range) -> Range:
+def _regex_cost(text: Operand, pattern: Range) -> Range:
     """Even an empty text costs what the pattern does."""
-    return text.extent.plus(ONE).scaled(TRAVERSAL).times(pattern.scaled(_REGEX))
+    return text.size_or_unknown.plus(ONE).scaled(TRAVERSAL_FACTOR).times(pattern.scaled(_REGEX_FACTOR))
 
 
-def _find(target: Operand, args: list[Operand]) -> CallCost:
-    return CallCost(_regex(target, args[0].extent), Range(0, target.extent.max))
+def _find_cost(target: Operand, args: list[Operand]) -> CallCost:
+    return CallCost(_regex_cost(target, args[0].size_or_unknown), Range(0, target.size_or_unknown.max))
 
 
-def _validate(target: Operand, args: list[Operand]) -> CallCost:
-    return CallCost(args[0].extent.scaled(TRAVERSAL).scaled(_MAX_NAME_FORMAT_REGEX * _REGEX))
+def _validate_cost(target: Operand, args: list[Operand]) -> CallCost:
+    return CallCost(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR).scaled(_MAX_NAME_FORMAT_REGEX * _REGEX_FACTOR))
 
 
-def _contains_address(target: Operand, args: list[Operand]) -> CallCost:
-    cost = _ADDRESS.plus(_ADDRESS).scaled(TRAVERSAL)
+def _contains_address_cost(target: Operand, args: list[Operand]) -> CallCost:
+    cost = _IP_SIZE.plus(_IP_SIZE).scaled(TRAVERSAL_FACTOR)
     if args[0].type.kind == "string":
-        cost = cost.plus(args[0].extent.scaled(TRAVERSAL))
+        cost = cost.plus(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR))
     return CallCost(cost)
 
 
-def _contains_cidr(target: Operand, args: list[Operand]) -> CallCost:
-    compared = _contains_address(target, args)
-    return CallCost(compared.cost.plus(_ADDRESS.scaled(TRAVERSAL)).plus(ONE))
+def _contains_cidr_cost(target: Operand, args: list[Operand]) -> CallCost:
+    compared = _contains_address_cost(target, args)
+    return CallCost(compared.cost.plus(_IP_SIZE.scaled(TRAVERSAL_FACTOR)).plus(ONE))
 
 
-def _equal(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
+def _equal_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
     """Of values that only Kubernetes' functions make; None for all others."""
     one, other = args
     if one.type != other.type or one.type == DYN:
         return None
     name = one.type.name
-    if name in _SAME_AT_ONCE:
+    if name in _CONSTANT_EQUALITY_TYPES:
         return CallCost(ONE)
     if name == "kubernetes.NamedFormat":
-        return CallCost(Range(1, _MAX_FORMAT_NAME).scaled(TRAVERSAL))
+        return CallCost(Range(1, _MAX_FORMAT_NAME).scaled(TRAVERSAL_FACTOR))
     if name == "kubernetes.URL":
-        return CallCost(Range(1, other.size.max if other.size else 1).scaled(TRAVERSAL))
+        return CallCost(Range(1, other.size.max if other.size else 1).scaled(TRAVERSAL_FACTOR))
     return None
 
 
-def _ordered(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
+def _ordering_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
     """Of texts and bytes; the overloads are declared with more types than the standard library has, under other ids."""
-    return _compared(overload, target, args) if "string" in overload or "bytes" in overload else None
+    return _comparison_cost(overload, target, args) if "string" in overload or "bytes" in overload else None
 
 
-def _compared(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+def _comparison_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
     """Up to the end of the shorter one."""
-    most = min(args[0].extent.max, args[1].extent.max)
-    return CallCost(Range(min(most, 1), most).scaled(TRAVERSAL))
+    maximum = min(args[0].size_or_unknown.max, args[1].size_or_unknown.max)
+    return CallCost(Range(min(maximum, 1), maximum).scaled(TRAVERSAL_FACTOR))
 
 
-_FUNCTIONS: dict[str, Calculation] = {
-    "sets.contains": _sets(1),
-    "sets.intersects": _sets(1),
-    "sets.equivalent": _sets(2),
-    "check": _check,
-    "fieldSelector": _selector,
-    "labelSelector": _selector,
-    **dict.fromkeys(("isSorted", "sum", "max", "min", "indexOf", "lastIndexOf"), _method(_elements)),
-    **dict.fromkeys(("ip", "isIP", "cidr", "isCIDR", "quantity", "isQuantity", "semver", "isSemver"), _read),
-    "ip.isCanonical": _canonical,
-    "url": _parsed,
-    "jsonpatch.escapeKey": _parsed,
-    **dict.fromkeys(("lowerAscii", "upperAscii", "substring", "trim"), _method(_traversed)),
-    "replace": _method(_replace),
-    "split": _method(_split),
-    "join": _method(_join),
-    "find": _method(_find),
-    "findAll": _method(_find),
-    "validate": _method(_validate),
-    "containsIP": _method(_contains_address),
-    "containsCIDR": _method(_contains_cidr),
-    "_==_": _equal,
-    **dict.fromkeys(("_<_", "_<=_", "_>_", "_>=_"), _ordered),
+_FUNCTIONS: dict[str, CostFunction] = {
+    "sets.contains": _sets_cost(1),
+    "sets.intersects": _sets_cost(1),
+    "sets.equivalent": _sets_cost(2),
+    "check": _authz_check_cost,
+    "fieldSelector": _selector_cost,
+    "labelSelector": _selector_cost,
+    **dict.fromkeys(("isSorted", "sum", "max", "min", "indexOf", "lastIndexOf"), _method_only(_scan_cost)),
+    **dict.fromkeys(("ip", "isIP", "cidr", "isCIDR", "quantity", "isQuantity", "semver", "isSemver"), _parse_cost),
+    "ip.isCanonical": _canonical_cost,
+    "url": _sized_parse_cost,
+    "jsonpatch.escapeKey": _sized_parse_cost,
+    **dict.fromkeys(("lowerAscii", "upperAscii", "substring", "trim"), _method_only(_traversal_cost)),
+    "replace": _method_only(_replace_cost),
+    "split": _method_only(_split_cost),
+    "join": _method_only(_join_cost),
+    "find": _method_only(_find_cost),
+    "findAll": _method_only(_find_cost),
+    "validate": _method_only(_validate_cost),
+    "containsIP": _method_only(_contains_address_cost),
+    "containsCIDR": _method_only(_contains_cidr_cost),
+    "_==_": _equal_cost,
+    **dict.fromkeys(("_<_", "_<=_", "_>_", "_>=_"), _ordering_cost),
 }
 
 
-def _format(target: Operand, args: list[Operand]) -> CallCost:
-    return CallCost(target.extent.scaled(TRAVERSAL))
+def _format_cost(target: Operand, args: list[Operand]) -> CallCost:
+    return CallCost(target.size_or_unknown.scaled(TRAVERSAL_FACTOR))
 
 
-def _to_bytes(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
-    size = args[0].extent
-    return CallCost(size.scaled(TRAVERSAL), Range(size.min, size.max * 4 & MOST))
+def _to_bytes_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+    size = args[0].size_or_unknown
+    return CallCost(size.scaled(TRAVERSAL_FACTOR), Range(size.min, size.max * 4 & MAX_UINT64))
 
 
-def _to_string(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
-    size = args[0].extent
-    return CallCost(size.scaled(TRAVERSAL), Range(size.min // 4, size.max))
+def _to_string_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+    size = args[0].size_or_unknown
+    return CallCost(size.scaled(TRAVERSAL_FACTOR), Range(size.min // 4, size.max))
 
 
-def _quote(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
-    size = args[0].extent
-    return CallCost(size.scaled(TRAVERSAL), Range(size.min + 2 & MOST, size.max * 2 + 2 & MOST))
+def _quote_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+    size = args[0].size_or_unknown
+    return CallCost(size.scaled(TRAVERSAL_FACTOR), Range(size.min + 2 & MAX_UINT64, size.max * 2 + 2 & MAX_UINT64))
 
 
-def _begins(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
-    return CallCost(args[0].extent.scaled(TRAVERSAL))
+def _affix_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+    return CallCost(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR))
 
 
-def _in_list(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
-    return CallCost(args[1].extent)
+def _in_list_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+    return CallCost(args[1].size_or_unknown)
 
 
-def _matches(target: Operand, args: list[Operand]) -> CallCost:
-    return CallCost(_regex(target, args[0].extent))
+def _matches_cost(target: Operand, args: list[Operand]) -> CallCost:
+    return CallCost(_regex_cost(target, args[0].size_or_unknown))
 
 
-def _contains(target: Operand, args: list[Operand]) -> CallCost:
-    return CallCost(target.extent.scaled(TRAVERSAL).times(args[0].extent.scaled(TRAVERSAL)))
+def _contains_cost(target: Operand, args: list[Operand]) -> CallCost:
+    return CallCost(
+        target.size_or_unknown.scaled(TRAVERSAL_FACTOR).times(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR))
+    )
 
 
-def _added(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
-    size = args[0].extent.plus(args[1].extent)
-    return CallCost(ONE if overload == "add_list" else size.scaled(TRAVERSAL), size)
+def _concat_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
+    size = args[0].size_or_unknown.plus(args[1].size_or_unknown)
+    return CallCost(ONE if overload == "add_list" else size.scaled(TRAVERSAL_FACTOR), size)
 
 
-_STANDARD: dict[str, Calculation] = {
-    "string_format": _method(_format),
-    "string_to_bytes": _to_bytes,
-    "bytes_to_string": _to_string,
-    "strings_quote": _quote,
-    "starts_with_string": _begins,
-    "ends_with_string": _begins,
-    "in_list": _in_list,
-    "matches_string": _method(_matches),
-    "contains_string": _method(_contains),
-    **dict.fromkeys(("add_string", "add_bytes", "add_list"), _added),
-    "equals": _compared,
-    "not_equals": _compared,
+_STANDARD: dict[str, CostFunction] = {
+    "string_format": _method_only(_format_cost),
+    "string_to_bytes": _to_bytes_cost,
+    "bytes_to_string": _to_string_cost,
+    "strings_quote": _quote_cost,
+    "starts_with_string": _affix_cost,
+    "ends_with_string": _affix_cost,
+    "in_list": _in_list_cost,
+    "matches_string": _method_only(_matches_cost),
+    "contains_string": _method_only(_contains_cost),
+    **dict.fromkeys(("add_string", "add_bytes", "add_list"), _concat_cost),
+    "equals": _comparison_cost,
+    "not_equals": _comparison_cost,
 }

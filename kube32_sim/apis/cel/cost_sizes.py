@@ -19,7 +19,7 @@ from kube32_sim.apis.cel.tree import Type
 # arithmetic is that of cel-go's `SizeEstimate` and `CostEstimate`, rounding included: whether a rule is accepted
 # depends on it.
 
-MOST = (1 << 64) - 1
+MAX_UINT64 = (1 << 64) - 1
 
 
 class Range(NamedTuple):
@@ -29,35 +29,35 @@ class Range(NamedTuple):
     max: int
 
     def plus(self, other: Range) -> Range:
-        return Range(min(self.min + other.min, MOST), min(self.max + other.max, MOST))
+        return Range(min(self.min + other.min, MAX_UINT64), min(self.max + other.max, MAX_UINT64))
 
     def times(self, other: Range) -> Range:
-        return Range(product(self.min, other.min), product(self.max, other.max))
+        return Range(saturating_multiply(self.min, other.min), saturating_multiply(self.max, other.max))
 
     def scaled(self, factor: float) -> Range:
         """Each end multiplied and rounded up."""
-        return Range(_scaled(self.min, factor), _scaled(self.max, factor))
+        return Range(_scale(self.min, factor), _scale(self.max, factor))
 
     def union(self, other: Range) -> Range:
         return Range(min(self.min, other.min), max(self.max, other.max))
 
 
-def product(one: int, other: int) -> int:
-    return min(one * other, MOST)
+def saturating_multiply(one: int, other: int) -> int:
+    return min(one * other, MAX_UINT64)
 
 
-def _scaled(number: int, factor: float) -> int:
-    return min(ceil(float(number) * factor), MOST)
+def _scale(number: int, factor: float) -> int:
+    return min(ceil(float(number) * factor), MAX_UINT64)
 
 
-def fixed(number: int) -> Range:
+def fixed_range(number: int) -> Range:
     return Range(number, number)
 
 
-NOTHING = Range(0, 0)
+ZERO = Range(0, 0)
 ONE = Range(1, 1)
-UNKNOWN = Range(0, MOST)
-NEVER = Range(MOST, 0)
+UNKNOWN = Range(0, MAX_UINT64)
+EMPTY_RANGE = Range(MAX_UINT64, 0)
 """What a union of ranges starts with."""
 
 
@@ -67,7 +67,7 @@ MAX_REQUEST_SIZE = 3 * 1024 * 1024
 """Bytes; not what the server accepts, but what upstream estimates with."""
 _MAX_STRING = MAX_REQUEST_SIZE - 2
 _MIN_STRING = 2
-_PLAIN = {"type": "string"}
+_STRING_SCHEMA = {"type": "string"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,7 +114,7 @@ class SizedType:
 
     @property
     def size(self) -> Range:
-        return Range(0, min(self.max_size, MOST))
+        return Range(0, min(self.max_size, MAX_UINT64))
 
     @property
     def cardinality(self) -> int:
@@ -143,51 +143,51 @@ def sized_type(schema: JsonObject, *, resource_root: bool = False) -> SizedType 
         return SizedType("dyn", _max_length(schema, 4))
     match schema.get("type"):
         case "array":
-            return _list(schema)
+            return _list_type(schema)
         case "object":
             values = schema.get("additionalProperties")
-            return _map(schema, values) if isinstance(values, Mapping) else _object(schema, resource_root)
+            return _map_type(schema, values) if isinstance(values, Mapping) else _object_type(schema, resource_root)
         case "string":
-            return _string(schema)
+            return _string_type(schema)
     return _NUMBERS.get(schema.get("type", ""))
 
 
-def _list(schema: JsonObject) -> SizedType | None:
+def _list_type(schema: JsonObject) -> SizedType | None:
     items = schema.get("items")
-    element = _nested(items) if isinstance(items, Mapping) else None
+    element = _nested_type(items) if isinstance(items, Mapping) else None
     if element is None:
         return None
-    most = _limit(schema.get("maxItems"), (MAX_REQUEST_SIZE - 2) // (element.min_bytes + 1))
-    return SizedType("list", most, 2, element=element)
+    maximum = _limit(schema.get("maxItems"), (MAX_REQUEST_SIZE - 2) // (element.min_bytes + 1))
+    return SizedType("list", maximum, 2, element=element)
 
 
-def _map(schema: JsonObject, values: JsonObject) -> SizedType | None:
-    element = _nested(values)
+def _map_type(schema: JsonObject, values: JsonObject) -> SizedType | None:
+    element = _nested_type(values)
     if element is None:
         return None
-    most = _limit(schema.get("maxProperties"), (MAX_REQUEST_SIZE - 2) // (element.min_bytes + 6))
-    return SizedType("map", most, 2, key=_KEY, element=element)
+    maximum = _limit(schema.get("maxProperties"), (MAX_REQUEST_SIZE - 2) // (element.min_bytes + 6))
+    return SizedType("map", maximum, 2, key=_KEY, element=element)
 
 
 _KEY = SizedType("string", 0, _MIN_STRING)
 """Upstream takes keys for free, too."""
 
 
-def _object(schema: JsonObject, resource_root: bool) -> SizedType:
+def _object_type(schema: JsonObject, resource_root: bool) -> SizedType:
     fields: dict[str, SizedType] = {}
     required = set(schema.get("required") or ())
-    least = 2  # {}
+    minimum = 2  # {}
     properties: Mapping[str, JsonObject] = schema.get("properties") or {}
     for name, inner in (_with_object_meta(properties) if resource_root else properties).items():
-        kind = _nested(inner)
+        kind = _nested_type(inner)
         if kind is None:
             continue
         identifier = escape(name)
         if identifier is not None:
             fields[identifier] = kind
         if name in required and inner.get("default") is None:
-            least += len(name.encode()) + kind.min_bytes + 4
-    return SizedType("object", min_bytes=least, fields=fields)
+            minimum += len(name.encode()) + kind.min_bytes + 4
+    return SizedType("object", min_bytes=minimum, fields=fields)
 
 
 def _with_object_meta(properties: Mapping[str, JsonObject]) -> Mapping[str, JsonObject]:
@@ -197,11 +197,11 @@ def _with_object_meta(properties: Mapping[str, JsonObject]) -> Mapping[str, Json
     strings = (properties.get("kind"), properties.get("apiVersion"), names.get("name"), names.get("generateName"))
     if metadata.get("type") == "object" and all(one and one.get("type") == "string" for one in strings):
         return properties
-    named = {"type": "object", "properties": {"name": _PLAIN, "generateName": _PLAIN}}
-    return {**properties, "kind": _PLAIN, "apiVersion": _PLAIN, "metadata": named}
+    named = {"type": "object", "properties": {"name": _STRING_SCHEMA, "generateName": _STRING_SCHEMA}}
+    return {**properties, "kind": _STRING_SCHEMA, "apiVersion": _STRING_SCHEMA, "metadata": named}
 
 
-def _string(schema: JsonObject) -> SizedType:
+def _string_type(schema: JsonObject) -> SizedType:
     form = schema.get("format")
     if form == "byte":
         return SizedType("bytes", _max_length(schema, 1), _MIN_STRING)
@@ -214,7 +214,7 @@ def _string(schema: JsonObject) -> SizedType:
     return SizedType("string", _max_length(schema, 4), _MIN_STRING)
 
 
-def _nested(schema: JsonObject) -> SizedType | None:
+def _nested_type(schema: JsonObject) -> SizedType | None:
     return sized_type(schema, resource_root=bool(schema.get("x-kubernetes-embedded-resource")))
 
 
@@ -256,37 +256,37 @@ STATIC_ESTIMATED_COST_LIMIT = 10_000_000
 """Of one rule or messageExpression."""
 STATIC_ESTIMATED_CRD_COST_LIMIT = 100_000_000
 """Of all of one OpenAPI schema, which is one version's."""
-_MOST_NAMED = 4
-_WORTH_NAMING = STATIC_ESTIMATED_CRD_COST_LIMIT // 100
+_MAX_REPORTED_RULES = 4
+_MIN_REPORTED_COST = STATIC_ESTIMATED_CRD_COST_LIMIT // 100
 
-_CONTRIBUTED = "contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema"
-_TOTAL = "x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema"
+_CONTRIBUTED_MSG = "contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema"
+_TOTAL_MSG = "x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema"
 
 
 class Cardinality(NamedTuple):
     """How often a place of a schema can occur in one object; None where a list or map above it has no bound."""
 
-    most: int | None = 1
+    maximum: int | None = 1
 
-    def below(self, schema: Mapping[str, Any]) -> Cardinality:
+    def child(self, schema: Mapping[str, Any]) -> Cardinality:
         """That of the properties, items or additional properties of the schema at this place."""
-        each = _most_elements(schema)
-        return Cardinality(None if self.most is None or each is None else product(self.most, each))
+        each = _max_elements(schema)
+        return Cardinality(None if self.maximum is None or each is None else saturating_multiply(self.maximum, each))
 
 
-def _most_elements(schema: Mapping[str, Any]) -> int | None:
+def _max_elements(schema: Mapping[str, Any]) -> int | None:
     match schema.get("type"):
         case "object":
             bounded = schema.get("additionalProperties") is None
-            most = 1 if bounded else schema.get("maxProperties")
+            maximum = 1 if bounded else schema.get("maxProperties")
         case "array":
-            most = schema.get("maxItems")
+            maximum = schema.get("maxItems")
         case _:
-            most = 1
-    return None if most is None else max(most, 0)
+            maximum = 1
+    return None if maximum is None else max(maximum, 0)
 
 
-class _Expensive(NamedTuple):
+class _RuleCost(NamedTuple):
     field: str
     cost: int
 
@@ -300,44 +300,45 @@ class CostBudget:
 
     def __init__(self, *, per_expression: bool = True) -> None:
         self._per_expression = per_expression
-        self._most_expensive: list[_Expensive] = []
+        self._most_expensive: list[_RuleCost] = []
         self.total = 0
 
     def rule(self, field: str, cost: int, place: SizedType, cardinality: Cardinality) -> list[FieldError]:
         """field: path of the `rule`.  cost: the most that one evaluation costs.  place: what it runs on."""
-        times = place.cardinality if cardinality.most is None else cardinality.most
-        return self._observe(field, "estimated rule cost", product(cost, times))
+        times = place.cardinality if cardinality.maximum is None else cardinality.maximum
+        return self._observe(field, "estimated rule cost", saturating_multiply(cost, times))
 
     def message_expression(self, field: str, cost: int) -> list[FieldError]:
         """field: path of the `messageExpression`; it runs once, however often its rule fails."""
         return self._observe(field, "estimated messageExpression cost", cost)
 
     def _observe(self, field: str, what: str, cost: int) -> list[FieldError]:
-        self.total = min(self.total + cost, MOST)
-        if cost >= _WORTH_NAMING:
-            known = [*self._most_expensive, _Expensive(field, cost)]
-            self._most_expensive = sorted(known, key=lambda one: -one.cost)[:_MOST_NAMED]
+        self.total = min(self.total + cost, MAX_UINT64)
+        if cost >= _MIN_REPORTED_COST:
+            known = [*self._most_expensive, _RuleCost(field, cost)]
+            self._most_expensive = sorted(known, key=lambda one: -one.cost)[:_MAX_REPORTED_RULES]
         if not self._per_expression or cost <= STATIC_ESTIMATED_COST_LIMIT:
             return []
-        return [forbidden_field(field, _exceeds(what, cost, STATIC_ESTIMATED_COST_LIMIT))]
+        return [forbidden_field(field, _over_budget_message(what, cost, STATIC_ESTIMATED_COST_LIMIT))]
 
-    def total_faults(self, field: str) -> list[FieldError]:
+    def validate_total(self, field: str) -> list[FieldError]:
         """Once all has been observed.  field: path of the whole schema (`….openAPIV3Schema`)."""
         if self.total <= STATIC_ESTIMATED_CRD_COST_LIMIT:
             return []
-        contributors = [forbidden_field(one.field, _CONTRIBUTED) for one in self._most_expensive]
-        whole = forbidden_field(field, _exceeds(_TOTAL, self.total, STATIC_ESTIMATED_CRD_COST_LIMIT))
+        contributors = [forbidden_field(one.field, _CONTRIBUTED_MSG) for one in self._most_expensive]
+        whole = forbidden_field(field, _over_budget_message(_TOTAL_MSG, self.total, STATIC_ESTIMATED_CRD_COST_LIMIT))
         return [*contributors, whole]
 
 
-def _exceeds(what: str, cost: int, limit: int) -> str:
+def _over_budget_message(what: str, cost: int, limit: int) -> str:
     return (
-        f"{what} exceeds budget by factor of {_factor(cost / limit)} (try simplifying the rule, or adding maxItems, "
+        f"{what} exceeds budget by factor of {_format_factor(cost / limit)} "
+        "(try simplifying the rule, or adding maxItems, "
         "maxProperties, and maxLength where arrays, maps, and strings are declared)"
     )
 
 
-def _factor(times: float) -> str:
+def _format_factor(times: float) -> str:
     if times > 100:
         return "more than 100x"
     return f"{times:f}x" if times < 1.5 else f"{times:.1f}x"

@@ -53,15 +53,15 @@ def new_pool(types: Iterable[CelType], *, with_value: bool = False) -> Descripto
         message = _new_message(files, name)
         if with_value:
             message.field.add(name="value", number=1, type=_KINDS[STRING.name], label=1)
-    objects = all_objects(types)
+    objects = collect_object_types(types)
     for name, found in objects.items():
-        _fill(_new_message(files, name), found.fields or {})
-    for file in _ordered(files, bool(objects)):
+        _add_fields(_new_message(files, name), found.fields or {})
+    for file in _sort_files(files, bool(objects)):
         pool.AddSerializedFile(file.SerializeToString())
     return pool
 
 
-def all_objects(types: Iterable[CelType]) -> dict[str, CelType]:
+def collect_object_types(types: Iterable[CelType]) -> dict[str, CelType]:
     """The object types that types mention, by name."""
     found: dict[str, CelType] = {}
     waiting = list(types)
@@ -84,7 +84,7 @@ def _new_message(files: dict[str, FileDescriptorProto], name: str) -> Descriptor
     return file.message_type.add(name=short)
 
 
-def _ordered(files: Mapping[str, FileDescriptorProto], objects: bool) -> list[FileDescriptorProto]:
+def _sort_files(files: Mapping[str, FileDescriptorProto], objects: bool) -> list[FileDescriptorProto]:
     """Kubernetes' own first, which the others may use."""
     own = {name.rpartition(".")[0] for name in KUBERNETES_TYPES}
     first = [file for package, file in files.items() if package in own]
@@ -98,7 +98,7 @@ def _ordered(files: Mapping[str, FileDescriptorProto], objects: bool) -> list[Fi
     return [*first, *rest]
 
 
-def _fill(message: DescriptorProto, fields: Mapping[str, CelType]) -> None:
+def _add_fields(message: DescriptorProto, fields: Mapping[str, CelType]) -> None:
     """Names in JSON are given, since those that protobuf makes of field names can be the same (`a_b`, `aB`).
 
     What is no name in CEL, no expression can ask for: it is left out.

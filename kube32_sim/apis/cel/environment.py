@@ -21,16 +21,16 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from kube32_sim.apis.cel import library
-from kube32_sim.apis.cel.checks import check_literals, forbid_hidden, may_have_faults
-from kube32_sim.apis.cel.descriptors import all_objects
+from kube32_sim.apis.cel.checks import check_literals, needs_literal_check, reject_hidden_optionals
+from kube32_sim.apis.cel.descriptors import collect_object_types
 from kube32_sim.apis.cel.functions.authorizer import AuthorizerValue
-from kube32_sim.apis.cel.functions.declarations import Special
-from kube32_sim.apis.cel.messages import CompileError, EvaluationError, compile_message
-from kube32_sim.apis.cel.rewrite import Optional, prepared
+from kube32_sim.apis.cel.functions.declarations import OpaqueValue
+from kube32_sim.apis.cel.messages import CompileError, EvaluationError, translate_compile_error
+from kube32_sim.apis.cel.rewrite import OptionalValue, rewrite_for_runtime
 from kube32_sim.apis.cel.tree import Tree, decode
 from kube32_sim.apis.cel.types import CelType, parse_type
 
-__all__ = ["Activation", "CompileError", "Environment", "EvaluationError", "Optional", "Program", "Special"]
+__all__ = ["Activation", "CompileError", "Environment", "EvaluationError", "OpaqueValue", "OptionalValue", "Program"]
 
 _MAX_CODE_POINTS = 100_000
 
@@ -42,7 +42,7 @@ class Activation:
 
     def __init__(self, values: Mapping[str, Any]) -> None:
         self._values = values  # authorizers must live as long as this
-        self.native = library.activation({name: _converted(value) for name, value in values.items()})
+        self.native = library.new_activation({name: _convert_value(value) for name, value in values.items()})
 
 
 class Environment:
@@ -54,7 +54,7 @@ class Environment:
 
     def __init__(self, variables: Mapping[str, CelType]) -> None:
         self.variables = dict(variables)
-        self._objects = all_objects(self.variables.values())
+        self._objects = collect_object_types(self.variables.values())
         self._checking: library.LibraryEnvironment | None = None
 
     def extend(self, variables: Mapping[str, CelType]) -> Environment:
@@ -69,7 +69,7 @@ class Environment:
         """
         kind = self.check(expression)
         if returns and kind.name != "dyn" and kind not in returns:
-            raise CompileError(_wrong_type(returns))
+            raise CompileError(_wrong_type_message(returns))
         return Program(self, expression, kind)
 
     def check(self, expression: str) -> CelType:
@@ -83,7 +83,7 @@ class Environment:
         """The checked expression of the library; raises CompileError."""
         compiled, tree = self._compiled(expression)
         if tree is not None:
-            check_literals(tree, expression, library.literal_fault)
+            check_literals(tree, expression, library.literal_error)
         return compiled
 
     def checked_tree(self, expression: str) -> tuple[CelType, Tree]:
@@ -92,7 +92,7 @@ class Environment:
         if tree is None:
             tree = decode(compiled.serialize())
         else:
-            check_literals(tree, expression, library.literal_fault)
+            check_literals(tree, expression, library.literal_error)
         return self._type_of(compiled), tree
 
     def _compiled(self, expression: str) -> tuple[library.Expression, Tree | None]:
@@ -103,15 +103,15 @@ class Environment:
                 f"size: {len(expression)}, limit {_MAX_CODE_POINTS}"
             )
         if self._checking is None:
-            self._checking = library.checking_environment(self.variables)
+            self._checking = library.checker_environment(self.variables)
         try:
             compiled = self._checking.compile(expression)
         except RuntimeError as error:
-            raise CompileError(compile_message(str(error))) from None
-        if not may_have_faults(expression):
+            raise CompileError(translate_compile_error(str(error))) from None
+        if not needs_literal_check(expression):
             return compiled, None
         tree = decode(compiled.serialize())
-        forbid_hidden(tree)
+        reject_hidden_optionals(tree)
         return compiled, tree
 
     def runnable(self, expression: str) -> tuple[library.Expression, bool]:
@@ -122,8 +122,8 @@ class Environment:
         checked, _ = self._compiled(expression)
         optional = str(checked.return_type()).startswith("optional_type")
         names = [name for name, kind in self.variables.items() if kind.name == "optional_type"]
-        tree = prepared(checked.serialize(), expression, names, optional_result=optional)
-        return library.running_environment().deserialize(tree), optional
+        tree = rewrite_for_runtime(checked.serialize(), expression, names, optional_result=optional)
+        return library.runtime_environment().deserialize(tree), optional
 
     def activation(self, values: Mapping[str, Any]) -> Activation:
         """The values of variables for several evaluations: converting them is most of what a small one costs."""
@@ -148,19 +148,19 @@ class Program:
         if self._expression is None:
             self._expression, self._optional = self._environment.runnable(self.source)
         result = library.evaluate(self._expression, activation.native)
-        return Optional(bool(result), *result) if self._optional else result
+        return OptionalValue(bool(result), *result) if self._optional else result
 
 
-def _converted(value: Any) -> Any:
+def _convert_value(value: Any) -> Any:
     if isinstance(value, AuthorizerValue):
-        return value.special()
-    if isinstance(value, Optional):
+        return value.as_opaque()
+    if isinstance(value, OptionalValue):
         return [value.value] if value.present else []
     return value
 
 
-def _wrong_type(returns: Sequence[CelType]) -> str:
-    shown = [kind.shown() for kind in returns]
+def _wrong_type_message(returns: Sequence[CelType]) -> str:
+    shown = [kind.display_name() for kind in returns]
     if len(shown) == 1:
         return f"must evaluate to {shown[0]}"
     return f"must evaluate to one of [{' '.join(shown)}]"

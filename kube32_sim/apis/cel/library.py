@@ -18,11 +18,11 @@ import orjson
 from google.protobuf import duration_pb2, timestamp_pb2
 
 from kube32_sim.apis.cel.descriptors import KUBERNETES_TYPES, new_pool
-from kube32_sim.apis.cel.functions import OVERLOADS, RUNNING_OVERLOADS
-from kube32_sim.apis.cel.functions.comparisons import REPLACED
-from kube32_sim.apis.cel.functions.declarations import Overload, Special
+from kube32_sim.apis.cel.functions import OVERLOADS, RUNTIME_OVERLOADS
+from kube32_sim.apis.cel.functions.comparisons import REPLACED_FUNCTIONS
+from kube32_sim.apis.cel.functions.declarations import OpaqueValue, Overload
 from kube32_sim.apis.cel.functions.lists import NO_OVERLOAD
-from kube32_sim.apis.cel.messages import EvaluationError, evaluation_message
+from kube32_sim.apis.cel.messages import EvaluationError, translate_evaluation_error
 from kube32_sim.apis.cel.types import CelType
 
 if TYPE_CHECKING:
@@ -31,8 +31,8 @@ if TYPE_CHECKING:
 
 _Config = dict[str, Any]
 _OPTIONAL: _Config = {"name": "optional", "version": 2}
-_CHECKED: list[_Config] = [_OPTIONAL, {"name": "sets"}, {"name": "two-var-comprehensions"}]
-_RUN: list[_Config] = [_OPTIONAL, {"name": "sets"}, {"name": "strings", "version": 2}]
+_CHECKER_EXTENSIONS: list[_Config] = [_OPTIONAL, {"name": "sets"}, {"name": "two-var-comprehensions"}]
+_RUNTIME_EXTENSIONS: list[_Config] = [_OPTIONAL, {"name": "sets"}, {"name": "strings", "version": 2}]
 """Extensions of the library: those that Kubernetes has too.
 
 What two-variable comprehensions become is not run by its extension, but by functions of ours.
@@ -59,7 +59,7 @@ class LibraryEnvironment(Protocol):
     def Activation(self, data: Mapping[str, Any]) -> object: ...  # noqa: N802
 
 
-def checking_environment(variables: Mapping[str, CelType]) -> LibraryEnvironment:
+def checker_environment(variables: Mapping[str, CelType]) -> LibraryEnvironment:
     """The environment that knows the types of these variables."""
     from cel_expr_python import cel
 
@@ -69,38 +69,38 @@ def checking_environment(variables: Mapping[str, CelType]) -> LibraryEnvironment
     # Kubernetes parses with ANTLR. The library's default Pratt parser reports different syntax errors.
     options = cel.Options(enable_pratt_parser=False)
     made: LibraryEnvironment = cel.NewEnv(
-        descriptor_pool=pool, config=_checking_config(optional), variables=rest, options=options
+        descriptor_pool=pool, config=_checker_config(optional), variables=rest, options=options
     )
     return made
 
 
 @lru_cache(maxsize=1)
-def running_environment() -> LibraryEnvironment:
+def runtime_environment() -> LibraryEnvironment:
     """The environment that all checked expressions are evaluated in."""
     from cel_expr_python import cel
 
     grouped: dict[tuple[str, bool, tuple[str, ...]], list[Overload]] = {}
-    for overload in RUNNING_OVERLOADS:
-        if overload.act is not None:
-            for takes in product(*map(_forms, overload.takes)):
+    for overload in RUNTIME_OVERLOADS:
+        if overload.implementation is not None:
+            for takes in product(*map(_runtime_types, overload.arg_types)):
                 grouped.setdefault((overload.name, overload.method, takes), []).append(overload)
     declared, acts = [], {}
     for number, ((name, method, takes), overloads) in enumerate(grouped.items()):
         declared.append(Overload(name, f"run_{number}", takes, "dyn", None, method))
-        acts[f"run_{number}"] = _acting(overloads)
-    config = cel.NewEnvConfigFromYaml(_config(declared, _RUN, (), ()))
-    made: LibraryEnvironment = cel.NewEnv(descriptor_pool=_running_pool(), config=config, function_impls=acts)
+        acts[f"run_{number}"] = _build_dispatcher(overloads)
+    config = cel.NewEnvConfigFromYaml(_build_config(declared, _RUNTIME_EXTENSIONS, (), ()))
+    made: LibraryEnvironment = cel.NewEnv(descriptor_pool=_runtime_pool(), config=config, function_impls=acts)
     return made
 
 
 @lru_cache(maxsize=8)
-def _checking_config(variables: tuple[tuple[str, str], ...]) -> object:
+def _checker_config(variables: tuple[tuple[str, str], ...]) -> object:
     from cel_expr_python import cel
 
-    return cel.NewEnvConfigFromYaml(_config(OVERLOADS, _CHECKED, REPLACED, variables))
+    return cel.NewEnvConfigFromYaml(_build_config(OVERLOADS, _CHECKER_EXTENSIONS, REPLACED_FUNCTIONS, variables))
 
 
-def _config(
+def _build_config(
     overloads: list[Overload],
     extensions: list[_Config],
     excluded: tuple[str, ...],
@@ -108,7 +108,7 @@ def _config(
 ) -> str:
     functions: dict[str, list[dict[str, str]]] = {}
     for overload in overloads:
-        declared = {"id": overload.id, "signature": _signature(overload), "return": overload.returns}
+        declared = {"id": overload.id, "signature": _signature(overload), "return": overload.return_type}
         functions.setdefault(overload.name, []).append(declared)
     config = {
         "stdlib": {"exclude_functions": [{"name": name} for name in excluded]},
@@ -116,10 +116,10 @@ def _config(
         "variables": [{"name": name, "type": kind} for name, kind in variables],
         "functions": [{"name": name, "overloads": declared} for name, declared in functions.items()],
     }
-    return _in_yaml(config)
+    return _to_yaml(config)
 
 
-def _in_yaml(config: Mapping[str, Any]) -> str:
+def _to_yaml(config: Mapping[str, Any]) -> str:
     """A configuration as the library reads it; all JSON is YAML, and is made at once."""
     return orjson.dumps(config).decode()
 
@@ -128,61 +128,61 @@ def _signature(overload: Overload) -> str:
     """In the library's notation; what has a meaning of its own in a name gets a backslash."""
     name = "".join(f"\\{letter}" if letter in ".<>@" else letter for letter in overload.name)
     if overload.method:
-        return f"{overload.takes[0]}.{name}({', '.join(overload.takes[1:])})"
-    return f"{name}({', '.join(overload.takes)})"
+        return f"{overload.arg_types[0]}.{name}({', '.join(overload.arg_types[1:])})"
+    return f"{name}({', '.join(overload.arg_types)})"
 
 
-_LIST, _MAP, _SPECIAL = "list<dyn>", "map<dyn, dyn>", KUBERNETES_TYPES[0]
-_ANYTHING = (
+_LIST, _MAP, _OPAQUE = "list<dyn>", "map<dyn, dyn>", KUBERNETES_TYPES[0]
+_ALL_TYPES = (
     *("null", "bool", "int", "uint", "double", "string", "bytes"),
-    *("google.protobuf.Timestamp", "google.protobuf.Duration", _LIST, _MAP, _SPECIAL),
+    *("google.protobuf.Timestamp", "google.protobuf.Duration", _LIST, _MAP, _OPAQUE),
 )
 """Every kind of value but optional ones, which the library cannot pass to Python without ending the process."""
 
 
-def _forms(kind: str) -> tuple[str, ...]:
+def _runtime_types(kind: str) -> tuple[str, ...]:
     """The kinds of values that a type takes while running: there, one list or special type is like another."""
     if kind.startswith("~"):
-        return _ANYTHING
+        return _ALL_TYPES
     if kind.startswith("list<"):
         return (_LIST,)
     if kind.startswith("map<"):
         return (_MAP,)
-    return (_SPECIAL,) if kind in KUBERNETES_TYPES else (kind,)
+    return (_OPAQUE,) if kind in KUBERNETES_TYPES else (kind,)
 
 
-def _acting(overloads: list[Overload]) -> Callable[..., Any]:
+def _build_dispatcher(overloads: list[Overload]) -> Callable[..., Any]:
     """One Python function for overloads that the running library cannot tell apart."""
 
     def act(*args: Any) -> Any:
-        values = [_special(value) for value in args]
+        values = [_from_native(value) for value in args]
         for overload in overloads:
-            if overload.act is not None and _fits(overload, values):
-                return _native(overload.act(*values))
+            if overload.implementation is not None and _matches_overload(overload, values):
+                return _to_native(overload.implementation(*values))
         raise ValueError(NO_OVERLOAD)
 
     return act
 
 
-def _fits(overload: Overload, values: list[Any]) -> bool:
-    kinds = zip(overload.takes, values, strict=True)
-    return all(value.type == kind for kind, value in kinds if isinstance(value, Special) and kind[0] != "~")
+def _matches_overload(overload: Overload, values: list[Any]) -> bool:
+    kinds = zip(overload.arg_types, values, strict=True)
+    return all(value.type == kind for kind, value in kinds if isinstance(value, OpaqueValue) and kind[0] != "~")
 
 
-def _special(value: Any) -> Any:
+def _from_native(value: Any) -> Any:
     descriptor = getattr(value, "DESCRIPTOR", None)
-    return value if descriptor is None else Special(descriptor.full_name, value.value)
+    return value if descriptor is None else OpaqueValue(descriptor.full_name, value.value)
 
 
-def _native(value: Any) -> Any:
+def _to_native(value: Any) -> Any:
     """A value of ours as the library takes it: it gives times and durations as Python's, but takes only protobuf's."""
-    if isinstance(value, Special):
+    if isinstance(value, OpaqueValue):
         return _message_class(value.type)(value=value.text)
     if isinstance(value, datetime):
         return timestamp(value)
     if isinstance(value, timedelta):
         return duration(value)
-    return [_native(item) for item in value] if isinstance(value, list) else value
+    return [_to_native(item) for item in value] if isinstance(value, list) else value
 
 
 def timestamp(value: datetime) -> Message:
@@ -198,7 +198,7 @@ def duration(value: timedelta) -> Message:
 
 
 @lru_cache(maxsize=1)
-def _running_pool() -> DescriptorPool:
+def _runtime_pool() -> DescriptorPool:
     return new_pool((), with_value=True)
 
 
@@ -206,17 +206,17 @@ def _running_pool() -> DescriptorPool:
 def _message_class(name: str) -> Callable[..., Message]:
     from google.protobuf.message_factory import GetMessageClass
 
-    made: Callable[..., Message] = GetMessageClass(_running_pool().FindMessageTypeByName(name))
+    made: Callable[..., Message] = GetMessageClass(_runtime_pool().FindMessageTypeByName(name))
     return made
 
 
-def activation(values: Mapping[str, Any]) -> object:
-    """The values of variables as the library takes them; special ones are `Special`.
+def new_activation(values: Mapping[str, Any]) -> object:
+    """The values of variables as the library takes them; special ones are `OpaqueValue`.
 
     Times and durations inside dicts must be what `timestamp` and `duration` make.
     """
-    plain = {name: value if isinstance(value, dict) else _native(value) for name, value in values.items()}
-    return running_environment().Activation(plain)
+    plain = {name: value if isinstance(value, dict) else _to_native(value) for name, value in values.items()}
+    return runtime_environment().Activation(plain)
 
 
 def evaluate(expression: Expression, activation: object) -> Any:
@@ -225,13 +225,13 @@ def evaluate(expression: Expression, activation: object) -> Any:
         result = expression.eval(activation)
         value = result.plain_value()
         if result.type().name() == "ERROR":
-            raise EvaluationError(evaluation_message(value))
+            raise EvaluationError(translate_evaluation_error(value))
     except RuntimeError as error:
-        raise EvaluationError(evaluation_message(str(error))) from None
+        raise EvaluationError(translate_evaluation_error(str(error))) from None
     except (SystemError, TypeError, UnicodeDecodeError):
         # The result cannot be converted to Python, for example a string that is not valid UTF-8.
         raise EvaluationError(NO_OVERLOAD) from None
-    return _special(value)
+    return _from_native(value)
 
 
 _HELPERS = {
@@ -245,15 +245,15 @@ _HELPERS = {
 def _helper(name: str) -> Expression:
     from cel_expr_python import cel
 
-    config = cel.NewEnvConfigFromYaml(_in_yaml({"extensions": [_OPTIONAL]}))
+    config = cel.NewEnvConfigFromYaml(_to_yaml({"extensions": [_OPTIONAL]}))
     environment = cel.NewEnv(config=config, variables={"text": cel.Type.STRING})
-    return running_environment().deserialize(environment.compile(_HELPERS[name]).serialize())
+    return runtime_environment().deserialize(environment.compile(_HELPERS[name]).serialize())
 
 
-def literal_fault(function: str, text: str) -> str:
+def literal_error(function: str, text: str) -> str:
     """Why `duration`, `timestamp` or `matches` does not take a text, "" where it does."""
     try:
-        evaluate(_helper(function), activation({"text": text}))
+        evaluate(_helper(function), new_activation({"text": text}))
     except EvaluationError as error:
         return str(error)
     return ""

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 
-from kube32_sim.apis.apiextensions.structural.patterns import refusal
+from kube32_sim.apis.apiextensions.structural.patterns import translate_re2_error
 
 LIMIT_EXCEEDED = "operation cancelled: actual cost limit exceeded"
 """What cel-go says when an expression has used up what a single one may cost."""
@@ -22,7 +22,7 @@ class EvaluationError(ValueError):
 
 
 _CODE = re.compile(r"^[A-Z_]+: ")
-_COMPILE = (
+_COMPILE_REWRITES = (
     (re.compile(r" \[[A-Z_]+\]$"), ""),
     (
         re.compile(r"expression of type '(.*?)' cannot be the operand of a select operation"),
@@ -30,7 +30,7 @@ _COMPILE = (
     ),
     (re.compile(r"undefined field '([^']*)' not found in struct '[^']*'"), r"undefined field '\1'"),
 )
-_EVALUATE = (
+_EVALUATE_REWRITES = (
     (re.compile(r'^Key not found in map : "(.*)"$', re.DOTALL), r"no such key: \1"),
     (re.compile(r"^Key not found in map : (.*?)u?$", re.DOTALL), r"no such key: \1"),
     (re.compile(r"^Index error: index=(-?\d+) size=\d+$"), r"index out of bounds: \1"),
@@ -51,9 +51,11 @@ _EVALUATE = (
 )
 
 
-def compile_message(text: str) -> str:
+def translate_compile_error(text: str) -> str:
     """A compile error as cel-go words it: `ERROR: <input>:1:1: undeclared reference to 'x' (in container '')…`."""
-    return _UNDECLARED.sub(_undeclared, _first(_CODE.sub("", text), _COMPILE, every=True))
+    return _UNDECLARED.sub(
+        _rewrite_undeclared, _apply_first_rewrite(_CODE.sub("", text), _COMPILE_REWRITES, every=True)
+    )
 
 
 _UNDECLARED = re.compile(
@@ -64,7 +66,7 @@ _QUALIFIED = re.compile(r"\s*+\w*[_a-zA-Z](?:\s*+\.\s*+\w*[_a-zA-Z])*")
 _MESSAGE = re.compile(r"[\w.]+\s*\{")
 
 
-def _undeclared(found: re.Match[str]) -> str:
+def _rewrite_undeclared(found: re.Match[str]) -> str:
     """cel-go names the first part of `a.b.c`, and where it begins; of a message literal it shows where the brace is."""
     line, name, source = found[1], found[3], found[4]
     column = int(found[2]) - 1
@@ -77,15 +79,15 @@ def _undeclared(found: re.Match[str]) -> str:
     return f"ERROR: <input>:{line}:{column + 1}: {what}\n | {source}\n | {'.' * column}^"
 
 
-def evaluation_message(text: str) -> str:
+def translate_evaluation_error(text: str) -> str:
     """An error met during evaluation as cel-go words it."""
     refused = text.partition("invalid regular expression: ")[2]
     if refused:
-        return str(refusal(refused, refused))
-    return _first(re.sub(r" \[[A-Z_]+\]$", "", _CODE.sub("", text)), _EVALUATE, every=False)
+        return str(translate_re2_error(refused, refused))
+    return _apply_first_rewrite(re.sub(r" \[[A-Z_]+\]$", "", _CODE.sub("", text)), _EVALUATE_REWRITES, every=False)
 
 
-def _first(text: str, rules: tuple[tuple[re.Pattern[str], str], ...], *, every: bool) -> str:
+def _apply_first_rewrite(text: str, rules: tuple[tuple[re.Pattern[str], str], ...], *, every: bool) -> str:
     for pattern, replacement in rules:
         changed, count = pattern.subn(replacement, text)
         if count and not every:

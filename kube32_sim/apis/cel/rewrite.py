@@ -14,17 +14,17 @@ from kube32_sim.apis.cel.functions import OVERLOADS
 from kube32_sim.apis.cel.tree import Call, Comprehension, Constant, Entry, Expr, Ident, ListExpr, Tree, decode, walk
 from kube32_sim.apis.cel.tree_encoder import encode
 
-_OPTIONAL_FUNCTIONS = frozenset(each.name for each in OVERLOADS if each.returns.startswith("optional_type"))
+_OPTIONAL_FUNCTIONS = frozenset(each.name for each in OVERLOADS if each.return_type.startswith("optional_type"))
 
 
-class Optional(NamedTuple):
+class OptionalValue(NamedTuple):
     """An optional value.  present: whether there is one."""
 
     present: bool
     value: Any = None
 
 
-def prepared(serialized: bytes, source: str, variables: Collection[str], *, optional_result: bool) -> bytes:
+def rewrite_for_runtime(serialized: bytes, source: str, variables: Collection[str], *, optional_result: bool) -> bytes:
     """A checked tree as it runs.  variables: the names of optional ones."""
     if not (optional_result or any(mark in source for mark in ("?", "optional", *_OPTIONAL_FUNCTIONS, *variables))):
         return serialized
@@ -72,12 +72,12 @@ def _replace_children(expr: Expr | Entry, replace: Callable[[Expr], Expr]) -> No
     for each in fields(expr):
         value = getattr(expr, each.name)
         if isinstance(value, list):
-            setattr(expr, each.name, [_replaced(item, replace) for item in value])
+            setattr(expr, each.name, [_replace_value(item, replace) for item in value])
         else:
-            setattr(expr, each.name, _replaced(value, replace))
+            setattr(expr, each.name, _replace_value(value, replace))
 
 
-def _replaced(value: Any, replace: Callable[[Expr], Expr]) -> Any:
+def _replace_value(value: Any, replace: Callable[[Expr], Expr]) -> Any:
     if isinstance(value, Entry):
         _replace_children(value, replace)
         return value

@@ -30,19 +30,17 @@ _SIMPLE = {
 }
 
 
-_MOST_FIELDS = 4000
+_MAX_FIELDS = 4000
 """Of one object: protobuf, which its type is made with, takes some 5,000.  Beyond, fields are not checked."""
 
 
-def checked_type(kind: SizedType, name: str = "selfType") -> CelType:
+def to_cel_type(kind: SizedType, name: str = "selfType") -> CelType:
     """name: of the type, should it be an object's; those inside it are called after it."""
     if kind.kind == "object":
-        if len(kind.fields) > _MOST_FIELDS:
+        if len(kind.fields) > _MAX_FIELDS:
             return DYN
-        return object_type(
-            name, {field: checked_type(inner, f"{name}_{field}") for field, inner in kind.fields.items()}
-        )
+        return object_type(name, {field: to_cel_type(inner, f"{name}_{field}") for field, inner in kind.fields.items()})
     if kind.element is None:
         return _SIMPLE[kind.kind]
-    element = checked_type(kind.element, f"{name}_{'items' if kind.kind == 'list' else 'values'}")
+    element = to_cel_type(kind.element, f"{name}_{'items' if kind.kind == 'list' else 'values'}")
     return list_of(element) if kind.kind == "list" else map_of(element)

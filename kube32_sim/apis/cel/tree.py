@@ -12,10 +12,10 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, fields
 from functools import lru_cache
 
-from kube32_sim.apimachinery.serializer.protobuf.wire import Message, read, real, signed, varints
+from kube32_sim.apimachinery.serializer.protobuf.wire import Message, decode_double, read, read_varints, to_signed
 
-CHECKED = "type.googleapis.com/cel.expr.CheckedExpr"
-PARSED = "type.googleapis.com/cel.expr.ParsedExpr"
+CHECKED_TYPE_URL = "type.googleapis.com/cel.expr.CheckedExpr"
+PARSED_TYPE_URL = "type.googleapis.com/cel.expr.ParsedExpr"
 
 _KINDS = ("", "null", "bool", "int", "uint", "double", "string", "bytes", "duration", "timestamp")
 _PRIMITIVES = ("dyn", "bool", "int", "uint", "double", "string", "bytes")
@@ -154,21 +154,21 @@ def decode(serialized: bytes) -> Tree:
     """The tree of `Expression.serialize()`; ValueError for bytes that are not one."""
     envelope = read(serialized)
     url, body = envelope.text(1), read(envelope.raw(2))
-    if url == CHECKED:
-        types = {one.number(1): _type_of(one.raw(2)) for one in body.messages(3)}
-        references = {one.number(1): _reference(read(one.raw(2))) for one in body.messages(2)}
-        return Tree(_expr(read(body.raw(4))), types, references, True, body.raw(5))
-    if url == PARSED:
-        return Tree(_expr(read(body.raw(2))), source_info=body.raw(3))
+    if url == CHECKED_TYPE_URL:
+        types = {one.number(1): _decode_type(one.raw(2)) for one in body.messages(3)}
+        references = {one.number(1): _decode_reference(read(one.raw(2))) for one in body.messages(2)}
+        return Tree(_decode_expr(read(body.raw(4))), types, references, True, body.raw(5))
+    if url == PARSED_TYPE_URL:
+        return Tree(_decode_expr(read(body.raw(2))), source_info=body.raw(3))
     raise ValueError(f"no syntax tree of CEL: {url!r}")
 
 
-def _reference(message: Message) -> Reference:
+def _decode_reference(message: Message) -> Reference:
     return Reference(message.text(1), tuple(message.texts(3)), message.raw(4))
 
 
 @lru_cache(maxsize=256)
-def _type_of(serialized: bytes) -> Type:
+def _decode_type(serialized: bytes) -> Type:
     """The same few types come again and again."""
     message = read(serialized)
     for number in message.present():
@@ -178,11 +178,11 @@ def _type_of(serialized: bytes) -> Type:
     return DYN
 
 
-def _simple(kind: str) -> Callable[[Message, int], Type]:
+def _simple_decoder(kind: str) -> Callable[[Message, int], Type]:
     return lambda message, number: Type(kind)
 
 
-def _enumerated(names: tuple[str, ...]) -> Callable[[Message, int], Type]:
+def _enum_decoder(names: tuple[str, ...]) -> Callable[[Message, int], Type]:
     def typed(message: Message, number: int) -> Type:
         value = message.number(number)
         return Type(names[value] if value < len(names) else "dyn")
@@ -190,41 +190,41 @@ def _enumerated(names: tuple[str, ...]) -> Callable[[Message, int], Type]:
     return typed
 
 
-def _named(kind: str) -> Callable[[Message, int], Type]:
+def _named_decoder(kind: str) -> Callable[[Message, int], Type]:
     return lambda message, number: Type(kind, name=message.text(number))
 
 
-def _parametrized(kind: str, *numbers: int) -> Callable[[Message, int], Type]:
+def _parametrized_decoder(kind: str, *numbers: int) -> Callable[[Message, int], Type]:
     def typed(message: Message, number: int) -> Type:
         inner = read(message.raw(number))
-        return Type(kind, tuple(_type_of(inner.raw(one)) for one in numbers))
+        return Type(kind, tuple(_decode_type(inner.raw(one)) for one in numbers))
 
     return typed
 
 
-def _opaque(message: Message, number: int) -> Type:
+def _decode_opaque(message: Message, number: int) -> Type:
     inner = read(message.raw(number))
-    return Type("opaque", tuple(map(_type_of, inner.raws(2))), inner.text(1))
+    return Type("opaque", tuple(map(_decode_type, inner.raws(2))), inner.text(1))
 
 
 _TYPES: dict[int, Callable[[Message, int], Type]] = {
-    1: _simple("dyn"),
-    2: _simple("null"),
-    3: _enumerated(_PRIMITIVES),
-    4: _enumerated(_PRIMITIVES),  # a wrapper, such as google.protobuf.Int64Value
-    5: _enumerated(_WELL_KNOWN),
-    6: _parametrized("list", 1),
-    7: _parametrized("map", 1, 2),
-    8: _simple("function"),
-    9: _named("message"),
-    10: _named("type_param"),
-    11: _simple("type"),
-    12: _simple("error"),
-    14: _opaque,
+    1: _simple_decoder("dyn"),
+    2: _simple_decoder("null"),
+    3: _enum_decoder(_PRIMITIVES),
+    4: _enum_decoder(_PRIMITIVES),  # a wrapper, such as google.protobuf.Int64Value
+    5: _enum_decoder(_WELL_KNOWN),
+    6: _parametrized_decoder("list", 1),
+    7: _parametrized_decoder("map", 1, 2),
+    8: _simple_decoder("function"),
+    9: _named_decoder("message"),
+    10: _named_decoder("type_param"),
+    11: _simple_decoder("type"),
+    12: _simple_decoder("error"),
+    14: _decode_opaque,
 }
 
 
-def _expr(message: Message) -> Expr:
+def _decode_expr(message: Message) -> Expr:
     for number in message.present():
         reader = _EXPRESSIONS.get(number)
         if reader is not None:
@@ -232,72 +232,72 @@ def _expr(message: Message) -> Expr:
     raise ValueError("an expression of no kind")
 
 
-def _constant(id_: int, message: Message) -> Expr:
+def _decode_constant(id_: int, message: Message) -> Expr:
     for number in message.present():
         if 0 < number < len(_KINDS):
             kind = _KINDS[number]
-            return Constant(id_, kind, _constant_value(kind, message, number))
+            return Constant(id_, kind, _decode_constant_value(kind, message, number))
     raise ValueError("a constant of no kind")
 
 
-def _constant_value(kind: str, message: Message, number: int) -> bool | int | float | str | bytes | None:
+def _decode_constant_value(kind: str, message: Message, number: int) -> bool | int | float | str | bytes | None:
     match kind:
         case "null":
             return None
         case "bool":
             return bool(message.number(number))
         case "int":
-            return signed(message.number(number))
+            return to_signed(message.number(number))
         case "uint":
             return message.number(number)
         case "double":
-            return real(message.raw(number))
+            return decode_double(message.raw(number))
         case "string":
             return message.text(number)
     return message.raw(number)
 
 
-def _ident(id_: int, message: Message) -> Expr:
+def _decode_ident(id_: int, message: Message) -> Expr:
     return Ident(id_, message.text(1))
 
 
-def _select(id_: int, message: Message) -> Expr:
-    return Select(id_, _expr(read(message.raw(1))), message.text(2), bool(message.number(3)))
+def _decode_select(id_: int, message: Message) -> Expr:
+    return Select(id_, _decode_expr(read(message.raw(1))), message.text(2), bool(message.number(3)))
 
 
-def _call(id_: int, message: Message) -> Expr:
-    target = _expr(read(message.raw(1))) if message.has(1) else None
-    return Call(id_, message.text(2), [_expr(one) for one in message.messages(3)], target)
+def _decode_call(id_: int, message: Message) -> Expr:
+    target = _decode_expr(read(message.raw(1))) if message.has(1) else None
+    return Call(id_, message.text(2), [_decode_expr(one) for one in message.messages(3)], target)
 
 
-def _list(id_: int, message: Message) -> Expr:
-    return ListExpr(id_, [_expr(one) for one in message.messages(1)], varints(message, 2))
+def _decode_list(id_: int, message: Message) -> Expr:
+    return ListExpr(id_, [_decode_expr(one) for one in message.messages(1)], read_varints(message, 2))
 
 
-def _struct(id_: int, message: Message) -> Expr:
-    return StructExpr(id_, message.text(1), [_entry(one) for one in message.messages(2)])
+def _decode_struct(id_: int, message: Message) -> Expr:
+    return StructExpr(id_, message.text(1), [_decode_entry(one) for one in message.messages(2)])
 
 
-def _entry(message: Message) -> Entry:
-    key = _expr(read(message.raw(3))) if message.has(3) else message.text(2)
-    return Entry(message.number(1), key, _expr(read(message.raw(4))), bool(message.number(5)))
+def _decode_entry(message: Message) -> Entry:
+    key = _decode_expr(read(message.raw(3))) if message.has(3) else message.text(2)
+    return Entry(message.number(1), key, _decode_expr(read(message.raw(4))), bool(message.number(5)))
 
 
-def _comprehension(id_: int, message: Message) -> Expr:
-    parts = {number: _expr(read(message.raw(number))) for number in (2, 4, 5, 6, 7)}
+def _decode_comprehension(id_: int, message: Message) -> Expr:
+    parts = {number: _decode_expr(read(message.raw(number))) for number in (2, 4, 5, 6, 7)}
     return Comprehension(
         id_, message.text(1), parts[2], message.text(3), parts[4], parts[5], parts[6], parts[7], message.text(8)
     )
 
 
 _EXPRESSIONS: dict[int, Callable[[int, Message], Expr]] = {
-    3: _constant,
-    4: _ident,
-    5: _select,
-    6: _call,
-    7: _list,
-    8: _struct,
-    9: _comprehension,
+    3: _decode_constant,
+    4: _decode_ident,
+    5: _decode_select,
+    6: _decode_call,
+    7: _decode_list,
+    8: _decode_struct,
+    9: _decode_comprehension,
 }
 
 

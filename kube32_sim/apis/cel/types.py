@@ -25,11 +25,11 @@ class CelType:
         """As in a signature: `map<string, list<int>>`."""
         return f"{self.name}<{', '.join(map(str, self.parameters))}>" if self.parameters else self.name
 
-    def shown(self) -> str:
+    def display_name(self) -> str:
         """As Kubernetes' messages show it: `map(string, list(int))`."""
         if not self.parameters:
             return self.name
-        return f"{self.name}({', '.join(part.shown() for part in self.parameters)})"
+        return f"{self.name}({', '.join(part.display_name() for part in self.parameters)})"
 
 
 DYN = CelType("dyn")

@@ -5,22 +5,22 @@ from __future__ import annotations
 import base64
 
 from kube32_sim.apimachinery.errors import FieldError
-from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.base_strategies import CreatedByPut, SpecStrategy
+from kube32_sim.apis.base_strategies import CreateOnUpdateStrategy, SpecStrategy
 from kube32_sim.apis.core import config_validation as data
 from kube32_sim.apis.core import quota_validation as limits
 
 
-class ConfigMap(Strategy):
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+class ConfigMapStrategy(Strategy):
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return data.validate_config_map(obj)
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return data.validate_immutable_fields(obj, old, "data", "binaryData") + data.validate_config_map(obj)
 
 
-class Secret(Strategy):
+class SecretStrategy(Strategy):
     """`stringData` is for writing only: its values go into `data`, over what is there."""
 
     def default(self, obj: JsonObject) -> None:
@@ -31,24 +31,24 @@ class Secret(Strategy):
             encoded = {key: base64.b64encode(text.encode("utf-8", "surrogatepass")) for key, text in texts.items()}
             obj["data"] = (obj.get("data") or {}) | {key: value.decode() for key, value in encoded.items()}
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return data.validate_secret(obj)
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
-        found = data.secret_type_fixed(obj, old)
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
+        found = data.validate_secret_type_update(obj, old)
         return found + data.validate_immutable_fields(obj, old, "data") + data.validate_secret(obj)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return data.secret_warnings(obj)
 
 
-class LimitRange(CreatedByPut):
+class LimitRangeStrategy(CreateOnUpdateStrategy):
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         for limit in spec.get("limits") or ():
             if limit.get("type") == "Container":
                 _default_limit(limit)
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return limits.validate_limit_range(obj["spec"])
 
 
@@ -62,22 +62,22 @@ def _default_limit(limit: JsonObject) -> None:
         limit["defaultRequest"] = request
 
 
-class ResourceQuota(SpecStrategy):
+class ResourceQuotaStrategy(SpecStrategy):
     returns_deleted = True
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return limits.validate_quota(obj["spec"])
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
-        return self.validate(obj, context) + limits.quota_scopes_fixed(obj["spec"], old["spec"])
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
+        return self.validate(obj, context) + limits.validate_quota_scopes_update(obj["spec"], old["spec"])
 
-    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return limits.validate_quota_status(obj.get("status") or {})
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {
-    ("", "ConfigMap"): ConfigMap(),
-    ("", "Secret"): Secret(),
-    ("", "LimitRange"): LimitRange(),
-    ("", "ResourceQuota"): ResourceQuota(),
+    ("", "ConfigMap"): ConfigMapStrategy(),
+    ("", "Secret"): SecretStrategy(),
+    ("", "LimitRange"): LimitRangeStrategy(),
+    ("", "ResourceQuota"): ResourceQuotaStrategy(),
 }

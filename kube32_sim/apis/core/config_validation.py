@@ -8,19 +8,19 @@ import re
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value, required, too_long
 from kube32_sim.apimachinery.redaction import REDACTED
 from kube32_sim.apimachinery.serializer import jsontext
-from kube32_sim.apimachinery.serializer.decode.diagnose import describe
+from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.validation.meta import IMMUTABLE
-from kube32_sim.apimachinery.validation.names import byte_length, config_map_key
+from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG
+from kube32_sim.apimachinery.validation.names import byte_length, validate_config_map_key
 
-MOST_BYTES = 1024 * 1024
+MAX_DATA_BYTES = 1024 * 1024
 """Of all values of a ConfigMap or Secret together."""
 
-ACCOUNT_NAME = "kubernetes.io/service-account.name"
-LOCKED = "field is immutable when `immutable` is set"
+SERVICE_ACCOUNT_NAME_KEY = "kubernetes.io/service-account.name"
+IMMUTABLE_DATA_MSG = "field is immutable when `immutable` is set"
 
 
-def encoded_size(value: str) -> int:
+def decoded_size(value: str) -> int:
     """Bytes behind a base64 text (that was decoded once already)."""
     return len(value) * 3 // 4 - value.count("=", -2)
 
@@ -30,43 +30,43 @@ def validate_config_map(obj: JsonObject) -> list[FieldError]:
     found: list[FieldError] = []
     size = 0
     for key in sorted(data):
-        found += [invalid_value(f"data[{key}]", key, why) for why in config_map_key(key)]
+        found += [invalid_value(f"data[{key}]", key, reason) for reason in validate_config_map_key(key)]
         if key in binary:
             found.append(invalid_value(f"data[{key}]", key, "duplicate of key present in binaryData"))
         size += byte_length(data[key])
     for key in sorted(binary):
-        found += [invalid_value(f"binaryData[{key}]", key, why) for why in config_map_key(key)]
-        size += encoded_size(binary[key])
-    return [*found, too_long("[]", MOST_BYTES)] if size > MOST_BYTES else found
+        found += [invalid_value(f"binaryData[{key}]", key, reason) for reason in validate_config_map_key(key)]
+        size += decoded_size(binary[key])
+    return [*found, too_long("[]", MAX_DATA_BYTES)] if size > MAX_DATA_BYTES else found
 
 
 def validate_immutable_fields(new: JsonObject, old: JsonObject, *fields: str) -> list[FieldError]:
     """Failures of changes to an object whose `immutable` is set: neither that nor `fields` may change."""
     if not old.get("immutable"):
         return []
-    found = [] if new.get("immutable") else [forbidden_field("immutable", LOCKED)]
-    return found + [forbidden_field(f, LOCKED) for f in fields if (new.get(f) or {}) != (old.get(f) or {})]
+    found = [] if new.get("immutable") else [forbidden_field("immutable", IMMUTABLE_DATA_MSG)]
+    return found + [forbidden_field(f, IMMUTABLE_DATA_MSG) for f in fields if (new.get(f) or {}) != (old.get(f) or {})]
 
 
 def validate_secret(obj: JsonObject) -> list[FieldError]:
     data = obj.get("data") or {}
     found: list[FieldError] = []
     for key in sorted(data):
-        found += [invalid_value(f"data[{key}]", key, why) for why in config_map_key(key)]
-    if sum(encoded_size(value) for value in data.values()) > MOST_BYTES:
-        found.append(too_long("data", MOST_BYTES))
-    return found + _secret_type(obj, obj.get("type", ""), data)
+        found += [invalid_value(f"data[{key}]", key, reason) for reason in validate_config_map_key(key)]
+    if sum(decoded_size(value) for value in data.values()) > MAX_DATA_BYTES:
+        found.append(too_long("data", MAX_DATA_BYTES))
+    return found + _validate_secret_type(obj, obj.get("type", ""), data)
 
 
 _DOCKER_KEYS = {"kubernetes.io/dockerconfigjson": ".dockerconfigjson", "kubernetes.io/dockercfg": ".dockercfg"}
 
 
-def _secret_type(obj: JsonObject, kind: str, data: JsonObject) -> list[FieldError]:
+def _validate_secret_type(obj: JsonObject, kind: str, data: JsonObject) -> list[FieldError]:
     if kind == "kubernetes.io/service-account-token":
-        name = (obj["metadata"].get("annotations") or {}).get(ACCOUNT_NAME)
-        return [] if name else [required(f"metadata.annotations[{ACCOUNT_NAME}]")]
+        name = (obj["metadata"].get("annotations") or {}).get(SERVICE_ACCOUNT_NAME_KEY)
+        return [] if name else [required(f"metadata.annotations[{SERVICE_ACCOUNT_NAME_KEY}]")]
     if kind in _DOCKER_KEYS:
-        return _docker_config(data, _DOCKER_KEYS[kind])
+        return _validate_docker_config(data, _DOCKER_KEYS[kind])
     if kind == "kubernetes.io/basic-auth":
         keys = ("username", "password")
         return [] if any(key in data for key in keys) else [required(f"data[{key}]") for key in keys]
@@ -77,7 +77,7 @@ def _secret_type(obj: JsonObject, kind: str, data: JsonObject) -> list[FieldErro
     return []
 
 
-def _docker_config(data: JsonObject, key: str) -> list[FieldError]:
+def _validate_docker_config(data: JsonObject, key: str) -> list[FieldError]:
     if key not in data:
         return [required(f"data[{key}]")]
     try:
@@ -86,13 +86,13 @@ def _docker_config(data: JsonObject, key: str) -> list[FieldError]:
         return [invalid_value(f"data[{key}]", REDACTED, str(error))]
     if config is None or isinstance(config, dict):
         return []
-    why = f"json: cannot unmarshal {describe(config)} into Go value of type map[string]interface {{}}"
-    return [invalid_value(f"data[{key}]", REDACTED, why)]
+    reason = f"json: cannot unmarshal {json_type_name(config)} into Go value of type map[string]interface {{}}"
+    return [invalid_value(f"data[{key}]", REDACTED, reason)]
 
 
-def secret_type_fixed(new: JsonObject, old: JsonObject) -> list[FieldError]:
+def validate_secret_type_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
     kind = new.get("type", "")
-    return [] if kind == old.get("type", "") else [invalid_value("type", kind, IMMUTABLE)]
+    return [] if kind == old.get("type", "") else [invalid_value("type", kind, IMMUTABLE_MSG)]
 
 
 _PEM_MARK = re.compile(r"-----(BEGIN(?= [^-\n]++-----\r?\n)|END) ([^-\n]++)-----")
@@ -105,9 +105,9 @@ def secret_warnings(secret: JsonObject) -> list[str]:
     data = secret.get("data") or {}
     certificate, key = (_pem_types(data.get(name, "")) for name in ("tls.crt", "tls.key"))
     if "CERTIFICATE" not in certificate:
-        return [f"tls: {_no_certificate(certificate)}"]
+        return [f"tls: {_no_certificate_message(certificate)}"]
     if not any(kind.endswith("PRIVATE KEY") for kind in key):
-        return [f"tls: {_no_key(key)}"]
+        return [f"tls: {_no_key_message(key)}"]
     return []
 
 
@@ -124,18 +124,18 @@ def _pem_types(encoded: str) -> list[str]:
     return found
 
 
-def _no_certificate(found: list[str]) -> str:
+def _no_certificate_message(found: list[str]) -> str:
     if not found:
         return "failed to find any PEM data in certificate input"
     if len(found) == 1 and found[0].endswith("PRIVATE KEY"):
-        why = "but did find a private key; PEM inputs may have been switched"
-        return f"failed to find certificate PEM data in certificate input, {why}"
+        reason = "but did find a private key; PEM inputs may have been switched"
+        return f"failed to find certificate PEM data in certificate input, {reason}"
     kinds = " ".join(found)
     after = f"after skipping PEM blocks of the following types: [{kinds}]"
     return f'failed to find "CERTIFICATE" PEM block in certificate input {after}'
 
 
-def _no_key(found: list[str]) -> str:
+def _no_key_message(found: list[str]) -> str:
     if not found:
         return "failed to find any PEM data in key input"
     if found == ["CERTIFICATE"]:

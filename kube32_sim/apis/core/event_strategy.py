@@ -8,14 +8,18 @@ from __future__ import annotations
 from typing import Any
 
 from kube32_sim.apimachinery.errors import FieldError, invalid_value, required
-from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.validation.meta import IMMUTABLE
-from kube32_sim.apimachinery.validation.names import dns1123_subdomain, path_segment, qualified_name
+from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG
+from kube32_sim.apimachinery.validation.names import (
+    validate_dns1123_subdomain,
+    validate_path_segment,
+    validate_qualified_name,
+)
 
-_UNSET = "needs to be unset"
-_MISMATCH = "does not match event.namespace"
-_FIXED = (
+_UNSET_MSG = "needs to be unset"
+_MISMATCH_MSG = "does not match event.namespace"
+_IMMUTABLE_FIELDS = (
     ("involvedObject", "involvedObject"),
     ("reason", "reason"),
     ("message", "message"),
@@ -38,21 +42,21 @@ class EventStrategy(Strategy):
     create_on_update = True
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
-        return path_segment(name, prefix=prefix)
+        return validate_path_segment(name, prefix=prefix)
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
-        found = _validate_any(obj, context)
-        return found + _validate_names(obj["metadata"]) + _validate_strict(obj) if _strict(context) else found
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
+        found = _validate_legacy(obj, context)
+        return found + _validate_names(obj["metadata"]) + _validate_strict(obj) if _is_strict(context) else found
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
-        found = _validate_any(obj, context)
-        if not _strict(context):
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
+        found = _validate_legacy(obj, context)
+        if not _is_strict(context):
             return found
         if obj.get("series") != old.get("series"):
             found += _validate_series(obj)
-        for key, shown in _FIXED:
+        for key, shown in _IMMUTABLE_FIELDS:
             if obj.get(key) != old.get(key):
-                found.append(invalid_value(shown, _as_go(key, obj.get(key)), IMMUTABLE))
+                found.append(invalid_value(shown, _to_go_struct(key, obj.get(key)), IMMUTABLE_MSG))
         return found
 
 
@@ -60,7 +64,7 @@ _REFERENCE = ("Kind", "Namespace", "Name", "UID", "APIVersion", "ResourceVersion
 _STRUCTS = {"involvedObject": _REFERENCE, "related": _REFERENCE, "source": ("Component", "Host")}
 
 
-def _as_go(key: str, value: Any) -> Any:
+def _to_go_struct(key: str, value: Any) -> Any:
     """A value as refusals show it: the fields of structures have their names in Go, and are all told."""
     fields = _STRUCTS.get(key)
     if fields is None and value is None and "Time" not in key:
@@ -71,25 +75,25 @@ def _as_go(key: str, value: Any) -> Any:
     return {field: given.get(field.lower(), "") for field in fields}
 
 
-def _strict(context: Context) -> bool:
-    return context.row.group == "events.k8s.io"
+def _is_strict(context: WriteContext) -> bool:
+    return context.resource_type.group == "events.k8s.io"
 
 
-def _validate_any(event: JsonObject, context: Context) -> list[FieldError]:
+def _validate_legacy(event: JsonObject, context: WriteContext) -> list[FieldError]:
     """What holds for every event; more for those with an eventTime."""
     namespace = event["metadata"].get("namespace", "")
     about = (event.get("involvedObject") or {}).get("namespace", "")
     if event.get("eventTime"):
-        return _validate_about(about, namespace, ("default", "kube-system"), False) + _validate_report(
-            event, "reportingController" if _strict(context) else "reportingComponent"
+        return _validate_involved_object(about, namespace, ("default", "kube-system"), False) + _validate_report(
+            event, "reportingController" if _is_strict(context) else "reportingComponent"
         )
-    return _validate_about(about, namespace, ("", "default"), True)
+    return _validate_involved_object(about, namespace, ("", "default"), True)
 
 
-def _validate_about(about: str, namespace: str, homes: tuple[str, ...], same: bool) -> list[FieldError]:
+def _validate_involved_object(about: str, namespace: str, homes: tuple[str, ...], same: bool) -> list[FieldError]:
     """An event is where its object is; those about cluster-scoped objects have homes of their own."""
     fits = (not same or about == namespace) if about else namespace in homes
-    return [] if fits else [invalid_value("involvedObject.namespace", about, _MISMATCH)]
+    return [] if fits else [invalid_value("involvedObject.namespace", about, _MISMATCH_MSG)]
 
 
 def _validate_report(event: JsonObject, shown: str) -> list[FieldError]:
@@ -98,16 +102,16 @@ def _validate_report(event: JsonObject, shown: str) -> list[FieldError]:
     controller = event.get("reportingComponent", "")
     if not controller:
         found.append(required(shown))
-    found += [invalid_value(shown, controller, why) for why in qualified_name(controller)]
+    found += [invalid_value(shown, controller, reason) for reason in validate_qualified_name(controller)]
     for key in ("reportingInstance", "action", "reason"):
         value = event.get(key, "")
         if not value:
             found.append(required(key))
-        found += _at_most(key, value, 128)
-    return found + _at_most("message", event.get("message", ""), 1024)
+        found += _validate_max_length(key, value, 128)
+    return found + _validate_max_length("message", event.get("message", ""), 1024)
 
 
-def _at_most(key: str, value: str, length: int) -> list[FieldError]:
+def _validate_max_length(key: str, value: str, length: int) -> list[FieldError]:
     if len(value.encode("utf-8", "surrogatepass")) <= length:
         return []
     return [invalid_value(key, "", f"can have at most {length} characters")]
@@ -117,10 +121,10 @@ def _validate_names(metadata: JsonObject) -> list[FieldError]:
     """Events of core/v1 may have any name that fits in a path, those of events.k8s.io are named as most objects are."""
     prefix, name = metadata.get("generateName") or "", metadata.get("name", "")
     found = [
-        invalid_value("metadata.generateName", prefix, why)
-        for why in (dns1123_subdomain(prefix, prefix=True) if prefix else ())
+        invalid_value("metadata.generateName", prefix, reason)
+        for reason in (validate_dns1123_subdomain(prefix, prefix=True) if prefix else ())
     ]
-    return found + [invalid_value("metadata.name", name, why) for why in dns1123_subdomain(name)]
+    return found + [invalid_value("metadata.name", name, reason) for reason in validate_dns1123_subdomain(name)]
 
 
 def _validate_strict(event: JsonObject) -> list[FieldError]:
@@ -129,10 +133,12 @@ def _validate_strict(event: JsonObject) -> list[FieldError]:
         found.append(required("eventTime"))
     if event.get("type") not in ("Normal", "Warning"):
         found.append(invalid_value("type", "", f"has invalid value: {event.get('type', '')}"))
-    found += [invalid_value(key, "", _UNSET) for key in ("firstTimestamp", "lastTimestamp", "count") if event.get(key)]
+    found += [
+        invalid_value(key, "", _UNSET_MSG) for key in ("firstTimestamp", "lastTimestamp", "count") if event.get(key)
+    ]
     source = event.get("source") or {}
     if source.get("component") or source.get("host"):
-        found.append(invalid_value("source", "", _UNSET))
+        found.append(invalid_value("source", "", _UNSET_MSG))
     return found
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.validation.names import label_value
+from kube32_sim.apimachinery.validation.names import validate_label_value
 
 DEPRECATED_NODE_LABELS = {
     "beta.kubernetes.io/arch": 'deprecated since v1.14; use "kubernetes.io/arch" instead',
@@ -24,9 +24,9 @@ def term_warnings(term: JsonObject, path: str, *, values: bool = False) -> list[
         found += _key_warnings(each, at)
         if values:
             found += [
-                f"{at}.values[{place}]: {value} is invalid, {why}"
+                f"{at}.values[{place}]: {value} is invalid, {reason}"
                 for place, value in enumerate(each.get("values") or ())
-                for why in label_value(value)
+                for reason in validate_label_value(value)
             ]
     return found
 

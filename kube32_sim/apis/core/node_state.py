@@ -12,13 +12,13 @@ _MICROCONTROLLER_MEMORY = range(16 << 10, 33 << 20)
 """Bytes. The largest ESP32 modules have 32Mi of PSRAM and less than 1Mi of internal memory."""
 
 
-def simulated(node: JsonObject) -> str:
+def simulated_node_type(node: JsonObject) -> str:
     """What the simulator calls the profile of a node of its own; a cluster's nodes have other providers."""
     provider = str((node.get("spec") or {}).get("providerID") or "")
     return provider.removeprefix(PROVIDER).partition("/")[0] if provider.startswith(PROVIDER) else ""
 
 
-def reports_free(node: JsonObject) -> bool:
+def reports_free_resources(node: JsonObject) -> bool:
     """Return whether the node is a kube32 board, which subtracts running pods from `status.allocatable`.
 
     Keep `reportsFree` in `server/ui/objects.js` in sync with this function.

@@ -16,15 +16,15 @@ from kube32_sim.apimachinery.errors import (
 )
 from kube32_sim.apimachinery.quantity import parse
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.validation.names import label_value, qualified_name
+from kube32_sim.apimachinery.validation.names import validate_label_value, validate_qualified_name
 from kube32_sim.apis.core.pod.validation import formatting
-from kube32_sim.apis.core.pod.validation.resources import validate_amount
-from kube32_sim.apis.core.pod.validation.scheduling import EFFECTS
-from kube32_sim.apis.ip_validation import cidr_errors, cidr_warnings
+from kube32_sim.apis.core.pod.validation.resources import validate_quantity
+from kube32_sim.apis.core.pod.validation.scheduling import TAINT_EFFECTS
+from kube32_sim.apis.ip_validation import cidr_warnings, validate_cidr
 
-_LONGEST_FEATURE = 253
+_MAX_FEATURE_LENGTH = 253
 _FEATURE = re.compile(r"[A-Z][A-Za-z0-9]*(/[A-Za-z][A-Za-z0-9]*)*").fullmatch
-_FEATURE_TEXT = (
+_FEATURE_MSG = (
     "must start with an UpperCamelCase segment, with subsequent segments separated by '/' (e.g., MyFeature or "
     "MyFeature/mySubFeature), and contain only alphanumeric characters and slashes"
 )
@@ -36,7 +36,7 @@ def validate_node(node: JsonObject) -> list[FieldError]:
     found = _validate_taints(spec.get("taints") or (), "metadata.taints")
     status = node.get("status", {})
     found += _validate_amounts(status) + _validate_features(status)
-    return found + _validate_ranges(spec.get("podCIDRs") or [], "spec.podCIDRs")
+    return found + _validate_pod_cidrs(spec.get("podCIDRs") or [], "spec.podCIDRs")
 
 
 def validate_node_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
@@ -47,29 +47,29 @@ def validate_node_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
     for index, address in enumerate(status.get("addresses") or ()):
         key = (address.get("type", ""), address.get("address", ""))
         if key in seen:
-            found.append(duplicate(f"status.addresses[{index}]", formatting.node_address(address)))
+            found.append(duplicate(f"status.addresses[{index}]", formatting.format_node_address(address)))
         seen.add(key)
-    found += _validate_fixed_ranges(spec.get("podCIDRs") or [], before.get("podCIDRs") or [])
+    found += _validate_pod_cidrs_update(spec.get("podCIDRs") or [], before.get("podCIDRs") or [])
     if before.get("providerID") and spec.get("providerID", "") != before["providerID"]:
-        why = 'node updates may not change providerID except from "" to valid'
-        found.append(forbidden_field("spec.providerID", why))
+        reason = 'node updates may not change providerID except from "" to valid'
+        found.append(forbidden_field("spec.providerID", reason))
     found += _validate_taints(spec.get("taints") or (), "metadata.taints")
     if spec.get("externalID", "") != before.get("externalID", ""):
         found.append(forbidden_field("spec.externalID", "may not be updated"))
     return found
 
 
-def _validate_fixed_ranges(new: Sequence[str], old: Sequence[str]) -> list[FieldError]:
-    why = 'node updates may not change podCIDR except from "" to valid'
+def _validate_pod_cidrs_update(new: Sequence[str], old: Sequence[str]) -> list[FieldError]:
+    reason = 'node updates may not change podCIDR except from "" to valid'
     if not old:
         return []
     if len(new) != len(old):
-        return [forbidden_field("spec.podCIDRs", why)]
-    return [forbidden_field("spec.podCIDRs", why) for now, then in zip(new, old, strict=True) if now != then]
+        return [forbidden_field("spec.podCIDRs", reason)]
+    return [forbidden_field("spec.podCIDRs", reason) for now, then in zip(new, old, strict=True) if now != then]
 
 
-def _validate_ranges(ranges: list[str], path: str) -> list[FieldError]:
-    found = [wrong for index, text in enumerate(ranges) for wrong in cidr_errors(text, f"{path}[{index}]")]
+def _validate_pod_cidrs(ranges: list[str], path: str) -> list[FieldError]:
+    found = [wrong for index, text in enumerate(ranges) for wrong in validate_cidr(text, f"{path}[{index}]")]
     if len(ranges) < 2:
         return found
     if len(ranges) > 2 or len({":" in text for text in ranges}) != 2:
@@ -81,7 +81,7 @@ def _validate_amounts(status: JsonObject) -> list[FieldError]:
     found: list[FieldError] = []
     for field in ("capacity", "allocatable"):
         for name, amount in (status.get(field) or {}).items():
-            found += validate_amount(name, parse(amount), f"status.{field}.{name}")
+            found += validate_quantity(name, parse(amount), f"status.{field}.{name}")
     return found
 
 
@@ -95,15 +95,15 @@ def _validate_features(status: JsonObject) -> list[FieldError]:
             found.append(duplicate(at, feature))
         elif index and features[index - 1] > feature:
             found.append(invalid_value(at, feature, "list must be sorted alphabetically"))
-        if why := _not_a_feature(feature):
-            found.append(invalid_value(at, feature, f"invalid feature name {json.dumps(feature)}: {why}"))
+        if reason := _feature_name_error(feature):
+            found.append(invalid_value(at, feature, f"invalid feature name {json.dumps(feature)}: {reason}"))
     return found
 
 
-def _not_a_feature(name: str) -> str:
-    if len(name.encode()) > _LONGEST_FEATURE:
-        return f"must be no more than {_LONGEST_FEATURE} characters"
-    return "" if _FEATURE(name) else _FEATURE_TEXT
+def _feature_name_error(name: str) -> str:
+    if len(name.encode()) > _MAX_FEATURE_LENGTH:
+        return f"must be no more than {_MAX_FEATURE_LENGTH} characters"
+    return "" if _FEATURE(name) else _FEATURE_MSG
 
 
 def _validate_taints(taints: Sequence[JsonObject], path: str) -> list[FieldError]:
@@ -112,15 +112,15 @@ def _validate_taints(taints: Sequence[JsonObject], path: str) -> list[FieldError
     for index, taint in enumerate(taints):
         at = f"{path}[{index}]"
         key, value, effect = taint.get("key", ""), taint.get("value", ""), taint.get("effect", "")
-        found += [invalid_value(f"{at}.key", key, why) for why in qualified_name(key)]
-        if reasons := label_value(value):
+        found += [invalid_value(f"{at}.key", key, reason) for reason in validate_qualified_name(key)]
+        if reasons := validate_label_value(value):
             found.append(invalid_value(f"{at}.value", value, ";".join(reasons)))
         if not effect:
             found.append(required(f"{at}.effect"))
-        elif effect not in EFFECTS:
-            found.append(not_supported(f"{at}.effect", effect, EFFECTS))
+        elif effect not in TAINT_EFFECTS:
+            found.append(not_supported(f"{at}.effect", effect, TAINT_EFFECTS))
         if (key, effect) in seen:
-            wrong = duplicate(at, formatting.taint(taint))
+            wrong = duplicate(at, formatting.format_taint(taint))
             text = f"{wrong.message}: taints must be unique by key and effect pair"
             found.append(FieldError(wrong.reason, at, text))
         seen.add((key, effect))

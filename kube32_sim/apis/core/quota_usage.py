@@ -8,96 +8,100 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from kube32_sim.apimachinery.errors import qualified
-from kube32_sim.apimachinery.quantity import NANO, Quantity, add, from_nanos, parse, parse_all
-from kube32_sim.apimachinery.types import JsonObject, Storage
-from kube32_sim.apis.core.pod.resources import Amounts, pod_totals
-from kube32_sim.apis.default_classes import storage_class_of
+from kube32_sim.apimachinery.errors import qualified_resource
+from kube32_sim.apimachinery.quantity import NANO, Quantity, add, from_nanos, parse, parse_resource_list
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apis.core.pod.resources import ResourceList, pod_requests_and_limits
+from kube32_sim.apis.default_classes import get_storage_class
 
 PODS = ("", "pods")
 CLAIMS = ("", "persistentvolumeclaims")
 SERVICES = ("", "services")
 ONE = parse("1")
 ZERO = parse("0")
-_COUNTED = frozenset(
+_OBJECT_COUNT_RESOURCES = frozenset(
     ("pods", "services", "secrets", "configmaps", "persistentvolumeclaims", "replicationcontrollers", "resourcequotas")
 )
-_PLAIN = ("cpu", "memory", "ephemeral-storage")
-_OF_CLASS = ".storageclass.storage.k8s.io/"
+_COMPUTE_RESOURCES = ("cpu", "memory", "ephemeral-storage")
+_STORAGE_CLASS_SUFFIX = ".storageclass.storage.k8s.io/"
 
 
-def counted_in(name: str) -> Storage | None:
+def group_resource_for(name: str) -> GroupResource | None:
     """The type whose objects a name counts; None for names that mean nothing."""
     if name.startswith("count/"):
         plural, _, group = name.removeprefix("count/").partition(".")
         return group, plural
-    if name in _COUNTED:
+    if name in _OBJECT_COUNT_RESOURCES:
         return "", name
     if name.startswith("services."):
         return SERVICES
-    if name == "requests.storage" or _OF_CLASS in name:
+    if name == "requests.storage" or _STORAGE_CLASS_SUFFIX in name:
         return CLAIMS
-    return PODS if name in _PLAIN or name.startswith(("requests.", "limits.")) else None
+    return PODS if name in _COMPUTE_RESOURCES or name.startswith(("requests.", "limits.")) else None
 
 
-def hard_limits(quota: JsonObject) -> Amounts:
-    return parse_all((quota.get("spec") or {}).get("hard"))
+def hard_limits(quota: JsonObject) -> ResourceList:
+    return parse_resource_list((quota.get("spec") or {}).get("hard"))
 
 
-def total(spec: JsonObject, names: Iterable[str], storage: Storage, objects: Iterable[JsonObject]) -> Amounts:
+def total_usage(
+    spec: JsonObject, names: Iterable[str], group_resource: GroupResource, objects: Iterable[JsonObject]
+) -> ResourceList:
     """What objects of a type count for together, by those names; spec: of the quota, whose scopes hold."""
     used = dict.fromkeys(names, ZERO)
     for obj in objects:
-        for name, amount in share(spec, used, storage, obj).items():
+        for name, amount in scoped_usage(spec, used, group_resource, obj).items():
             used[name] = add(used[name], amount)
     return used
 
 
-def share(spec: JsonObject, names: Iterable[str], storage: Storage, obj: JsonObject) -> Amounts:
+def scoped_usage(
+    spec: JsonObject, names: Iterable[str], group_resource: GroupResource, obj: JsonObject
+) -> ResourceList:
     """What one object counts for in a quota, by those of the names that it counts for at all."""
-    if not covers(spec, storage, obj):
+    if not matches_scopes(spec, group_resource, obj):
         return {}
-    amounts = usage(storage, obj)
+    amounts = object_usage(group_resource, obj)
     return {name: amounts[name] for name in names if name in amounts}
 
 
-def usage(storage: Storage, obj: JsonObject) -> Amounts:
+def object_usage(group_resource: GroupResource, obj: JsonObject) -> ResourceList:
     """What one object counts for."""
-    group, plural = storage
-    found: Amounts = {f"count/{qualified(group, plural)}": ONE}
-    if group == "" and plural in _COUNTED:
+    group, plural = group_resource
+    found: ResourceList = {f"count/{qualified_resource(group, plural)}": ONE}
+    if group == "" and plural in _OBJECT_COUNT_RESOURCES:
         found[plural] = ONE
-    if storage == PODS:
+    if group_resource == PODS:
         return _pod_usage(obj, found)
-    if storage == SERVICES:
+    if group_resource == SERVICES:
         found.update(_service_usage(obj))
-    if storage == CLAIMS:
+    if group_resource == CLAIMS:
         found.update(_claim_usage(obj))
     return found
 
 
-def _pod_usage(pod: JsonObject, found: Amounts) -> Amounts:
+def _pod_usage(pod: JsonObject, found: ResourceList) -> ResourceList:
     if pod.get("status", {}).get("phase") in ("Succeeded", "Failed"):
         return {name: amount for name, amount in found.items() if name.startswith("count/")}
-    requests, limits = pod_totals(pod["spec"])
-    return found | _shares(requests, limits)
+    requests, limits = pod_requests_and_limits(pod["spec"])
+    return found | _compute_usage(requests, limits)
 
 
-def _shares(requests: Mapping[str, Any], limits: Mapping[str, Any]) -> dict[str, Any]:
+def _compute_usage(requests: Mapping[str, Any], limits: Mapping[str, Any]) -> dict[str, Any]:
     """Requests and limits by the names quotas have for them: an extended resource is counted by its requests only."""
     found: dict[str, Any] = {}
     for name, amount in requests.items():
         found[f"requests.{name}"] = amount
-        if name in _PLAIN or name.startswith("hugepages-"):
+        if name in _COMPUTE_RESOURCES or name.startswith("hugepages-"):
             found[name] = amount
-    found.update((f"limits.{name}", amount) for name, amount in limits.items() if name in _PLAIN)
+    found.update((f"limits.{name}", amount) for name, amount in limits.items() if name in _COMPUTE_RESOURCES)
     return found
 
 
-_ASKED_OF_EACH = frozenset(f"{kind}{name}" for kind in ("", "requests.", "limits.") for name in ("cpu", "memory"))
+_REQUIRED_RESOURCES = frozenset(f"{kind}{name}" for kind in ("", "requests.", "limits.") for name in ("cpu", "memory"))
 
 
-def unspecified(names: Iterable[str], spec: JsonObject) -> dict[str, list[str]]:
+def find_missing_resources(names: Iterable[str], spec: JsonObject) -> dict[str, list[str]]:
     """Which containers do not say what they ask for, by the names a quota limits: cpu and memory need a figure.
 
     A pod that says what it asks for as a whole need not say it of its containers.
@@ -105,11 +109,11 @@ def unspecified(names: Iterable[str], spec: JsonObject) -> dict[str, list[str]]:
     resources = spec.get("resources") or {}
     if resources.get("requests") or resources.get("limits"):
         return {}
-    wanted = _ASKED_OF_EACH.intersection(names)
+    wanted = _REQUIRED_RESOURCES.intersection(names)
     found: dict[str, set[str]] = {}
     for container in (*(spec.get("containers") or ()), *(spec.get("initContainers") or ())):
         given = container.get("resources") or {}
-        has = _shares(given.get("requests") or {}, given.get("limits") or {})
+        has = _compute_usage(given.get("requests") or {}, given.get("limits") or {})
         for name in wanted - has.keys():
             found.setdefault(name, set()).add(container.get("name", ""))
     return {name: sorted(found[name]) for name in sorted(found)}
@@ -128,8 +132,8 @@ def _service_usage(service: JsonObject) -> Iterator[tuple[str, Quantity]]:
 
 def _claim_usage(claim: JsonObject) -> Iterator[tuple[str, Quantity]]:
     """The larger of what a claim asks for and what is being given to it, in whole bytes."""
-    spec, name = claim["spec"], storage_class_of(claim)
-    of_class = f"{name}{_OF_CLASS}" if name else ""
+    spec, name = claim["spec"], get_storage_class(claim)
+    of_class = f"{name}{_STORAGE_CLASS_SUFFIX}" if name else ""
     if of_class:
         yield f"{of_class}persistentvolumeclaims", ONE
     asked = (spec.get("resources") or {}).get("requests") or {}
@@ -146,26 +150,26 @@ def _claim_usage(claim: JsonObject) -> Iterator[tuple[str, Quantity]]:
 # scopes
 
 
-def covers(spec: Mapping[str, Any], storage: Storage, obj: JsonObject) -> bool:
+def matches_scopes(spec: Mapping[str, Any], group_resource: GroupResource, obj: JsonObject) -> bool:
     """Whether a quota's scopes include an object; scopes are about pods, and one is about claims."""
     scopes = [{"scopeName": scope, "operator": "Exists"} for scope in spec.get("scopes") or ()]
     selector = (spec.get("scopeSelector") or {}).get("matchExpressions") or ()
-    return all(_selected(each, storage, obj) for each in (*scopes, *selector))
+    return all(_matches_scope(each, group_resource, obj) for each in (*scopes, *selector))
 
 
-def _selected(expression: JsonObject, storage: Storage, obj: JsonObject) -> bool:
+def _matches_scope(expression: JsonObject, group_resource: GroupResource, obj: JsonObject) -> bool:
     scope = expression.get("scopeName", "")
-    if storage == CLAIMS:
-        return scope == "VolumeAttributesClass" and _chosen(expression, _attribute_classes(obj))
-    if storage != PODS:
+    if group_resource == CLAIMS:
+        return scope == "VolumeAttributesClass" and _matches_operator(expression, _attribute_classes(obj))
+    if group_resource != PODS:
         return False
     if scope == "PriorityClass":
         name = obj["spec"].get("priorityClassName", "")
-        return _chosen(expression, {name} if name else set())
-    return _in_scope(scope, obj)
+        return _matches_operator(expression, {name} if name else set())
+    return _pod_matches_scope(scope, obj)
 
 
-def _chosen(expression: JsonObject, names: set[str]) -> bool:
+def _matches_operator(expression: JsonObject, names: set[str]) -> bool:
     operator, values = expression.get("operator"), set(expression.get("values") or ())
     if operator == "In":
         return bool(names & values)
@@ -182,16 +186,16 @@ def _attribute_classes(claim: JsonObject) -> set[str]:
     return {name for name in names if name}
 
 
-def _in_scope(scope: str, pod: JsonObject) -> bool:
+def _pod_matches_scope(scope: str, pod: JsonObject) -> bool:
     spec = pod["spec"]
     if scope in ("Terminating", "NotTerminating"):
         return (spec.get("activeDeadlineSeconds") is not None) is (scope == "Terminating")
     if scope in ("BestEffort", "NotBestEffort"):
         return (pod.get("status", {}).get("qosClass") == "BestEffort") is (scope == "BestEffort")
-    return scope == "CrossNamespacePodAffinity" and _looks_beyond(spec.get("affinity") or {})
+    return scope == "CrossNamespacePodAffinity" and _has_cross_namespace_affinity(spec.get("affinity") or {})
 
 
-def _looks_beyond(affinity: JsonObject) -> bool:
+def _has_cross_namespace_affinity(affinity: JsonObject) -> bool:
     """Whether a pod's place depends on pods of other namespaces."""
     for kind in ("podAffinity", "podAntiAffinity"):
         given = affinity.get(kind) or {}

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 import orjson
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.users import ACCOUNT_PREFIX, User, service_account
+from kube32_sim.apimachinery.users import SERVICE_ACCOUNT_PREFIX, User, service_account_user
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
@@ -29,10 +29,10 @@ LEGACY_ISSUER = "kubernetes/serviceaccount"
 AUDIENCE = "https://kubernetes.default.svc"
 API_AUDIENCES = (AUDIENCE, ISSUER)
 """For whom a token may be made that the API server takes."""
-CONFIGURATION_PATH, KEYS_PATH = "/.well-known/openid-configuration", "/openid/v1/jwks"
+CONFIGURATION_PATH, JWKS_PATH = "/.well-known/openid-configuration", "/openid/v1/jwks"
 _ALGORITHM = "RS256"
-_CREDENTIAL = "authentication.kubernetes.io/"
-_LEGACY = "kubernetes.io/serviceaccount/"
+_CREDENTIAL_PREFIX = "authentication.kubernetes.io/"
+_LEGACY_PREFIX = "kubernetes.io/serviceaccount/"
 
 
 class SigningKey:
@@ -47,7 +47,7 @@ class SigningKey:
         from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
         if self._pem is None:
-            return _generated()
+            return _generate_key()
         key = load_pem_private_key(self._pem, None)
         assert isinstance(key, rsa.RSAPrivateKey)
         return key
@@ -58,13 +58,13 @@ class SigningKey:
         from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
         der = self.private.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
-        return _encoded(hashlib.sha256(der).digest())
+        return _b64url_encode(hashlib.sha256(der).digest())
 
 
-OF_THIS_PROCESS = SigningKey()
+PROCESS_SIGNING_KEY = SigningKey()
 
 
-def _generated() -> RSAPrivateKey:
+def _generate_key() -> RSAPrivateKey:
     from cryptography.hazmat.primitives.asymmetric import rsa
 
     return rsa.generate_private_key(public_exponent=65537, key_size=2048)
@@ -74,22 +74,22 @@ def new_key() -> bytes:
     """A new private key, in PEM."""
     from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-    return _generated().private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    return _generate_key().private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
 
 
-def _encoded(data: bytes) -> str:
+def _b64url_encode(data: bytes) -> str:
     return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
 
 
-def _decoded(text: str) -> bytes:
+def _b64url_decode(text: str) -> bytes:
     """ValueError for what is written in any way but ours: a token has one text only."""
     data = base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
-    if _encoded(data) != text:
+    if _b64url_encode(data) != text:
         raise ValueError("no base64 of a token")
     return data
 
 
-def signed(claims: JsonObject, key: SigningKey = OF_THIS_PROCESS) -> str:
+def sign_token(claims: JsonObject, key: SigningKey = PROCESS_SIGNING_KEY) -> str:
     """Return a signed token with the given claims."""
     from jwt import api_jws
 
@@ -103,14 +103,14 @@ def unverified_issuer(token: str) -> str:
     if len(parts) != 3:
         return ""
     try:
-        claims = orjson.loads(_decoded(parts[1]))
+        claims = orjson.loads(_b64url_decode(parts[1]))
     except (ValueError, binascii.Error):
         return ""
     issuer = claims.get("iss") if isinstance(claims, dict) else None
     return issuer if isinstance(issuer, str) else ""
 
 
-def claims_of(token: str, key: SigningKey = OF_THIS_PROCESS) -> JsonObject | None:
+def verify_token(token: str, key: SigningKey = PROCESS_SIGNING_KEY) -> JsonObject | None:
     """Return the claims of a token signed with `key`, or None if the token is invalid.
 
     The caller checks the audience and the expiry, which depends on the cluster's clock.
@@ -124,13 +124,13 @@ def claims_of(token: str, key: SigningKey = OF_THIS_PROCESS) -> JsonObject | Non
     except (PyJWTError, ValueError, RecursionError):
         return None
     # PyJWT accepts several base64 spellings of one signature. Only the issued spelling is valid.
-    if verified["header"].get("kid") != key.id or token.rpartition(".")[2] != _encoded(verified["signature"]):
+    if verified["header"].get("kid") != key.id or token.rpartition(".")[2] != _b64url_encode(verified["signature"]):
         return None
     claims: JsonObject = orjson.loads(verified["payload"])
     return claims
 
 
-def key_set(key: SigningKey = OF_THIS_PROCESS) -> JsonObject:
+def build_jwks(key: SigningKey = PROCESS_SIGNING_KEY) -> JsonObject:
     """Return the public key as a JSON Web Key Set."""
     from jwt.algorithms import RSAAlgorithm
 
@@ -138,11 +138,11 @@ def key_set(key: SigningKey = OF_THIS_PROCESS) -> JsonObject:
     return {"keys": [{"use": "sig", "kty": "RSA", "kid": key.id, "alg": _ALGORITHM, "n": jwk["n"], "e": jwk["e"]}]}
 
 
-def configuration(address: str) -> JsonObject:
+def openid_configuration(address: str) -> JsonObject:
     """The OpenID provider configuration of a server at this address (`host:port`)."""
     return {
         "issuer": ISSUER,
-        "jwks_uri": f"https://{address}{KEYS_PATH}",
+        "jwks_uri": f"https://{address}{JWKS_PATH}",
         "response_types_supported": ["id_token"],
         "subject_types_supported": ["public"],
         "id_token_signing_alg_values_supported": [_ALGORITHM],
@@ -154,37 +154,40 @@ def legacy_claims(account: JsonObject, secret: str) -> JsonObject:
     namespace, name = account["namespace"], account["name"]
     return {
         "iss": LEGACY_ISSUER,
-        f"{_LEGACY}namespace": namespace,
-        f"{_LEGACY}secret.name": secret,
-        f"{_LEGACY}service-account.name": name,
-        f"{_LEGACY}service-account.uid": account["uid"],
-        "sub": f"{ACCOUNT_PREFIX}{namespace}:{name}",
+        f"{_LEGACY_PREFIX}namespace": namespace,
+        f"{_LEGACY_PREFIX}secret.name": secret,
+        f"{_LEGACY_PREFIX}service-account.name": name,
+        f"{_LEGACY_PREFIX}service-account.uid": account["uid"],
+        "sub": f"{SERVICE_ACCOUNT_PREFIX}{namespace}:{name}",
     }
 
 
-def details_of(claims: JsonObject) -> JsonObject:
+def private_claims(claims: JsonObject) -> JsonObject:
     """Whose token it is and what it is bound to: `namespace`, `serviceaccount` and perhaps `pod`, `node`, `secret`."""
     if claims.get("iss") != LEGACY_ISSUER:
         details: JsonObject = claims["kubernetes.io"]
         return details
-    account = {"name": claims[f"{_LEGACY}service-account.name"], "uid": claims[f"{_LEGACY}service-account.uid"]}
+    account = {
+        "name": claims[f"{_LEGACY_PREFIX}service-account.name"],
+        "uid": claims[f"{_LEGACY_PREFIX}service-account.uid"],
+    }
     return {
-        "namespace": claims[f"{_LEGACY}namespace"],
+        "namespace": claims[f"{_LEGACY_PREFIX}namespace"],
         "serviceaccount": account,
-        "secret": {"name": claims[f"{_LEGACY}secret.name"]},
+        "secret": {"name": claims[f"{_LEGACY_PREFIX}secret.name"]},
     }
 
 
-def account_user(claims: JsonObject) -> User:
+def user_from_claims(claims: JsonObject) -> User:
     """The user a ServiceAccount is by a token of these claims."""
-    details = details_of(claims)
+    details = private_claims(claims)
     extra: dict[str, list[str]] = {}
     if "jti" in claims:
-        extra[f"{_CREDENTIAL}credential-id"] = [f"JTI={claims['jti']}"]
+        extra[f"{_CREDENTIAL_PREFIX}credential-id"] = [f"JTI={claims['jti']}"]
     for kind in ("node", "pod"):
         if kind in details:
-            extra[f"{_CREDENTIAL}{kind}-name"] = [details[kind]["name"]]
+            extra[f"{_CREDENTIAL_PREFIX}{kind}-name"] = [details[kind]["name"]]
             if details[kind].get("uid"):
-                extra[f"{_CREDENTIAL}{kind}-uid"] = [details[kind]["uid"]]
+                extra[f"{_CREDENTIAL_PREFIX}{kind}-uid"] = [details[kind]["uid"]]
     account = details["serviceaccount"]
-    return service_account(details["namespace"], account["name"], uid=account["uid"], extra=extra)
+    return service_account_user(details["namespace"], account["name"], uid=account["uid"], extra=extra)

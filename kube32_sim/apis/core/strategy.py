@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import FieldError, invalid_value
-from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_finalizer_names, validate_finalizers
-from kube32_sim.apimachinery.validation.names import dns1123_label
-from kube32_sim.apis.base_strategies import keep_all_but_status
+from kube32_sim.apimachinery.validation.names import validate_dns1123_label
+from kube32_sim.apis.base_strategies import reset_non_status_fields
 from kube32_sim.apis.core import node_validation
 from kube32_sim.apis.core.event_strategy import EventStrategy
 
 NAME_LABEL = "kubernetes.io/metadata.name"
-KUBERNETES = "kubernetes"
-_MOUNTABLE = "kubernetes.io/enforce-mountable-secrets"
+KUBERNETES_FINALIZER = "kubernetes"
+_ENFORCE_MOUNTABLE_SECRETS = "kubernetes.io/enforce-mountable-secrets"
 
 
 class NodeStrategy(Strategy):
@@ -24,38 +24,38 @@ class NodeStrategy(Strategy):
     def default(self, obj: JsonObject) -> None:
         spec = obj.setdefault("spec", {})
         if "podCIDR" in spec or "podCIDRs" in spec:
-            _agree_on_ranges(spec)
+            _sync_pod_cidrs(spec)
         status = obj.setdefault("status", {})
         if "capacity" in status and "allocatable" not in status:
             status["allocatable"] = dict(status["capacity"])
 
-    def prepare_create(self, obj: JsonObject, context: Context) -> None:
+    def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         """Upstream's nodes keep everything they come with, but for a configuration that nothing reads any more."""
         obj["spec"].pop("configSource", None)
         obj["status"].pop("config", None)
 
-    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
-        keep_all_but_status(obj, old)
+    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
+        reset_non_status_fields(obj, old)
 
-    def prepare_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+    def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_update(obj, old, context)
         if "configSource" not in old["spec"]:
             obj["spec"].pop("configSource", None)
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return node_validation.validate_node(obj)
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return node_validation.validate_node_update(obj, old)
 
-    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return node_validation.validate_node_update(obj, old)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return node_validation.node_warnings(obj)
 
 
-def _agree_on_ranges(spec: JsonObject) -> None:
+def _sync_pod_cidrs(spec: JsonObject) -> None:
     """podCIDR rules over podCIDRs: a list that does not start with it becomes that one range."""
     first, ranges = spec.get("podCIDR"), spec.get("podCIDRs")
     if first:
@@ -74,14 +74,14 @@ class NamespaceStrategy(Strategy):
         if name := obj["metadata"].get("name"):
             obj["metadata"].setdefault("labels", {})[NAME_LABEL] = name
 
-    def prepare_create(self, obj: JsonObject, context: Context) -> None:
+    def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         self.default(obj)
         finalizers = obj.setdefault("spec", {}).setdefault("finalizers", [])
-        if KUBERNETES not in finalizers:
-            finalizers.append(KUBERNETES)
+        if KUBERNETES_FINALIZER not in finalizers:
+            finalizers.append(KUBERNETES_FINALIZER)
         obj["status"] = {"phase": "Active"}
 
-    def prepare_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+    def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         """An ordinary write keeps the finalizers of the spec; `finalize` changes only them (and metadata)."""
         obj["status"] = old.get("status", {})
         if context.subresource == "finalize":
@@ -89,59 +89,59 @@ class NamespaceStrategy(Strategy):
         else:
             obj["spec"] = old.get("spec", {})
 
-    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
-        keep_all_but_status(obj, old)
+    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
+        reset_non_status_fields(obj, old)
         obj["status"] = {"phase": "Active", **obj["status"]}
 
     def mark_deleting(self, obj: JsonObject) -> None:
         obj["metadata"].pop("deletionGracePeriodSeconds", None)
         obj["status"] = {**obj.get("status", {}), "phase": "Terminating"}
 
-    def releasable(self, obj: JsonObject) -> bool:
+    def can_delete(self, obj: JsonObject) -> bool:
         return not obj.get("spec", {}).get("finalizers")
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
-        return dns1123_label(name, prefix=prefix)
+        return validate_dns1123_label(name, prefix=prefix)
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         path, found = "spec.finalizers", []
         for finalizer in obj["spec"].get("finalizers") or ():
             found += validate_finalizers([finalizer], path)
             found += [
                 FieldError(wrong.reason, path, wrong.message)
-                for wrong in validate_finalizer_names([finalizer], context.row, path)
+                for wrong in validate_finalizer_names([finalizer], context.resource_type, path)
             ]
         return found
 
-    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         deleting = "deletionTimestamp" in obj["metadata"]
         phase, wanted = obj["status"].get("phase", ""), "Terminating" if deleting else "Active"
         if phase == wanted:
             return []
-        why = f"may only be '{wanted}' if `deletionTimestamp` is {'not empty' if deleting else 'empty'}"
-        return [invalid_value("status.Phase", phase, why)]
+        reason = f"may only be '{wanted}' if `deletionTimestamp` is {'not empty' if deleting else 'empty'}"
+        return [invalid_value("status.Phase", phase, reason)]
 
 
 class ServiceAccountStrategy(Strategy):
     returns_deleted = True
 
-    def prepare_create(self, obj: JsonObject, context: Context) -> None:
+    def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)
-        _only_names(obj)
+        _clean_secret_references(obj)
 
-    def prepare_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+    def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_update(obj, old, context)
-        _only_names(obj)
+        _clean_secret_references(obj)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
-        had = old is not None and _MOUNTABLE in (old["metadata"].get("annotations") or {})
-        if had or _MOUNTABLE not in (obj["metadata"].get("annotations") or {}):
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+        had = old is not None and _ENFORCE_MOUNTABLE_SECRETS in (old["metadata"].get("annotations") or {})
+        if had or _ENFORCE_MOUNTABLE_SECRETS not in (obj["metadata"].get("annotations") or {}):
             return []
-        why = "deprecated in v1.32+; prefer separate namespaces to isolate access to mounted secrets"
-        return [f"metadata.annotations[{_MOUNTABLE}]: {why}"]
+        reason = "deprecated in v1.32+; prefer separate namespaces to isolate access to mounted secrets"
+        return [f"metadata.annotations[{_ENFORCE_MOUNTABLE_SECRETS}]: {reason}"]
 
 
-def _only_names(account: JsonObject) -> None:
+def _clean_secret_references(account: JsonObject) -> None:
     """References to secrets keep nothing but the name: the secrets are in the account's own namespace."""
     if secrets := account.get("secrets"):
         account["secrets"] = [{"name": each["name"]} if each.get("name") else {} for each in secrets]

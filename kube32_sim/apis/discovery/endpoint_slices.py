@@ -14,70 +14,72 @@ from dataclasses import dataclass, field
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import ALPHABET
 from kube32_sim.apis.discovery.endpoints import (
-    Entry,
+    PodEndpoint,
     Ports,
-    all_entries,
-    families,
-    grouped,
-    has_endpoints,
-    port_object,
-    with_headless,
+    build_port,
+    collect_pod_endpoints,
+    group_by_ports,
+    ip_families,
+    selects_pods,
+    with_headless_label,
 )
 
-MOST = 100
+MAX_ENDPOINTS_PER_SLICE = 100
 """Endpoints in one EndpointSlice."""
 SERVICE_LABEL = "kubernetes.io/service-name"
 MANAGED_BY, MANAGER = "endpointslice.kubernetes.io/managed-by", "endpointslice-controller.k8s.io"
 
 
 @dataclass(slots=True, eq=False)
-class _Part:
+class _Slice:
     """One slice.  uids: of the pods that are in it already.  ports, members: what is to be in it."""
 
     name: str
     family: str
     uids: Sequence[str] = ()
     ports: Ports = ()
-    members: list[Entry] = field(default_factory=list)
+    members: list[PodEndpoint] = field(default_factory=list)
 
 
 def compute_slices(
     service: JsonObject, pods: Iterable[JsonObject], before: Iterable[JsonObject] = ()
 ) -> list[JsonObject]:
     """The discovery.k8s.io/v1 EndpointSlices of a Service; none where it selects no pods."""
-    return slices_of(service, all_entries(service, pods), before) if has_endpoints(service) else []
+    return build_slices(service, collect_pod_endpoints(service, pods), before) if selects_pods(service) else []
 
 
-def slices_of(service: JsonObject, entries: Sequence[Entry], before: Iterable[JsonObject] = ()) -> list[JsonObject]:
+def build_slices(
+    service: JsonObject, entries: Sequence[PodEndpoint], before: Iterable[JsonObject] = ()
+) -> list[JsonObject]:
     """The EndpointSlices of a Service that has_endpoints, made of its pods' entries; without pods one empty slice.
 
     before: its slices as they are.
     """
-    known = [_known(obj) for obj in before if _made_for(obj) == service["metadata"]["uid"]]
+    known = [_parse_slice(obj) for obj in before if _owner_uid(obj) == service["metadata"]["uid"]]
     known.sort(key=lambda part: part.name)
-    names = _names(service["metadata"], {part.name for part in known})
+    names = _generate_names(service["metadata"], {part.name for part in known})
     made: list[JsonObject] = []
-    for family in families(service):
+    for family in ip_families(service):
         there = [part for part in known if part.family == family]
-        parts = _laid_out(family, grouped(entries, family), there, names)
-        made += [_object(service, part) for part in parts]
+        parts = _assign_slices(family, group_by_ports(entries, family), there, names)
+        made += [_build_slice(service, part) for part in parts]
     return made
 
 
 # who is where
 
 
-def _made_for(obj: JsonObject) -> str:
+def _owner_uid(obj: JsonObject) -> str:
     """The uid of the Service that a slice is of."""
     return next((owner["uid"] for owner in obj["metadata"].get("ownerReferences") or ()), "")
 
 
-def _known(obj: JsonObject) -> _Part:
+def _parse_slice(obj: JsonObject) -> _Slice:
     uids = [endpoint["targetRef"]["uid"] for endpoint in obj.get("endpoints") or ()]
-    return _Part(obj["metadata"]["name"], obj["addressType"], uids)
+    return _Slice(obj["metadata"]["name"], obj["addressType"], uids)
 
 
-def _names(metadata: JsonObject, taken: set[str]) -> Iterator[str]:
+def _generate_names(metadata: JsonObject, taken: set[str]) -> Iterator[str]:
     """Names for new slices: that of the first is the same whenever the Service has none."""
     number = 0
     while True:
@@ -97,25 +99,27 @@ def _suffix(uid: str, number: int) -> str:
     return "".join(letters)
 
 
-def _laid_out(
-    family: str, groups: dict[Ports, list[Entry]], there: Sequence[_Part], names: Iterator[str]
-) -> list[_Part]:
+def _assign_slices(
+    family: str, groups: dict[Ports, list[PodEndpoint]], there: Sequence[_Slice], names: Iterator[str]
+) -> list[_Slice]:
     """The slices of one family.  groups: entries by their ports.  there: the slices before."""
-    going_on, spare = _going_on(groups, there)
-    made: list[_Part] = []
+    going_on, spare = _match_existing_slices(groups, there)
+    made: list[_Slice] = []
     for ports, entries in sorted(groups.items()):
         parts = going_on.get(ports, [])
-        made += _filled(family, ports, entries, parts, spare, names)
-    return made or [_another(family, spare, names)]
+        made += _fill_slices(family, ports, entries, parts, spare, names)
+    return made or [_reuse_or_create(family, spare, names)]
 
 
-def _going_on(groups: dict[Ports, list[Entry]], there: Sequence[_Part]) -> tuple[dict[Ports, list[_Part]], list[_Part]]:
+def _match_existing_slices(
+    groups: dict[Ports, list[PodEndpoint]], there: Sequence[_Slice]
+) -> tuple[dict[Ports, list[_Slice]], list[_Slice]]:
     """(slices by the ports that they go on with, slices in which nobody is left).
 
     It is those that most of its pods have now.
     """
     ports_of = {entry.uid: ports for ports, entries in groups.items() for entry in entries}
-    going_on: dict[Ports, list[_Part]] = {}
+    going_on: dict[Ports, list[_Slice]] = {}
     spare = []
     for part in there:
         now = Counter(ports_of[uid] for uid in part.uids if uid in ports_of)
@@ -127,14 +131,14 @@ def _going_on(groups: dict[Ports, list[Entry]], there: Sequence[_Part]) -> tuple
     return going_on, spare
 
 
-def _filled(
+def _fill_slices(
     family: str,
     ports: Ports,
-    entries: list[Entry],
-    parts: list[_Part],
-    spare: list[_Part],
+    entries: list[PodEndpoint],
+    parts: list[_Slice],
+    spare: list[_Slice],
     names: Iterator[str],
-) -> list[_Part]:
+) -> list[_Slice]:
     """The slices of the pods that share these ports: where they are, then the fullest that have room, then more."""
     where = {uid: part for part in parts for uid in part.uids}
     loose = []
@@ -146,12 +150,12 @@ def _filled(
             part.members.append(entry)
     made = list(parts)
     for part in sorted(parts, key=lambda part: (-len(part.members), part.name)):
-        room = MOST - len(part.members)
+        room = MAX_ENDPOINTS_PER_SLICE - len(part.members)
         part.members += loose[:room]
         loose = loose[room:]
     while loose:
-        part = _another(family, spare, names)
-        part.members, loose = loose[:MOST], loose[MOST:]
+        part = _reuse_or_create(family, spare, names)
+        part.members, loose = loose[:MAX_ENDPOINTS_PER_SLICE], loose[MAX_ENDPOINTS_PER_SLICE:]
         made.append(part)
     for part in made:
         part.ports = ports
@@ -159,15 +163,15 @@ def _filled(
     return made
 
 
-def _another(family: str, spare: list[_Part], names: Iterator[str]) -> _Part:
+def _reuse_or_create(family: str, spare: list[_Slice], names: Iterator[str]) -> _Slice:
     """One of the slices that nobody is left in, or a new one."""
-    return spare.pop(0) if spare else _Part(next(names), family)
+    return spare.pop(0) if spare else _Slice(next(names), family)
 
 
 # objects
 
 
-def _object(service: JsonObject, part: _Part) -> JsonObject:
+def _build_slice(service: JsonObject, part: _Slice) -> JsonObject:
     metadata = service["metadata"]
     labels = {
         **metadata.get("labels", {}),
@@ -181,10 +185,10 @@ def _object(service: JsonObject, part: _Part) -> JsonObject:
             "generateName": f"{metadata['name']}-",
             "namespace": metadata["namespace"],
             "generation": 1,
-            "labels": with_headless(service, labels),
+            "labels": with_headless_label(service, labels),
             "ownerReferences": [{**owner, "controller": True, "blockOwnerDeletion": True}],
         },
         "addressType": part.family,
         "endpoints": [entry.endpoint for entry in part.members],
-        "ports": [port_object(*port, in_slice=True) for port in part.ports],
+        "ports": [build_port(*port, in_slice=True) for port in part.ports],
     }

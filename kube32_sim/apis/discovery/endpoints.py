@@ -4,7 +4,7 @@ The rules are kube32's: a pod that is Running and Ready is an address, every oth
 whatever the Service's publishNotReadyAddresses; pods that are terminating are left out, and those on which the
 Service's ports resolve to different numbers are told apart.  The form is kube-controller-manager's.
 
-What one pod contributes is an `Entry`: whoever keeps those need not look at a pod again until it has changed.
+What one pod contributes is an `PodEndpoint`: whoever keeps those need not look at a pod again until it has changed.
 `endpoint_slices` makes the other form of them.  Nothing here gives an object a uid, a creationTimestamp or a
 resourceVersion: whoever keeps it does.
 """
@@ -16,17 +16,17 @@ from dataclasses import dataclass
 from operator import attrgetter
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.state import ready, terminating
+from kube32_sim.apis.core.pod.state import is_ready, is_terminating
 from kube32_sim.apis.ip_validation import parse_ip
 
 Ports = tuple[tuple[str, int, str, str], ...]
 """Resolved ports of a Service on a pod: (name, number, protocol, appProtocol)."""
 
-HEADLESS = "service.kubernetes.io/headless"
+HEADLESS_LABEL = "service.kubernetes.io/headless"
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class PodEndpoint:
     """What one address of a pod means to a Service.  Never changes, nor do the objects in it: they are shared.
 
     uid: the pod's.
@@ -41,30 +41,30 @@ class Entry:
     endpoint: JsonObject
 
 
-def has_endpoints(service: JsonObject) -> bool:
+def selects_pods(service: JsonObject) -> bool:
     """Whether a Service selects pods."""
     spec = service.get("spec", {})
     return bool(spec.get("selector")) and spec.get("type") != "ExternalName"
 
 
-def entries_of(service: JsonObject, pod: JsonObject) -> tuple[Entry, ...]:
+def pod_endpoints(service: JsonObject, pod: JsonObject) -> tuple[PodEndpoint, ...]:
     """What a selected pod contributes: nothing while it has no address, or is terminating."""
-    if terminating(pod):
+    if is_terminating(pod):
         return ()
-    found = ((family, _address(pod, family)) for family in families(service))
-    return tuple(_entry(service, pod, family, address) for family, address in found if address is not None)
+    found = ((family, _pod_ip(pod, family)) for family in ip_families(service))
+    return tuple(_build_pod_endpoint(service, pod, family, address) for family, address in found if address is not None)
 
 
 def compute_endpoints(service: JsonObject, pods: Iterable[JsonObject]) -> JsonObject | None:
     """The v1 Endpoints of a Service; None where it has none (no selector, ExternalName)."""
-    return endpoints_of(service, all_entries(service, pods)) if has_endpoints(service) else None
+    return build_endpoints(service, collect_pod_endpoints(service, pods)) if selects_pods(service) else None
 
 
-def all_entries(service: JsonObject, pods: Iterable[JsonObject]) -> list[Entry]:
-    return [entry for pod in pods for entry in entries_of(service, pod)]
+def collect_pod_endpoints(service: JsonObject, pods: Iterable[JsonObject]) -> list[PodEndpoint]:
+    return [entry for pod in pods for entry in pod_endpoints(service, pod)]
 
 
-def endpoints_of(service: JsonObject, entries: Iterable[Entry]) -> JsonObject:
+def build_endpoints(service: JsonObject, entries: Iterable[PodEndpoint]) -> JsonObject:
     """The Endpoints of a Service that has_endpoints, made of its pods' entries."""
     metadata = service["metadata"]
     labels = {**metadata.get("labels", {}), "endpoints.kubernetes.io/managed-by": "endpoint-controller"}
@@ -72,12 +72,12 @@ def endpoints_of(service: JsonObject, entries: Iterable[Entry]) -> JsonObject:
         "metadata": {
             "name": metadata["name"],
             "namespace": metadata["namespace"],
-            "labels": with_headless(service, labels),
+            "labels": with_headless_label(service, labels),
         }
     }
     subsets = [
-        _subset(ports, members)
-        for ports, members in sorted(grouped(entries, families(service)[0]).items())
+        _build_subset(ports, members)
+        for ports, members in sorted(group_by_ports(entries, ip_families(service)[0]).items())
         if ports or not service["spec"].get("ports")
     ]
     if subsets:
@@ -85,29 +85,29 @@ def endpoints_of(service: JsonObject, entries: Iterable[Entry]) -> JsonObject:
     return obj
 
 
-def families(service: JsonObject) -> list[str]:
+def ip_families(service: JsonObject) -> list[str]:
     """The address families of a Service, the first of which its Endpoints have."""
     found: list[str] = service["spec"].get("ipFamilies") or ["IPv4"]
     return found
 
 
-def with_headless(service: JsonObject, labels: dict[str, str]) -> dict[str, str]:
+def with_headless_label(service: JsonObject, labels: dict[str, str]) -> dict[str, str]:
     """The labels, with that of headless Services where this is one."""
     if service["spec"].get("clusterIP") == "None":
-        return {**labels, HEADLESS: ""}
-    return {key: value for key, value in labels.items() if key != HEADLESS}
+        return {**labels, HEADLESS_LABEL: ""}
+    return {key: value for key, value in labels.items() if key != HEADLESS_LABEL}
 
 
 # pods and ports
 
 
-def _entry(service: JsonObject, pod: JsonObject, family: str, address: str) -> Entry:
-    common, serving = _common(service, pod), _serving(pod)
+def _build_pod_endpoint(service: JsonObject, pod: JsonObject, family: str, address: str) -> PodEndpoint:
+    common, serving = _common_fields(service, pod), _is_serving(pod)
     conditions = {"ready": serving, "serving": serving, "terminating": False}
-    return Entry(
+    return PodEndpoint(
         family,
-        _resolved(service, pod),
-        (_address_order(address), pod["metadata"]["name"]),
+        _resolve_ports(service, pod),
+        (_address_sort_key(address), pod["metadata"]["name"]),
         pod["metadata"]["uid"],
         serving,
         {"ip": address, **common},
@@ -115,16 +115,16 @@ def _entry(service: JsonObject, pod: JsonObject, family: str, address: str) -> E
     )
 
 
-def grouped(entries: Iterable[Entry], family: str) -> dict[Ports, list[Entry]]:
+def group_by_ports(entries: Iterable[PodEndpoint], family: str) -> dict[Ports, list[PodEndpoint]]:
     """Entries by the ports that the Service has on their pods, in the order of their addresses."""
-    groups: dict[Ports, list[Entry]] = {}
-    for entry in sorted(entries, key=_ORDER):
+    groups: dict[Ports, list[PodEndpoint]] = {}
+    for entry in sorted(entries, key=_SORT_KEY):
         if entry.family == family:
             groups.setdefault(entry.ports, []).append(entry)
     return groups
 
 
-def _address(pod: JsonObject, family: str) -> str | None:
+def _pod_ip(pod: JsonObject, family: str) -> str | None:
     """The pod's address of a family; None while it has none."""
     status = pod.get("status", {})
     for entry in (status.get("podIP"), *(one.get("ip") for one in status.get("podIPs", ()))):
@@ -134,7 +134,7 @@ def _address(pod: JsonObject, family: str) -> str | None:
     return None
 
 
-def _resolved(service: JsonObject, pod: JsonObject) -> Ports:
+def _resolve_ports(service: JsonObject, pod: JsonObject) -> Ports:
     found = []
     for port in service["spec"].get("ports", ()):
         number = _port_number(port, pod)
@@ -162,8 +162,8 @@ def _port_number(port: JsonObject, pod: JsonObject) -> int | None:
     return None
 
 
-def _serving(pod: JsonObject) -> bool:
-    return pod.get("status", {}).get("phase") == "Running" and ready(pod)
+def _is_serving(pod: JsonObject) -> bool:
+    return pod.get("status", {}).get("phase") == "Running" and is_ready(pod)
 
 
 def _hostname(service: JsonObject, pod: JsonObject) -> dict[str, str]:
@@ -173,7 +173,7 @@ def _hostname(service: JsonObject, pod: JsonObject) -> dict[str, str]:
     return {}
 
 
-def _common(service: JsonObject, pod: JsonObject) -> JsonObject:
+def _common_fields(service: JsonObject, pod: JsonObject) -> JsonObject:
     """What an endpoint address has in both forms."""
     common: JsonObject = dict(_hostname(service, pod))
     if pod["spec"].get("nodeName"):
@@ -188,10 +188,10 @@ def _common(service: JsonObject, pod: JsonObject) -> JsonObject:
     return common
 
 
-_ORDER = attrgetter("order")
+_SORT_KEY = attrgetter("order")
 
 
-def _address_order(address: str) -> bytes:
+def _address_sort_key(address: str) -> bytes:
     if ":" not in address:
         parts = address.split(".")
         if all(part.isdecimal() and int(part) < 256 for part in parts):
@@ -204,16 +204,16 @@ def _address_order(address: str) -> bytes:
 # Endpoints
 
 
-def _subset(ports: Ports, members: Sequence[Entry]) -> JsonObject:
+def _build_subset(ports: Ports, members: Sequence[PodEndpoint]) -> JsonObject:
     subset: JsonObject = {}
     for entry in members:
         subset.setdefault("addresses" if entry.serving else "notReadyAddresses", []).append(entry.address)
     if ports:
-        subset["ports"] = [port_object(*port, in_slice=False) for port in ports]
+        subset["ports"] = [build_port(*port, in_slice=False) for port in ports]
     return subset
 
 
-def port_object(name: str, number: int, protocol: str, app_protocol: str, *, in_slice: bool) -> JsonObject:
+def build_port(name: str, number: int, protocol: str, app_protocol: str, *, in_slice: bool) -> JsonObject:
     port: JsonObject = {"name": name} if name or in_slice else {}
     port |= {"port": number, "protocol": protocol}
     return port | ({"appProtocol": app_protocol} if app_protocol else {})

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import FieldError
-from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.service import warnings
 from kube32_sim.apis.discovery import validation as endpoints
-from kube32_sim.apis.validation import immutable
+from kube32_sim.apis.validation import validate_immutable
 
 
-class Endpoints(Strategy):
+class EndpointsStrategy(Strategy):
     create_on_update = True
 
     def default(self, obj: JsonObject) -> None:
@@ -18,14 +18,14 @@ class Endpoints(Strategy):
             for port in subset.get("ports") or ():
                 port.setdefault("protocol", "TCP")
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return endpoints.validate_endpoints(obj)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return warnings.endpoints_warnings(obj)
 
 
-class EndpointSlice(Strategy):
+class EndpointSliceStrategy(Strategy):
     def default(self, obj: JsonObject) -> None:
         for port in obj.get("ports") or ():
             port.setdefault("name", "")
@@ -33,7 +33,7 @@ class EndpointSlice(Strategy):
         for endpoint in obj.get("endpoints") or ():
             endpoint.setdefault("conditions", {})
 
-    def prepare_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+    def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         """Labels count as content here: consumers act on them."""
         super().prepare_update(obj, old, context)
         metadata, before = obj["metadata"], old["metadata"]
@@ -41,17 +41,19 @@ class EndpointSlice(Strategy):
             labels_changed = (metadata.get("labels") or {}) != (before.get("labels") or {})
             metadata["generation"] = before.get("generation", 0) + labels_changed
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return endpoints.validate_endpoint_slice(obj)
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
-        return self.validate(obj, context) + immutable(obj.get("addressType"), old.get("addressType"), "addressType")
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
+        return self.validate(obj, context) + validate_immutable(
+            obj.get("addressType"), old.get("addressType"), "addressType"
+        )
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return warnings.endpoint_slice_warnings(obj, new=old is None)
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {
-    ("", "Endpoints"): Endpoints(),
-    ("discovery.k8s.io", "EndpointSlice"): EndpointSlice(),
+    ("", "Endpoints"): EndpointsStrategy(),
+    ("discovery.k8s.io", "EndpointSlice"): EndpointSliceStrategy(),
 }

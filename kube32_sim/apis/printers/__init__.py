@@ -15,11 +15,13 @@ from kube32_sim.apis.printers import access, autoscaling, config, network, nodes
 from kube32_sim.apis.printers.helpers import NAME
 
 
-def _default(obj: dict[str, Any]) -> Sequence[Cell]:
+def _print_default(obj: dict[str, Any]) -> Sequence[Cell]:
     return name_of(obj), obj["metadata"].get("creationTimestamp")
 
 
-DEFAULT = Columns((NAME, ColumnDefinition("Created At", "When the object was created.", type="date")), _default)
+DEFAULT_COLUMNS = Columns(
+    (NAME, ColumnDefinition("Created At", "When the object was created.", type="date")), _print_default
+)
 
 _BY_KIND: dict[tuple[str, str], Columns] = {
     **pods.COLUMNS,
@@ -36,4 +38,4 @@ _BY_KIND: dict[tuple[str, str], Columns] = {
 
 def columns_for(group: str, kind: str) -> Columns:
     """The columns of a built-in kind."""
-    return _BY_KIND.get((group, kind), DEFAULT)
+    return _BY_KIND.get((group, kind), DEFAULT_COLUMNS)

@@ -7,11 +7,19 @@ from collections.abc import Sequence
 from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.tables import Cell, Columns, human_duration
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, condition_status, integer, section, text
+from kube32_sim.apis.printers.helpers import (
+    AGE,
+    NAME,
+    age_of,
+    condition_status,
+    integer_column,
+    nested_map,
+    string_column,
+)
 
 
-def _binding(obj: JsonObject) -> Sequence[Cell]:
-    role = section(obj, "roleRef")
+def _print_binding(obj: JsonObject) -> Sequence[Cell]:
+    role = nested_map(obj, "roleRef")
     subjects: dict[str, list[str]] = {"User": [], "Group": [], "ServiceAccount": []}
     for subject in obj.get("subjects") or ():
         name = subject.get("name", "")
@@ -29,8 +37,8 @@ def _binding(obj: JsonObject) -> Sequence[Cell]:
     )
 
 
-def _signing_status(obj: JsonObject) -> str:
-    status = section(obj, "status")
+def _format_signing_status(obj: JsonObject) -> str:
+    status = nested_map(obj, "status")
     found = {condition.get("type") for condition in status.get("conditions") or ()}
     words = ["Denied" if "Denied" in found else "Approved" if "Approved" in found else "Pending"]
     if "Failed" in found:
@@ -40,8 +48,8 @@ def _signing_status(obj: JsonObject) -> str:
     return ",".join(words)
 
 
-def _signing_request(obj: JsonObject) -> Sequence[Cell]:
-    spec = section(obj, "spec")
+def _print_signing_request(obj: JsonObject) -> Sequence[Cell]:
+    spec = nested_map(obj, "spec")
     seconds = spec.get("expirationSeconds")
     return (
         name_of(obj),
@@ -49,39 +57,39 @@ def _signing_request(obj: JsonObject) -> Sequence[Cell]:
         spec.get("signerName") or "<none>",
         spec.get("username", ""),
         "<none>" if seconds is None else human_duration(seconds),
-        _signing_status(obj),
+        _format_signing_status(obj),
     )
 
 
-def _webhooks(obj: JsonObject) -> Sequence[Cell]:
+def _print_webhooks(obj: JsonObject) -> Sequence[Cell]:
     return name_of(obj), len(obj.get("webhooks") or ()), age_of(obj)
 
 
-def _param_kind(spec: JsonObject) -> str:
+def _format_param_kind(spec: JsonObject) -> str:
     kind = spec.get("paramKind")
     return "<unset>" if kind is None else f"{kind.get('apiVersion', '')}/{kind.get('kind', '')}"
 
 
-def _validating_policy(obj: JsonObject) -> Sequence[Cell]:
-    spec = section(obj, "spec")
-    return name_of(obj), len(spec.get("validations") or ()), _param_kind(spec), age_of(obj)
+def _print_validating_policy(obj: JsonObject) -> Sequence[Cell]:
+    spec = nested_map(obj, "spec")
+    return name_of(obj), len(spec.get("validations") or ()), _format_param_kind(spec), age_of(obj)
 
 
-def _mutating_policy(obj: JsonObject) -> Sequence[Cell]:
-    spec = section(obj, "spec")
-    return name_of(obj), len(spec.get("mutations") or ()), _param_kind(spec), age_of(obj)
+def _print_mutating_policy(obj: JsonObject) -> Sequence[Cell]:
+    spec = nested_map(obj, "spec")
+    return name_of(obj), len(spec.get("mutations") or ()), _format_param_kind(spec), age_of(obj)
 
 
-def _param_ref(spec: JsonObject) -> str:
-    reference = section(spec, "paramRef")
+def _format_param_ref(spec: JsonObject) -> str:
+    reference = nested_map(spec, "paramRef")
     if name := reference.get("name"):
         return f"{reference.get('namespace') or '*'}/{name}"
-    return _go_selector(reference["selector"]) if "selector" in reference else "<unset>"
+    return _format_go_selector(reference["selector"]) if "selector" in reference else "<unset>"
 
 
-def _go_selector(selector: JsonObject) -> str:
+def _format_go_selector(selector: JsonObject) -> str:
     """A label selector as Go prints the struct, which is what upstream shows here."""
-    labels = section(selector, "matchLabels")
+    labels = nested_map(selector, "matchLabels")
     pairs = "".join(f"{key}: {labels[key]}," for key in sorted(labels))
     expressions = "".join(
         f"LabelSelectorRequirement{{Key:{e.get('key', '')},Operator:{e.get('operator', '')},"
@@ -94,28 +102,28 @@ def _go_selector(selector: JsonObject) -> str:
     )
 
 
-def _policy_binding(obj: JsonObject) -> Sequence[Cell]:
-    spec = section(obj, "spec")
-    return name_of(obj), spec.get("policyName", ""), _param_ref(spec), age_of(obj)
+def _print_policy_binding(obj: JsonObject) -> Sequence[Cell]:
+    spec = nested_map(obj, "spec")
+    return name_of(obj), spec.get("policyName", ""), _format_param_ref(spec), age_of(obj)
 
 
-def _flow_schema(obj: JsonObject) -> Sequence[Cell]:
-    spec = section(obj, "spec")
+def _print_flow_schema(obj: JsonObject) -> Sequence[Cell]:
+    spec = nested_map(obj, "spec")
     method = spec.get("distinguisherMethod")
     return (
         name_of(obj),
-        section(spec, "priorityLevelConfiguration").get("name", ""),
+        nested_map(spec, "priorityLevelConfiguration").get("name", ""),
         spec.get("matchingPrecedence") or 0,
         "<none>" if method is None else method.get("type", ""),
         age_of(obj),
-        condition_status(section(obj, "status").get("conditions") or (), "Dangling") or "?",
+        condition_status(nested_map(obj, "status").get("conditions") or (), "Dangling") or "?",
     )
 
 
-def _priority_level(obj: JsonObject) -> Sequence[Cell]:
-    spec = section(obj, "spec")
-    limited = section(spec, "limited")
-    queuing = section(limited, "limitResponse", "queuing")
+def _print_priority_level(obj: JsonObject) -> Sequence[Cell]:
+    spec = nested_map(obj, "spec")
+    limited = nested_map(spec, "limited")
+    queuing = nested_map(limited, "limitResponse", "queuing")
     return (
         name_of(obj),
         spec.get("type", ""),
@@ -127,93 +135,98 @@ def _priority_level(obj: JsonObject) -> Sequence[Cell]:
     )
 
 
-def _available(obj: JsonObject) -> str:
-    for condition in section(obj, "status").get("conditions") or ():
+def _format_available(obj: JsonObject) -> str:
+    for condition in nested_map(obj, "status").get("conditions") or ():
         if condition.get("type") == "Available":
             status, reason = condition.get("status", ""), condition.get("reason")
             return f"{status} ({reason})" if reason and status != "True" else status
     return "Unknown"
 
 
-def _api_service(obj: JsonObject) -> Sequence[Cell]:
-    service = section(obj, "spec").get("service")
+def _print_api_service(obj: JsonObject) -> Sequence[Cell]:
+    service = nested_map(obj, "spec").get("service")
     where = "Local" if service is None else f"{service.get('namespace', '')}/{service.get('name', '')}"
-    return name_of(obj), where, _available(obj), age_of(obj)
+    return name_of(obj), where, _format_available(obj), age_of(obj)
 
 
-_BINDING = Columns(
+_BINDING_COLUMNS = Columns(
     (
         NAME,
-        text("Role", "The role that is granted."),
+        string_column("Role", "The role that is granted."),
         AGE,
-        text("Users", "Users it is granted to.", wide=True),
-        text("Groups", "Groups it is granted to.", wide=True),
-        text("ServiceAccounts", "Service accounts it is granted to.", wide=True),
+        string_column("Users", "Users it is granted to.", wide=True),
+        string_column("Groups", "Groups it is granted to.", wide=True),
+        string_column("ServiceAccounts", "Service accounts it is granted to.", wide=True),
     ),
-    _binding,
+    _print_binding,
 )
-_WEBHOOKS = Columns((NAME, integer("Webhooks", "How many webhooks there are."), AGE), _webhooks)
-_PARAM_KIND = text("ParamKind", "The kind of the objects with its parameters.")
-_POLICY_BINDING = Columns(
-    (NAME, text("PolicyName", "The policy that is bound."), text("ParamRef", "Where its parameters are."), AGE),
-    _policy_binding,
+_WEBHOOKS_COLUMNS = Columns((NAME, integer_column("Webhooks", "How many webhooks there are."), AGE), _print_webhooks)
+_PARAM_KIND = string_column("ParamKind", "The kind of the objects with its parameters.")
+_POLICY_BINDING_COLUMNS = Columns(
+    (
+        NAME,
+        string_column("PolicyName", "The policy that is bound."),
+        string_column("ParamRef", "Where its parameters are."),
+        AGE,
+    ),
+    _print_policy_binding,
 )
 _ADMISSION = "admissionregistration.k8s.io"
 
 COLUMNS = {
-    ("rbac.authorization.k8s.io", "RoleBinding"): _BINDING,
-    ("rbac.authorization.k8s.io", "ClusterRoleBinding"): _BINDING,
+    ("rbac.authorization.k8s.io", "RoleBinding"): _BINDING_COLUMNS,
+    ("rbac.authorization.k8s.io", "ClusterRoleBinding"): _BINDING_COLUMNS,
     ("certificates.k8s.io", "CertificateSigningRequest"): Columns(
         (
             NAME,
             AGE,
-            text("SignerName", "Who is asked to sign."),
-            text("Requestor", "Who asks."),
-            text("RequestedDuration", "How long the certificate should be valid."),
-            text("Condition", "How far the request is."),
+            string_column("SignerName", "Who is asked to sign."),
+            string_column("Requestor", "Who asks."),
+            string_column("RequestedDuration", "How long the certificate should be valid."),
+            string_column("Condition", "How far the request is."),
         ),
-        _signing_request,
+        _print_signing_request,
     ),
-    (_ADMISSION, "MutatingWebhookConfiguration"): _WEBHOOKS,
-    (_ADMISSION, "ValidatingWebhookConfiguration"): _WEBHOOKS,
+    (_ADMISSION, "MutatingWebhookConfiguration"): _WEBHOOKS_COLUMNS,
+    (_ADMISSION, "ValidatingWebhookConfiguration"): _WEBHOOKS_COLUMNS,
     (_ADMISSION, "ValidatingAdmissionPolicy"): Columns(
-        (NAME, integer("Validations", "How many rules there are."), _PARAM_KIND, AGE), _validating_policy
+        (NAME, integer_column("Validations", "How many rules there are."), _PARAM_KIND, AGE), _print_validating_policy
     ),
     (_ADMISSION, "MutatingAdmissionPolicy"): Columns(
-        (NAME, integer("Mutations", "How many changes there are."), _PARAM_KIND, AGE), _mutating_policy
+        (NAME, integer_column("Mutations", "How many changes there are."), _PARAM_KIND, AGE), _print_mutating_policy
     ),
-    (_ADMISSION, "ValidatingAdmissionPolicyBinding"): _POLICY_BINDING,
-    (_ADMISSION, "MutatingAdmissionPolicyBinding"): _POLICY_BINDING,
+    (_ADMISSION, "ValidatingAdmissionPolicyBinding"): _POLICY_BINDING_COLUMNS,
+    (_ADMISSION, "MutatingAdmissionPolicyBinding"): _POLICY_BINDING_COLUMNS,
     ("flowcontrol.apiserver.k8s.io", "FlowSchema"): Columns(
         (
             NAME,
-            text("PriorityLevel", "The priority level of its requests."),
-            text("MatchingPrecedence", "Lower numbers are tried first."),
-            text("DistinguisherMethod", "How its requests are told apart."),
+            string_column("PriorityLevel", "The priority level of its requests."),
+            string_column("MatchingPrecedence", "Lower numbers are tried first."),
+            string_column("DistinguisherMethod", "How its requests are told apart."),
             AGE,
-            text("MissingPL", "Whether the priority level does not exist."),
+            string_column("MissingPL", "Whether the priority level does not exist."),
         ),
-        _flow_schema,
+        _print_flow_schema,
     ),
     ("flowcontrol.apiserver.k8s.io", "PriorityLevelConfiguration"): Columns(
         (
             NAME,
-            text("Type", "Whether its requests are limited."),
-            text("NominalConcurrencyShares", "Its share of the server."),
-            text("Queues", "How many queues it has."),
-            text("HandSize", "How many queues a flow may use."),
-            text("QueueLengthLimit", "How many requests a queue holds."),
+            string_column("Type", "Whether its requests are limited."),
+            string_column("NominalConcurrencyShares", "Its share of the server."),
+            string_column("Queues", "How many queues it has."),
+            string_column("HandSize", "How many queues a flow may use."),
+            string_column("QueueLengthLimit", "How many requests a queue holds."),
             AGE,
         ),
-        _priority_level,
+        _print_priority_level,
     ),
     ("apiregistration.k8s.io", "APIService"): Columns(
         (
             NAME,
-            text("Service", "The service that serves the group."),
-            text("Available", "Whether it can be reached."),
+            string_column("Service", "The service that serves the group."),
+            string_column("Available", "Whether it can be reached."),
             AGE,
         ),
-        _api_service,
+        _print_api_service,
     ),
 }

@@ -16,15 +16,15 @@ IMAGES = ColumnDefinition("Images", "The images of the template's containers.", 
 SELECTOR = ColumnDefinition("Selector", "Which pods belong to the object.", priority=1)
 
 
-def text(name: str, description: str, *, wide: bool = False) -> ColumnDefinition:
+def string_column(name: str, description: str, *, wide: bool = False) -> ColumnDefinition:
     return ColumnDefinition(name, description, priority=1 if wide else 0)
 
 
-def integer(name: str, description: str) -> ColumnDefinition:
+def integer_column(name: str, description: str) -> ColumnDefinition:
     return ColumnDefinition(name, description, type="integer")
 
 
-def boolean(name: str, description: str) -> ColumnDefinition:
+def boolean_column(name: str, description: str) -> ColumnDefinition:
     return ColumnDefinition(name, description, type="boolean")
 
 
@@ -32,7 +32,7 @@ def age_of(obj: JsonObject) -> Age:
     return Age(obj["metadata"].get("creationTimestamp") or "")
 
 
-def section(obj: Mapping[str, Any], *path: str) -> JsonObject:
+def nested_map(obj: Mapping[str, Any], *path: str) -> JsonObject:
     """The object at a path, or an empty one."""
     found: Any = obj
     for name in path:
@@ -46,29 +46,29 @@ def condition_status(conditions: Iterable[JsonObject], kind: str) -> str:
 
 
 def containers_and_images(template: JsonObject) -> tuple[str, str]:
-    containers = section(template, "spec").get("containers") or ()
+    containers = nested_map(template, "spec").get("containers") or ()
     return (
         ",".join(container.get("name", "") for container in containers),
         ",".join(container.get("image", "") for container in containers),
     )
 
 
-def labels_text(labels: Mapping[str, str] | None) -> str:
+def format_labels(labels: Mapping[str, str] | None) -> str:
     """`a=b,c=d`; `<none>` for no labels."""
     return ",".join(f"{key}={labels[key]}" for key in sorted(labels)) if labels else "<none>"
 
 
-def selector_text(selector: JsonObject | None) -> str:
+def format_selector(selector: JsonObject | None) -> str:
     """A label selector as `kubectl -l` would take it; "" where it selects everything or nothing."""
     if not selector:
         return ""
     parts = [(key, f"{key}={value}") for key, value in (selector.get("matchLabels") or {}).items()]
     for expression in selector.get("matchExpressions") or ():
-        parts.append((expression.get("key", ""), _requirement(expression)))
+        parts.append((expression.get("key", ""), _format_requirement(expression)))
     return ",".join(part for _, part in sorted(parts, key=lambda part: part[0]))
 
 
-def _requirement(expression: JsonObject) -> str:
+def _format_requirement(expression: JsonObject) -> str:
     key, operator = expression.get("key", ""), expression.get("operator")
     if operator == "Exists":
         return f"{key}"
@@ -79,22 +79,22 @@ def _requirement(expression: JsonObject) -> str:
 
 
 def selector_or_none(selector: JsonObject | None) -> str:
-    return selector_text(selector) or "<none>"
+    return format_selector(selector) or "<none>"
 
 
-def shortened(items: Sequence[str], most: int = 3, nothing: str = "<unset>") -> str:
+def format_truncated(items: Sequence[str], maximum: int = 3, nothing: str = "<unset>") -> str:
     """The first few items, and how many more there are."""
-    if len(items) > most:
-        return f"{','.join(items[:most])} + {len(items) - most} more..."
+    if len(items) > maximum:
+        return f"{','.join(items[:maximum])} + {len(items) - maximum} more..."
     return ",".join(items) or nothing
 
 
-def number(value: Any) -> int:
+def int_or_zero(value: Any) -> int:
     """A count that may be absent."""
     return value or 0
 
 
-def yes_no(value: bool | None) -> str:
+def format_bool(value: bool | None) -> str:
     if value is None:
         return "<unset>"
     return "True" if value else "False"

@@ -8,16 +8,16 @@ from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.tables import Cell, Columns
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import sim
-from kube32_sim.apis.printers.helpers import NAME, section, text
+from kube32_sim.apis.printers.helpers import NAME, nested_map, string_column
 
 
-def _clock(obj: JsonObject) -> Sequence[Cell]:
-    status = section(obj, "status")
+def _print_clock(obj: JsonObject) -> Sequence[Cell]:
+    status = nested_map(obj, "status")
     return name_of(obj), status.get("mode", ""), status.get("now", "")
 
 
-def _fork(obj: JsonObject) -> Sequence[Cell]:
-    status = section(obj, "status")
+def _print_fork(obj: JsonObject) -> Sequence[Cell]:
+    status = nested_map(obj, "status")
     return name_of(obj), status.get("server", ""), status.get("revision", ""), status.get("forkedAt", "")
 
 
@@ -25,18 +25,18 @@ COLUMNS = {
     (sim.GROUP, "Clock"): Columns(
         (
             NAME,
-            text("Mode", "Real, or Virtual: it moves only when it is advanced."),
-            text("Now", "The time by this clock."),
+            string_column("Mode", "Real, or Virtual: it moves only when it is advanced."),
+            string_column("Now", "The time by this clock."),
         ),
-        _clock,
+        _print_clock,
     ),
     (sim.GROUP, "Fork"): Columns(
         (
             NAME,
-            text("Server", "Where it is served."),
-            text("Revision", "The resourceVersion from which it goes its own way."),
-            text("Forked", "What time it was then, by the clocks of both."),
+            string_column("Server", "Where it is served."),
+            string_column("Revision", "The resourceVersion from which it goes its own way."),
+            string_column("Forked", "What time it was then, by the clocks of both."),
         ),
-        _fork,
+        _print_fork,
     ),
 }

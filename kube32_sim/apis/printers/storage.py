@@ -7,63 +7,77 @@ from collections.abc import Sequence
 from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.tables import Cell, ColumnDefinition, Columns
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.state import terminating
-from kube32_sim.apis.default_classes import DEFAULT_ATTRIBUTES, DEFAULT_STORAGE, is_default, storage_class_of
-from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, boolean, integer, name_and_age, section, text
+from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.default_classes import (
+    DEFAULT_ATTRIBUTES_CLASS_KEYS,
+    DEFAULT_STORAGE_CLASS_KEYS,
+    get_storage_class,
+    is_default,
+)
+from kube32_sim.apis.printers.helpers import (
+    AGE,
+    NAME,
+    age_of,
+    boolean_column,
+    integer_column,
+    name_and_age,
+    nested_map,
+    string_column,
+)
 
 _MODES = {"ReadWriteOnce": "RWO", "ReadOnlyMany": "ROX", "ReadWriteMany": "RWX", "ReadWriteOncePod": "RWOP"}
 
 
-def _modes(modes: Sequence[str] | None) -> str:
+def _format_modes(modes: Sequence[str] | None) -> str:
     return ",".join(short for mode, short in _MODES.items() if mode in (modes or ()))
 
 
-def _named_default(obj: JsonObject, marks: Sequence[str]) -> str:
+def _format_class_name(obj: JsonObject, marks: Sequence[str]) -> str:
     return f"{name_of(obj)} (default)" if is_default(obj, marks) else name_of(obj)
 
 
-def _phase(obj: JsonObject) -> str:
-    phase: str = "Terminating" if terminating(obj) else section(obj, "status").get("phase", "")
+def _format_phase(obj: JsonObject) -> str:
+    phase: str = "Terminating" if is_terminating(obj) else nested_map(obj, "status").get("phase", "")
     return phase
 
 
-def _volume(obj: JsonObject) -> Sequence[Cell]:
-    spec = section(obj, "spec")
+def _print_volume(obj: JsonObject) -> Sequence[Cell]:
+    spec = nested_map(obj, "spec")
     claim = spec.get("claimRef")
     return (
         name_of(obj),
-        section(spec, "capacity").get("storage", "0"),
-        _modes(spec.get("accessModes")),
+        nested_map(spec, "capacity").get("storage", "0"),
+        _format_modes(spec.get("accessModes")),
         spec.get("persistentVolumeReclaimPolicy", ""),
-        _phase(obj),
+        _format_phase(obj),
         "" if claim is None else f"{claim.get('namespace', '')}/{claim.get('name', '')}",
-        storage_class_of(obj),
+        get_storage_class(obj),
         spec.get("volumeAttributesClassName", "<unset>"),
-        section(obj, "status").get("reason", ""),
+        nested_map(obj, "status").get("reason", ""),
         age_of(obj),
         spec.get("volumeMode", "<unset>"),
     )
 
 
-def _claim(obj: JsonObject) -> Sequence[Cell]:
-    spec, status = section(obj, "spec"), section(obj, "status")
+def _print_claim(obj: JsonObject) -> Sequence[Cell]:
+    spec, status = nested_map(obj, "spec"), nested_map(obj, "status")
     volume = spec.get("volumeName") or ""
     return (
         name_of(obj),
-        _phase(obj),
+        _format_phase(obj),
         volume,
-        section(status, "capacity").get("storage", "0") if volume else "",
-        _modes(status.get("accessModes")) if volume else "",
-        storage_class_of(obj),
+        nested_map(status, "capacity").get("storage", "0") if volume else "",
+        _format_modes(status.get("accessModes")) if volume else "",
+        get_storage_class(obj),
         spec.get("volumeAttributesClassName", "<unset>"),
         age_of(obj),
         spec.get("volumeMode", "<unset>"),
     )
 
 
-def _storage_class(obj: JsonObject) -> Sequence[Cell]:
+def _print_storage_class(obj: JsonObject) -> Sequence[Cell]:
     return (
-        _named_default(obj, DEFAULT_STORAGE),
+        _format_class_name(obj, DEFAULT_STORAGE_CLASS_KEYS),
         obj.get("provisioner", ""),
         obj.get("reclaimPolicy", "Delete"),
         obj.get("volumeBindingMode", "Immediate"),
@@ -72,28 +86,28 @@ def _storage_class(obj: JsonObject) -> Sequence[Cell]:
     )
 
 
-def _attributes_class(obj: JsonObject) -> Sequence[Cell]:
-    return _named_default(obj, DEFAULT_ATTRIBUTES), obj.get("driverName", ""), age_of(obj)
+def _print_attributes_class(obj: JsonObject) -> Sequence[Cell]:
+    return _format_class_name(obj, DEFAULT_ATTRIBUTES_CLASS_KEYS), obj.get("driverName", ""), age_of(obj)
 
 
-def _attachment(obj: JsonObject) -> Sequence[Cell]:
-    spec = section(obj, "spec")
+def _print_attachment(obj: JsonObject) -> Sequence[Cell]:
+    spec = nested_map(obj, "spec")
     return (
         name_of(obj),
         spec.get("attacher", ""),
-        section(spec, "source").get("persistentVolumeName", ""),
+        nested_map(spec, "source").get("persistentVolumeName", ""),
         spec.get("nodeName", ""),
-        bool(section(obj, "status").get("attached")),
+        bool(nested_map(obj, "status").get("attached")),
         age_of(obj),
     )
 
 
-def _csi_node(obj: JsonObject) -> Sequence[Cell]:
-    return name_of(obj), len(section(obj, "spec").get("drivers") or ()), age_of(obj)
+def _print_csi_node(obj: JsonObject) -> Sequence[Cell]:
+    return name_of(obj), len(nested_map(obj, "spec").get("drivers") or ()), age_of(obj)
 
 
-def _csi_driver(obj: JsonObject) -> Sequence[Cell]:
-    spec = section(obj, "spec")
+def _print_csi_driver(obj: JsonObject) -> Sequence[Cell]:
+    spec = nested_map(obj, "spec")
     requests = spec.get("tokenRequests")
     return (
         name_of(obj),
@@ -107,13 +121,13 @@ def _csi_driver(obj: JsonObject) -> Sequence[Cell]:
     )
 
 
-def _csi_capacity(obj: JsonObject) -> Sequence[Cell]:
+def _print_csi_capacity(obj: JsonObject) -> Sequence[Cell]:
     return name_of(obj), obj.get("storageClassName", ""), obj.get("capacity", "<unset>")
 
 
-def _device_claim(obj: JsonObject) -> Sequence[Cell]:
-    status = section(obj, "status")
-    states = ["deleted"] if terminating(obj) else []
+def _print_resource_claim(obj: JsonObject) -> Sequence[Cell]:
+    status = nested_map(obj, "status")
+    states = ["deleted"] if is_terminating(obj) else []
     if "allocation" in status:
         states.append("allocated")
         if status.get("reservedFor"):
@@ -123,102 +137,109 @@ def _device_claim(obj: JsonObject) -> Sequence[Cell]:
     return name_of(obj), ",".join(states), age_of(obj)
 
 
-def _resource_slice(obj: JsonObject) -> Sequence[Cell]:
-    spec = section(obj, "spec")
-    pool = section(spec, "pool").get("name", "")
+def _print_resource_slice(obj: JsonObject) -> Sequence[Cell]:
+    spec = nested_map(obj, "spec")
+    pool = nested_map(spec, "pool").get("name", "")
     return name_of(obj), spec.get("nodeName", ""), spec.get("driver", ""), pool, age_of(obj)
 
 
-_VOLUME_MODE = text("VolumeMode", "File system or block device.", wide=True)
-_ATTRIBUTES = text("VolumeAttributesClass", "The class of the volume's changeable attributes.")
-_STORAGE_CLASS = text("StorageClass", "The class of storage.")
+_VOLUME_MODE = string_column("VolumeMode", "File system or block device.", wide=True)
+_ATTRIBUTES = string_column("VolumeAttributesClass", "The class of the volume's changeable attributes.")
+_STORAGE_CLASS = string_column("StorageClass", "The class of storage.")
 
 COLUMNS = {
     ("", "PersistentVolume"): Columns(
         (
             NAME,
-            text("Capacity", "How much it holds."),
-            text("Access Modes", "How it can be mounted."),
-            text("Reclaim Policy", "What happens to it when it is released."),
-            text("Status", "Whether it is free, bound or released."),
-            text("Claim", "The claim it is bound to."),
+            string_column("Capacity", "How much it holds."),
+            string_column("Access Modes", "How it can be mounted."),
+            string_column("Reclaim Policy", "What happens to it when it is released."),
+            string_column("Status", "Whether it is free, bound or released."),
+            string_column("Claim", "The claim it is bound to."),
             _STORAGE_CLASS,
             _ATTRIBUTES,
-            text("Reason", "Why it is in a failed state."),
+            string_column("Reason", "Why it is in a failed state."),
             AGE,
             _VOLUME_MODE,
         ),
-        _volume,
+        _print_volume,
     ),
     ("", "PersistentVolumeClaim"): Columns(
         (
             NAME,
-            text("Status", "Whether it is bound."),
-            text("Volume", "The volume it is bound to."),
-            text("Capacity", "How much the volume holds."),
-            text("Access Modes", "How the volume can be mounted."),
+            string_column("Status", "Whether it is bound."),
+            string_column("Volume", "The volume it is bound to."),
+            string_column("Capacity", "How much the volume holds."),
+            string_column("Access Modes", "How the volume can be mounted."),
             _STORAGE_CLASS,
             _ATTRIBUTES,
             AGE,
             _VOLUME_MODE,
         ),
-        _claim,
+        _print_claim,
     ),
     ("storage.k8s.io", "StorageClass"): Columns(
         (
             NAME,
-            text("Provisioner", "Who makes volumes of the class."),
-            text("ReclaimPolicy", "What happens to volumes that are released."),
-            text("VolumeBindingMode", "When claims are bound."),
-            text("AllowVolumeExpansion", "Whether volumes may grow."),
+            string_column("Provisioner", "Who makes volumes of the class."),
+            string_column("ReclaimPolicy", "What happens to volumes that are released."),
+            string_column("VolumeBindingMode", "When claims are bound."),
+            string_column("AllowVolumeExpansion", "Whether volumes may grow."),
             AGE,
         ),
-        _storage_class,
+        _print_storage_class,
     ),
     ("storage.k8s.io", "VolumeAttributesClass"): Columns(
-        (NAME, text("DriverName", "The driver the attributes are for."), AGE), _attributes_class
+        (NAME, string_column("DriverName", "The driver the attributes are for."), AGE), _print_attributes_class
     ),
     ("storage.k8s.io", "VolumeAttachment"): Columns(
         (
             NAME,
             ColumnDefinition("Attacher", "The driver that attaches.", format="name"),
-            text("PV", "The volume."),
-            text("Node", "The node it is attached to."),
-            boolean("Attached", "Whether it is attached."),
+            string_column("PV", "The volume."),
+            string_column("Node", "The node it is attached to."),
+            boolean_column("Attached", "Whether it is attached."),
             AGE,
         ),
-        _attachment,
+        _print_attachment,
     ),
     ("storage.k8s.io", "CSINode"): Columns(
-        (NAME, integer("Drivers", "How many drivers the node has."), AGE), _csi_node
+        (NAME, integer_column("Drivers", "How many drivers the node has."), AGE), _print_csi_node
     ),
     ("storage.k8s.io", "CSIDriver"): Columns(
         (
             NAME,
-            boolean("AttachRequired", "Whether volumes must be attached."),
-            boolean("PodInfoOnMount", "Whether the driver wants to know the pod."),
-            boolean("StorageCapacity", "Whether the driver reports capacity."),
-            text("TokenRequests", "Audiences of the tokens the driver wants."),
-            boolean("RequiresRepublish", "Whether volumes are published again and again."),
-            text("Modes", "The kinds of volumes the driver has."),
+            boolean_column("AttachRequired", "Whether volumes must be attached."),
+            boolean_column("PodInfoOnMount", "Whether the driver wants to know the pod."),
+            boolean_column("StorageCapacity", "Whether the driver reports capacity."),
+            string_column("TokenRequests", "Audiences of the tokens the driver wants."),
+            boolean_column("RequiresRepublish", "Whether volumes are published again and again."),
+            string_column("Modes", "The kinds of volumes the driver has."),
             AGE,
         ),
-        _csi_driver,
+        _print_csi_driver,
     ),
     ("storage.k8s.io", "CSIStorageCapacity"): Columns(
-        (NAME, text("StorageClassName", "The class of storage."), text("Capacity", "How much is left.")), _csi_capacity
+        (
+            NAME,
+            string_column("StorageClassName", "The class of storage."),
+            string_column("Capacity", "How much is left."),
+        ),
+        _print_csi_capacity,
     ),
     ("resource.k8s.io", "DeviceClass"): Columns((NAME, AGE), name_and_age),
     ("resource.k8s.io", "ResourceClaimTemplate"): Columns((NAME, AGE), name_and_age),
-    ("resource.k8s.io", "ResourceClaim"): Columns((NAME, text("State", "How far the claim is."), AGE), _device_claim),
+    ("resource.k8s.io", "ResourceClaim"): Columns(
+        (NAME, string_column("State", "How far the claim is."), AGE), _print_resource_claim
+    ),
     ("resource.k8s.io", "ResourceSlice"): Columns(
         (
             NAME,
-            text("Node", "The node with the devices."),
-            text("Driver", "The driver of the devices."),
-            text("Pool", "The pool the devices belong to."),
+            string_column("Node", "The node with the devices."),
+            string_column("Driver", "The driver of the devices."),
+            string_column("Pool", "The pool the devices belong to."),
             AGE,
         ),
-        _resource_slice,
+        _print_resource_slice,
     ),
 }

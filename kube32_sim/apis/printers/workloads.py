@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from kube32_sim.apimachinery.meta import name_of
 from kube32_sim.apimachinery.tables import Age, Cell, Columns, epoch_seconds, human_duration
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.state import terminating
+from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.printers.helpers import (
     AGE,
     CONTAINERS,
@@ -15,99 +15,99 @@ from kube32_sim.apis.printers.helpers import (
     NAME,
     SELECTOR,
     age_of,
-    boolean,
+    boolean_column,
     condition_status,
     containers_and_images,
-    integer,
-    labels_text,
-    number,
-    section,
+    format_bool,
+    format_labels,
+    format_selector,
+    int_or_zero,
+    integer_column,
+    nested_map,
     selector_or_none,
-    selector_text,
-    text,
-    yes_no,
+    string_column,
 )
 
 _JOB_CONDITIONS = ("Complete", "Failed", "Suspended", "FailureTarget")
 
 
-def _deployment(obj: JsonObject) -> Sequence[Cell]:
-    spec, status = section(obj, "spec"), section(obj, "status")
+def _print_deployment(obj: JsonObject) -> Sequence[Cell]:
+    spec, status = nested_map(obj, "spec"), nested_map(obj, "status")
     return (
         name_of(obj),
-        f"{number(status.get('readyReplicas'))}/{number(spec.get('replicas'))}",
-        number(status.get("updatedReplicas")),
-        number(status.get("availableReplicas")),
+        f"{int_or_zero(status.get('readyReplicas'))}/{int_or_zero(spec.get('replicas'))}",
+        int_or_zero(status.get("updatedReplicas")),
+        int_or_zero(status.get("availableReplicas")),
         age_of(obj),
-        *containers_and_images(section(spec, "template")),
-        selector_text(spec.get("selector")),
+        *containers_and_images(nested_map(spec, "template")),
+        format_selector(spec.get("selector")),
     )
 
 
-def _replicas(obj: JsonObject) -> tuple[Cell, ...]:
-    spec, status = section(obj, "spec"), section(obj, "status")
+def _replica_cells(obj: JsonObject) -> tuple[Cell, ...]:
+    spec, status = nested_map(obj, "spec"), nested_map(obj, "status")
     return (
         name_of(obj),
-        number(spec.get("replicas")),
-        number(status.get("replicas")),
-        number(status.get("readyReplicas")),
+        int_or_zero(spec.get("replicas")),
+        int_or_zero(status.get("replicas")),
+        int_or_zero(status.get("readyReplicas")),
         age_of(obj),
-        *containers_and_images(section(spec, "template")),
+        *containers_and_images(nested_map(spec, "template")),
     )
 
 
-def _replica_set(obj: JsonObject) -> Sequence[Cell]:
-    return *_replicas(obj), selector_or_none(section(obj, "spec").get("selector"))
+def _print_replica_set(obj: JsonObject) -> Sequence[Cell]:
+    return *_replica_cells(obj), selector_or_none(nested_map(obj, "spec").get("selector"))
 
 
-def _replication_controller(obj: JsonObject) -> Sequence[Cell]:
-    return *_replicas(obj), labels_text(section(obj, "spec").get("selector"))
+def _print_replication_controller(obj: JsonObject) -> Sequence[Cell]:
+    return *_replica_cells(obj), format_labels(nested_map(obj, "spec").get("selector"))
 
 
-def _stateful_set(obj: JsonObject) -> Sequence[Cell]:
-    spec = section(obj, "spec")
-    ready = number(section(obj, "status").get("readyReplicas"))
+def _print_stateful_set(obj: JsonObject) -> Sequence[Cell]:
+    spec = nested_map(obj, "spec")
+    ready = int_or_zero(nested_map(obj, "status").get("readyReplicas"))
     return (
         name_of(obj),
-        f"{ready}/{number(spec.get('replicas'))}",
+        f"{ready}/{int_or_zero(spec.get('replicas'))}",
         age_of(obj),
-        *containers_and_images(section(spec, "template")),
+        *containers_and_images(nested_map(spec, "template")),
     )
 
 
-def _daemon_set(obj: JsonObject) -> Sequence[Cell]:
-    spec, status = section(obj, "spec"), section(obj, "status")
+def _print_daemon_set(obj: JsonObject) -> Sequence[Cell]:
+    spec, status = nested_map(obj, "spec"), nested_map(obj, "status")
     return (
         name_of(obj),
-        number(status.get("desiredNumberScheduled")),
-        number(status.get("currentNumberScheduled")),
-        number(status.get("numberReady")),
-        number(status.get("updatedNumberScheduled")),
-        number(status.get("numberAvailable")),
-        labels_text(section(spec, "template", "spec").get("nodeSelector")),
+        int_or_zero(status.get("desiredNumberScheduled")),
+        int_or_zero(status.get("currentNumberScheduled")),
+        int_or_zero(status.get("numberReady")),
+        int_or_zero(status.get("updatedNumberScheduled")),
+        int_or_zero(status.get("numberAvailable")),
+        format_labels(nested_map(spec, "template", "spec").get("nodeSelector")),
         age_of(obj),
-        *containers_and_images(section(spec, "template")),
+        *containers_and_images(nested_map(spec, "template")),
         selector_or_none(spec.get("selector")),
     )
 
 
-def _job_status(obj: JsonObject) -> str:
-    conditions = section(obj, "status").get("conditions") or ()
+def _format_job_status(obj: JsonObject) -> str:
+    conditions = nested_map(obj, "status").get("conditions") or ()
     true = {kind for kind in _JOB_CONDITIONS if condition_status(conditions, kind) == "True"}
-    if terminating(obj) and not true & {"Complete", "Failed"}:
+    if is_terminating(obj) and not true & {"Complete", "Failed"}:
         return "Terminating"
     return next((kind for kind in _JOB_CONDITIONS if kind in true), "Running")
 
 
-def _completions(spec: JsonObject, status: JsonObject) -> str:
-    succeeded, wanted = number(status.get("succeeded")), spec.get("completions")
+def _format_completions(spec: JsonObject, status: JsonObject) -> str:
+    succeeded, wanted = int_or_zero(status.get("succeeded")), spec.get("completions")
     if wanted is not None:
         return f"{succeeded}/{wanted}"
-    parallelism = number(spec.get("parallelism"))
+    parallelism = int_or_zero(spec.get("parallelism"))
     return f"{succeeded}/1 of {parallelism}" if parallelism > 1 else f"{succeeded}/1"
 
 
-def _duration(status: JsonObject) -> Cell:
+def _format_duration(status: JsonObject) -> Cell:
     started, completed = status.get("startTime"), status.get("completionTime")
     if not started:
         return ""
@@ -117,164 +117,170 @@ def _duration(status: JsonObject) -> Cell:
     return "<unknown>" if start is None or end is None else human_duration(end - start)
 
 
-def _job(obj: JsonObject) -> Sequence[Cell]:
-    spec, status = section(obj, "spec"), section(obj, "status")
+def _print_job(obj: JsonObject) -> Sequence[Cell]:
+    spec, status = nested_map(obj, "spec"), nested_map(obj, "status")
     return (
         name_of(obj),
-        _job_status(obj),
-        _completions(spec, status),
-        _duration(status),
+        _format_job_status(obj),
+        _format_completions(spec, status),
+        _format_duration(status),
         age_of(obj),
-        *containers_and_images(section(spec, "template")),
+        *containers_and_images(nested_map(spec, "template")),
         selector_or_none(spec.get("selector")),
     )
 
 
-def _cron_job(obj: JsonObject) -> Sequence[Cell]:
-    spec, status = section(obj, "spec"), section(obj, "status")
-    job = section(spec, "jobTemplate", "spec")
+def _print_cron_job(obj: JsonObject) -> Sequence[Cell]:
+    spec, status = nested_map(obj, "spec"), nested_map(obj, "status")
+    job = nested_map(spec, "jobTemplate", "spec")
     last = status.get("lastScheduleTime")
     return (
         name_of(obj),
         spec.get("schedule", ""),
         spec.get("timeZone", "<none>"),
-        yes_no(spec.get("suspend")),
+        format_bool(spec.get("suspend")),
         len(status.get("active") or ()),
         Age(last) if last else "<none>",
         age_of(obj),
-        *containers_and_images(section(job, "template")),
+        *containers_and_images(nested_map(job, "template")),
         selector_or_none(job.get("selector")),
     )
 
 
-def _controller_revision(obj: JsonObject) -> Sequence[Cell]:
+def _print_controller_revision(obj: JsonObject) -> Sequence[Cell]:
     owners = obj["metadata"].get("ownerReferences") or ()
     owner = next((owner for owner in owners if owner.get("controller")), None)
-    return name_of(obj), _owner(owner) if owner else "<none>", number(obj.get("revision")), age_of(obj)
+    return name_of(obj), _format_owner(owner) if owner else "<none>", int_or_zero(obj.get("revision")), age_of(obj)
 
 
-def _owner(owner: JsonObject) -> str:
+def _format_owner(owner: JsonObject) -> str:
     """`daemonset.apps/name`"""
     group = owner.get("apiVersion", "").rpartition("/")[0]
     kind = owner.get("kind", "").lower()
     return f"{kind}.{group}/{owner.get('name', '')}" if group else f"{kind}/{owner.get('name', '')}"
 
 
-def _disruption_budget(obj: JsonObject) -> Sequence[Cell]:
-    spec = section(obj, "spec")
+def _print_disruption_budget(obj: JsonObject) -> Sequence[Cell]:
+    spec = nested_map(obj, "spec")
     return (
         name_of(obj),
         str(spec.get("minAvailable", "N/A")),
         str(spec.get("maxUnavailable", "N/A")),
-        number(section(obj, "status").get("disruptionsAllowed")),
+        int_or_zero(nested_map(obj, "status").get("disruptionsAllowed")),
         age_of(obj),
     )
 
 
-def _priority_class(obj: JsonObject) -> Sequence[Cell]:
+def _print_priority_class(obj: JsonObject) -> Sequence[Cell]:
     preemption = obj.get("preemptionPolicy", "")
-    return name_of(obj), number(obj.get("value")), bool(obj.get("globalDefault")), age_of(obj), preemption
+    return name_of(obj), int_or_zero(obj.get("value")), bool(obj.get("globalDefault")), age_of(obj), preemption
 
 
-_REPLICAS = Columns(
+_REPLICA_COLUMNS = Columns(
     (
         NAME,
-        integer("Desired", "How many pods there should be."),
-        integer("Current", "How many pods there are."),
-        integer("Ready", "How many pods are ready."),
+        integer_column("Desired", "How many pods there should be."),
+        integer_column("Current", "How many pods there are."),
+        integer_column("Ready", "How many pods are ready."),
         AGE,
         CONTAINERS,
         IMAGES,
         SELECTOR,
     ),
-    _replica_set,
+    _print_replica_set,
 )
 
 COLUMNS = {
     ("apps", "Deployment"): Columns(
         (
             NAME,
-            text("Ready", "Pods that are ready, of those wanted."),
-            text("Up-to-date", "How many pods are of the current template."),
-            text("Available", "How many pods have been ready for long enough."),
+            string_column("Ready", "Pods that are ready, of those wanted."),
+            string_column("Up-to-date", "How many pods are of the current template."),
+            string_column("Available", "How many pods have been ready for long enough."),
             AGE,
             CONTAINERS,
             IMAGES,
             SELECTOR,
         ),
-        _deployment,
+        _print_deployment,
     ),
-    ("apps", "ReplicaSet"): _REPLICAS,
-    ("", "ReplicationController"): Columns(_REPLICAS.definitions, _replication_controller),
+    ("apps", "ReplicaSet"): _REPLICA_COLUMNS,
+    ("", "ReplicationController"): Columns(_REPLICA_COLUMNS.definitions, _print_replication_controller),
     ("apps", "StatefulSet"): Columns(
-        (NAME, text("Ready", "Pods that are ready, of those wanted."), AGE, CONTAINERS, IMAGES), _stateful_set
+        (NAME, string_column("Ready", "Pods that are ready, of those wanted."), AGE, CONTAINERS, IMAGES),
+        _print_stateful_set,
     ),
     ("apps", "DaemonSet"): Columns(
         (
             NAME,
-            integer("Desired", "How many nodes should run the pod."),
-            integer("Current", "How many nodes that should run the pod have it."),
-            integer("Ready", "How many nodes have a ready pod."),
-            integer("Up-to-date", "How many nodes have a pod of the current template."),
-            integer("Available", "How many nodes have a pod that has been ready for long enough."),
-            text("Node Selector", "Labels of the nodes that should run the pod."),
+            integer_column("Desired", "How many nodes should run the pod."),
+            integer_column("Current", "How many nodes that should run the pod have it."),
+            integer_column("Ready", "How many nodes have a ready pod."),
+            integer_column("Up-to-date", "How many nodes have a pod of the current template."),
+            integer_column("Available", "How many nodes have a pod that has been ready for long enough."),
+            string_column("Node Selector", "Labels of the nodes that should run the pod."),
             AGE,
             CONTAINERS,
             IMAGES,
             SELECTOR,
         ),
-        _daemon_set,
+        _print_daemon_set,
     ),
     ("apps", "ControllerRevision"): Columns(
-        (NAME, text("Controller", "What the revision belongs to."), text("Revision", "Its number."), AGE),
-        _controller_revision,
+        (
+            NAME,
+            string_column("Controller", "What the revision belongs to."),
+            string_column("Revision", "Its number."),
+            AGE,
+        ),
+        _print_controller_revision,
     ),
     ("batch", "Job"): Columns(
         (
             NAME,
-            text("Status", "How far the job is."),
-            text("Completions", "Pods that have succeeded, of those wanted."),
-            text("Duration", "How long the job took, or has been running."),
+            string_column("Status", "How far the job is."),
+            string_column("Completions", "Pods that have succeeded, of those wanted."),
+            string_column("Duration", "How long the job took, or has been running."),
             AGE,
             CONTAINERS,
             IMAGES,
             SELECTOR,
         ),
-        _job,
+        _print_job,
     ),
     ("batch", "CronJob"): Columns(
         (
             NAME,
-            text("Schedule", "When jobs start, in cron format."),
-            text("Timezone", "The time zone of the schedule."),
-            boolean("Suspend", "Whether new jobs are held back."),
-            integer("Active", "How many jobs are running."),
-            text("Last Schedule", "Time since the last job was started."),
+            string_column("Schedule", "When jobs start, in cron format."),
+            string_column("Timezone", "The time zone of the schedule."),
+            boolean_column("Suspend", "Whether new jobs are held back."),
+            integer_column("Active", "How many jobs are running."),
+            string_column("Last Schedule", "Time since the last job was started."),
             AGE,
             CONTAINERS,
             IMAGES,
             SELECTOR,
         ),
-        _cron_job,
+        _print_cron_job,
     ),
     ("policy", "PodDisruptionBudget"): Columns(
         (
             NAME,
-            text("Min Available", "How many pods must stay available."),
-            text("Max Unavailable", "How many pods may be missing."),
-            integer("Allowed Disruptions", "How many pods may be evicted now."),
+            string_column("Min Available", "How many pods must stay available."),
+            string_column("Max Unavailable", "How many pods may be missing."),
+            integer_column("Allowed Disruptions", "How many pods may be evicted now."),
             AGE,
         ),
-        _disruption_budget,
+        _print_disruption_budget,
     ),
     ("scheduling.k8s.io", "PriorityClass"): Columns(
         (
             NAME,
-            integer("Value", "The priority of pods of the class."),
-            boolean("Global-Default", "Whether pods without a class get this one."),
+            integer_column("Value", "The priority of pods of the class."),
+            boolean_column("Global-Default", "Whether pods without a class get this one."),
             AGE,
-            text("PreemptionPolicy", "Whether pods of the class make others leave."),
+            string_column("PreemptionPolicy", "Whether pods of the class make others leave."),
         ),
-        _priority_class,
+        _print_priority_class,
     ),
 }

@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.selectors import label_selector
 from kube32_sim.apimachinery.types import JsonObject
 
 
-def aggregated(role: JsonObject, others: Sequence[JsonObject]) -> list[JsonObject]:
+def aggregate_rules(role: JsonObject, others: Sequence[JsonObject]) -> list[JsonObject]:
     """The rules of a role with an aggregationRule: those of all roles it selects, each once, by their names' order."""
     found: dict[bytes, JsonObject] = {}
     in_order = sorted(others, key=lambda other: str(other["metadata"]["name"]))

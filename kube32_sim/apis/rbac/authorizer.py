@@ -9,20 +9,20 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from kube32_sim.apimachinery.authorization import NO_OPINION, Attributes, Decision, ResolvedRules, Rules
+from kube32_sim.apimachinery.authorization import NO_OPINION, Attributes, Decision, ResolvedRules, SubjectRules
 from kube32_sim.apimachinery.errors import aggregate, go_value
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.users import ACCOUNT_PREFIX, User
+from kube32_sim.apimachinery.users import SERVICE_ACCOUNT_PREFIX, User
 
 # All that one user may do in one namespace, or cluster-wide: his rules in one index, asked for every request. Rules are
 # PolicyRule objects of rbac.authorization.k8s.io/v1. The matching is upstream's (`pkg/apis/rbac/v1`, `VerbMatches` and
 # its siblings); that only the first rule that allows something counts, and gives the reason, too.
 
-WIDEST = 4096
+MAX_RULE_EXPANSION = 4096
 """Combinations of verb, group and resource of a rule that are put into the index one by one."""
 
 
-class _Cell:
+class _IndexEntry:
     """Of one verb, group and resource: the number of the first rule for any name, and of the first for each name."""
 
     __slots__ = ("any", "named")
@@ -47,16 +47,16 @@ class _Cell:
         return named if self.any is None or (named is not None and named < self.any) else self.any
 
 
-class Grants:
+class GrantIndex:
     """failures: what went wrong while the rules were looked for, as Go's errors say it."""
 
     def __init__(self) -> None:
-        self.failures: list[str] = []
+        self.errors: list[str] = []
         self._decisions: list[Decision] = []
-        self._cells: dict[str, dict[str, dict[str, _Cell]]] = {}
+        self._cells: dict[str, dict[str, dict[str, _IndexEntry]]] = {}
         self._paths: dict[str, dict[str, int]] = {}
         self._prefixes: dict[str, list[tuple[str, int]]] = {}
-        self._wide: list[tuple[int, JsonObject]] = []
+        self._unindexed: list[tuple[int, JsonObject]] = []
 
     def add(self, source: str, rules: Sequence[JsonObject]) -> None:
         """Rules that count after all that were added before.  source: the binding they are held by."""
@@ -79,8 +79,8 @@ class Grants:
     def _add_resources(self, number: int, rule: JsonObject) -> None:
         verbs, groups, resources = rule["verbs"], rule.get("apiGroups") or (), rule["resources"]
         names = rule.get("resourceNames")
-        if len(verbs) * len(groups) * len(resources) > WIDEST:
-            self._wide.append((number, rule))
+        if len(verbs) * len(groups) * len(resources) > MAX_RULE_EXPANSION:
+            self._unindexed.append((number, rule))
             return
         for verb in verbs:
             by_group = self._cells.setdefault(verb, {})
@@ -89,7 +89,7 @@ class Grants:
                 for resource in resources:
                     cell = by_resource.get(resource)
                     if cell is None:
-                        cell = by_resource[resource] = _Cell()
+                        cell = by_resource[resource] = _IndexEntry()
                     cell.add(number, names)
 
     def decide(self, attributes: Attributes) -> Decision | None:
@@ -124,11 +124,11 @@ class Grants:
                         number = cell.first(attributes.name)
                         if number is not None and (best is None or number < best):
                             best = number
-        return self._wide_rule(attributes, wanted, best) if self._wide else best
+        return self._wide_rule(attributes, wanted, best) if self._unindexed else best
 
     def _wide_rule(self, attributes: Attributes, wanted: Sequence[str], best: int | None) -> int | None:
-        for number, rule in self._wide:
-            if (best is None or number < best) and _wide_allows(rule, attributes, wanted):
+        for number, rule in self._unindexed:
+            if (best is None or number < best) and _rule_allows(rule, attributes, wanted):
                 return number
         return best
 
@@ -136,7 +136,7 @@ class Grants:
 _NO_PATHS: Mapping[str, int] = {}
 
 
-def _wide_allows(rule: JsonObject, attributes: Attributes, wanted: Sequence[str]) -> bool:
+def _rule_allows(rule: JsonObject, attributes: Attributes, wanted: Sequence[str]) -> bool:
     verbs, groups, names = rule["verbs"], rule["apiGroups"], rule.get("resourceNames")
     return (
         (attributes.verb in verbs or "*" in verbs)
@@ -147,7 +147,7 @@ def _wide_allows(rule: JsonObject, attributes: Attributes, wanted: Sequence[str]
 
 
 GROUP = "rbac.authorization.k8s.io"
-MOST_USERS = 1024
+MAX_CACHED_USERS = 1024
 """Of how many users, in each of their namespaces, it is kept what they hold: 50 KB of one with the role admin."""
 _PLURALS = {"Role": "role", "ClusterRole": "clusterrole"}
 
@@ -168,8 +168,8 @@ class RbacAuthorizer:
         self._roles: dict[tuple[str, str], Sequence[JsonObject]] = {}
         self._bindings: dict[str, dict[str, _Binding]] = {}
         self._by_subject: dict[str, dict[str, set[str]]] = {}
-        self._grants: dict[tuple[str, tuple[str, ...], str], Grants] = {}
-        self.holdings = self
+        self._grants: dict[tuple[str, tuple[str, ...], str], GrantIndex] = {}
+        self.rule_resolver = self
 
     # what there is
 
@@ -188,7 +188,7 @@ class RbacAuthorizer:
         kind, role = reference.get("kind", ""), reference.get("name", "")
         of = f"{name}/{namespace}" if namespace else name
         title = f"{'Role' if namespace else 'ClusterRole'}Binding {go_value(of)} of {kind} {go_value(role)} to "
-        described = [_subject(subject, namespace) for subject in obj.get("subjects") or ()]
+        described = [_parse_subject(subject, namespace) for subject in obj.get("subjects") or ()]
         binding = _Binding(title, (kind, role), [each for each in described if each[0]])
         self._bindings.setdefault(namespace, {})[name] = binding
         keys = self._by_subject.setdefault(namespace, {})
@@ -216,26 +216,26 @@ class RbacAuthorizer:
         grants = self._grants.get(key)
         if grants is None:
             grants = self._grants_of(user, attributes.namespace)
-            if len(self._grants) >= MOST_USERS:
+            if len(self._grants) >= MAX_CACHED_USERS:
                 del self._grants[next(iter(self._grants))]
             self._grants[key] = grants
         decision = grants.decide(attributes)
         if decision is not None:
             return decision
-        return Decision(False, f"RBAC: {aggregate(grants.failures)}") if grants.failures else NO_OPINION
+        return Decision(False, f"RBAC: {aggregate(grants.errors)}") if grants.errors else NO_OPINION
 
-    def _grants_of(self, user: User, namespace: str) -> Grants:
+    def _grants_of(self, user: User, namespace: str) -> GrantIndex:
         """A role that several bindings give counts once, by the first of them."""
-        grants, known = Grants(), set()
-        for held in self.held(user, namespace):
+        grants, known = GrantIndex(), set()
+        for held in self.rules_for(user, namespace):
             if held.failure:
-                grants.failures.append(held.failure)
+                grants.errors.append(held.failure)
             elif held.role not in known:
                 known.add(held.role)
                 grants.add(held.source, held.rules)
         return grants
 
-    def held(self, user: User, namespace: str) -> Iterator[ResolvedRules]:
+    def rules_for(self, user: User, namespace: str) -> Iterator[ResolvedRules]:
         keys = [f"User {user.name}", *(f"Group {group}" for group in user.groups)]
         for place in ("", namespace) if namespace else ("",):
             by_subject = self._by_subject.get(place, {})
@@ -258,28 +258,28 @@ class RbacAuthorizer:
             return (), f"{_PLURALS[kind]}.{GROUP} {go_value(name)} not found"
         return rules, ""
 
-    def rules(self, user: User, namespace: str) -> Rules:
+    def rules(self, user: User, namespace: str) -> SubjectRules:
         resource, path, failures = [], [], []
-        for held in self.held(user, namespace):
+        for held in self.rules_for(user, namespace):
             if held.failure:
                 failures.append(held.failure)
             for rule in held.rules:
                 if rule.get("resources"):
-                    resource.append(_only(rule, "verbs", "apiGroups", "resources", "resourceNames"))
+                    resource.append(_pick_fields(rule, "verbs", "apiGroups", "resources", "resourceNames"))
                 if rule.get("nonResourceURLs"):
-                    path.append(_only(rule, "verbs", "nonResourceURLs"))
-        return Rules(resource, path, False, aggregate(failures))
+                    path.append(_pick_fields(rule, "verbs", "nonResourceURLs"))
+        return SubjectRules(resource, path, False, aggregate(failures))
 
 
-def _only(rule: JsonObject, *names: str) -> JsonObject:
+def _pick_fields(rule: JsonObject, *names: str) -> JsonObject:
     return {name: list(rule[name]) for name in names if rule.get(name)}
 
 
-def _subject(subject: JsonObject, namespace: str) -> tuple[str, str]:
+def _parse_subject(subject: JsonObject, namespace: str) -> tuple[str, str]:
     """(the key by which users are found, how reasons describe it); no key for a subject that is nobody."""
     kind, name = subject.get("kind", ""), subject.get("name", "")
     if kind == "ServiceAccount":
         place = subject.get("namespace") or namespace
-        key = f"User {ACCOUNT_PREFIX}{place}:{name}" if place else ""
+        key = f"User {SERVICE_ACCOUNT_PREFIX}{place}:{name}" if place else ""
         return key, f"{kind} {go_value(f'{name}/{place}')}"
     return (f"{kind} {name}" if kind in ("User", "Group") else ""), f"{kind} {go_value(name)}"

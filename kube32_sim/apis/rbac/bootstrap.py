@@ -9,11 +9,11 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.rbac.aggregation import aggregated
+from kube32_sim.apis.rbac.aggregation import aggregate_rules
 from kube32_sim.apis.rbac.authorizer import GROUP
 
-CONTROLLER = "system:controller:"
-_AGGREGATE = "rbac.authorization.k8s.io/aggregate-to-"
+CONTROLLER_PREFIX = "system:controller:"
+_AGGREGATE_PREFIX = "rbac.authorization.k8s.io/aggregate-to-"
 _VERBS = {
     "read": ("get", "list", "watch"),
     "write": ("create", "update", "patch", "delete", "deletecollection"),
@@ -23,7 +23,7 @@ _EVENTS = "create,update,patch core,events.k8s.io events"
 _SUBJECTS = {"user": "User", "group": "Group"}
 
 
-class Made(NamedTuple):
+class BootstrapObject(NamedTuple):
     """An object to create, without apiVersion and kind; namespace: "" where it is cluster-scoped."""
 
     plural: str
@@ -32,34 +32,34 @@ class Made(NamedTuple):
 
 
 @cache
-def bootstrap_objects() -> tuple[Made, ...]:
+def bootstrap_objects() -> tuple[BootstrapObject, ...]:
     """In the order in which they are created: roles before what refers to them, parts before what is made of them.
 
     They are the same ones every time: never change them.
     """
     data = tomllib.loads(Path(__file__).with_name("bootstrap_roles.toml").read_text(encoding="utf-8"))
-    controllers = {CONTROLLER + name: text for name, text in data["controllers"].items()}
-    roles = [_role(name, "", text) for name, text in {**data["cluster-roles"], **controllers}.items()]
+    controllers = {CONTROLLER_PREFIX + name: text for name, text in data["controllers"].items()}
+    roles = [_build_role(name, "", text) for name, text in {**data["cluster-roles"], **controllers}.items()]
     for name, part_of in data["aggregated"].items():
-        roles.append(_aggregated(name, part_of, roles))
-    made = [Made("clusterroles", "", role) for role in roles]
-    accounts = {CONTROLLER + name: f"account:{name}" for name in data["controllers"]}
+        roles.append(_build_aggregated_role(name, part_of, roles))
+    made = [BootstrapObject("clusterroles", "", role) for role in roles]
+    accounts = {CONTROLLER_PREFIX + name: f"account:{name}" for name in data["controllers"]}
     for name, subjects in {**data["cluster-bindings"], **accounts}.items():
-        made.append(Made("clusterrolebindings", "", _binding(name, "", "ClusterRole", name, subjects)))
-    return (*made, *_namespaced(data))
+        made.append(BootstrapObject("clusterrolebindings", "", _build_binding(name, "", "ClusterRole", name, subjects)))
+    return (*made, *_namespaced_objects(data))
 
 
-def _namespaced(data: Mapping[str, Any]) -> Iterator[Made]:
+def _namespaced_objects(data: Mapping[str, Any]) -> Iterator[BootstrapObject]:
     for namespace, roles in data["roles"].items():
         for name, text in roles.items():
-            yield Made("roles", namespace, _role(name, namespace, text))
+            yield BootstrapObject("roles", namespace, _build_role(name, namespace, text))
     for namespace, bindings in data["bindings"].items():
         for name, subjects in bindings.items():
             role = name if name in data["roles"][namespace] else name.removeprefix("system::")
-            yield Made("rolebindings", namespace, _binding(name, namespace, "Role", role, subjects))
+            yield BootstrapObject("rolebindings", namespace, _build_binding(name, namespace, "Role", role, subjects))
 
 
-def _metadata(name: str, namespace: str) -> JsonObject:
+def _build_metadata(name: str, namespace: str) -> JsonObject:
     metadata: JsonObject = {
         "name": name,
         "labels": {"kubernetes.io/bootstrapping": "rbac-defaults"},
@@ -68,23 +68,23 @@ def _metadata(name: str, namespace: str) -> JsonObject:
     return {**metadata, "namespace": namespace} if namespace else metadata
 
 
-def _role(name: str, namespace: str, text: str) -> JsonObject:
-    metadata = _metadata(name, namespace)
+def _build_role(name: str, namespace: str, text: str) -> JsonObject:
+    metadata = _build_metadata(name, namespace)
     if name.startswith("system:aggregate-to-"):
-        metadata["labels"][_AGGREGATE + name.rpartition("-")[2]] = "true"
-    return {"metadata": metadata, "rules": [_rule(line) for line in text.strip().splitlines()]}
+        metadata["labels"][_AGGREGATE_PREFIX + name.rpartition("-")[2]] = "true"
+    return {"metadata": metadata, "rules": [_parse_rule(line) for line in text.strip().splitlines()]}
 
 
-def _aggregated(name: str, part_of: str, roles: list[JsonObject]) -> JsonObject:
-    metadata = _metadata(name, "")
+def _build_aggregated_role(name: str, part_of: str, roles: list[JsonObject]) -> JsonObject:
+    metadata = _build_metadata(name, "")
     if part_of:
-        metadata["labels"][_AGGREGATE + part_of] = "true"
-    selectors = [{"matchLabels": {_AGGREGATE + name: "true"}}]
+        metadata["labels"][_AGGREGATE_PREFIX + part_of] = "true"
+    selectors = [{"matchLabels": {_AGGREGATE_PREFIX + name: "true"}}]
     role: JsonObject = {"metadata": metadata, "aggregationRule": {"clusterRoleSelectors": selectors}}
-    return {**role, "rules": aggregated(role, roles)}
+    return {**role, "rules": aggregate_rules(role, roles)}
 
 
-def _rule(line: str) -> JsonObject:
+def _parse_rule(line: str) -> JsonObject:
     """Everything in it is sorted, as upstream's are."""
     words = (_EVENTS if line == "events" else line).split()
     verbs = sorted({verb for word in words[0].split(",") for verb in _VERBS.get(word, (word,))})
@@ -97,17 +97,17 @@ def _rule(line: str) -> JsonObject:
     return rule
 
 
-def _binding(name: str, namespace: str, kind: str, role: str, subjects: str) -> JsonObject:
+def _build_binding(name: str, namespace: str, kind: str, role: str, subjects: str) -> JsonObject:
     binding: JsonObject = {
-        "metadata": _metadata(name, namespace),
+        "metadata": _build_metadata(name, namespace),
         "roleRef": {"apiGroup": GROUP, "kind": kind, "name": role},
     }
     if subjects:
-        binding["subjects"] = [_subject(word) for word in subjects.split()]
+        binding["subjects"] = [_parse_subject(word) for word in subjects.split()]
     return binding
 
 
-def _subject(word: str) -> JsonObject:
+def _parse_subject(word: str) -> JsonObject:
     kind, _, name = word.partition(":")
     if kind == "account":
         return {"kind": "ServiceAccount", "name": name, "namespace": "kube-system"}

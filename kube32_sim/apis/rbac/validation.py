@@ -13,22 +13,22 @@ GROUP = "rbac.authorization.k8s.io"
 def validate_rules(obj: JsonObject, namespaced: bool) -> list[FieldError]:
     found: list[FieldError] = []
     for index, rule in enumerate(obj.get("rules") or ()):
-        found += _rule(rule, namespaced, f"rules[{index}]")
+        found += _validate_rule(rule, namespaced, f"rules[{index}]")
     return found
 
 
-def _rule(rule: JsonObject, namespaced: bool, path: str) -> list[FieldError]:
+def _validate_rule(rule: JsonObject, namespaced: bool, path: str) -> list[FieldError]:
     found: list[FieldError] = []
     if not rule.get("verbs"):
         found.append(required(f"{path}.verbs", "verbs must contain at least one value"))
     urls = rule.get("nonResourceURLs") or []
     if urls:
         if namespaced:
-            why = "namespaced rules cannot apply to non-resource URLs"
-            found.append(invalid_value(f"{path}.nonResourceURLs", urls, why))
+            reason = "namespaced rules cannot apply to non-resource URLs"
+            found.append(invalid_value(f"{path}.nonResourceURLs", urls, reason))
         if any(rule.get(field) for field in ("apiGroups", "resources", "resourceNames")):
-            why = "rules cannot apply to both regular resources and non-resource URLs"
-            found.append(invalid_value(f"{path}.nonResourceURLs", urls, why))
+            reason = "rules cannot apply to both regular resources and non-resource URLs"
+            found.append(invalid_value(f"{path}.nonResourceURLs", urls, reason))
         return found
     if not rule.get("apiGroups"):
         found.append(required(f"{path}.apiGroups", "resource rules must supply at least one api group"))
@@ -65,18 +65,18 @@ def validate_binding(obj: JsonObject, namespaced: bool) -> list[FieldError]:
     if not name:
         found.append(required("roleRef.name"))
     else:
-        found += [invalid_value("roleRef.name", name, why) for why in names.path_segment(name)]
+        found += [invalid_value("roleRef.name", name, reason) for reason in names.validate_path_segment(name)]
     for index, subject in enumerate(obj.get("subjects") or ()):
-        found += _subject(subject, namespaced, f"subjects[{index}]")
+        found += _validate_subject(subject, namespaced, f"subjects[{index}]")
     return found
 
 
-def _subject(subject: JsonObject, namespaced: bool, path: str) -> list[FieldError]:
+def _validate_subject(subject: JsonObject, namespaced: bool, path: str) -> list[FieldError]:
     kind, name, group = subject.get("kind", ""), subject.get("name", ""), subject.get("apiGroup", "")
     found = [] if name else [required(f"{path}.name")]
     if kind == "ServiceAccount":
         if name:
-            found += [invalid_value(f"{path}.name", name, why) for why in names.dns1123_subdomain(name)]
+            found += [invalid_value(f"{path}.name", name, reason) for reason in names.validate_dns1123_subdomain(name)]
         if group:
             found.append(not_supported(f"{path}.apiGroup", group, ("",)))
         if not namespaced and not subject.get("namespace"):
@@ -89,7 +89,7 @@ def _subject(subject: JsonObject, namespaced: bool, path: str) -> list[FieldErro
     return found
 
 
-def role_fixed(new: JsonObject, old: JsonObject) -> list[FieldError]:
+def validate_role_ref_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
     if new.get("roleRef") == old.get("roleRef"):
         return []
     reference = new.get("roleRef") or {}
@@ -101,27 +101,27 @@ def role_fixed(new: JsonObject, old: JsonObject) -> list[FieldError]:
     return [invalid_value("roleRef", shown, "cannot change roleRef")]
 
 
-def reserved_name(name: str, value: int) -> list[FieldError]:
+def validate_reserved_name(name: str, value: int) -> list[FieldError]:
     """Names of PriorityClasses that start with `system-` are the system's own two."""
-    if not name.startswith("system-") or (name, value) in _SYSTEM:
+    if not name.startswith("system-") or (name, value) in _SYSTEM_PRIORITY_CLASSES:
         return []
-    why = "priority class names with 'system-' prefix are reserved for system use only. error: "
-    known = next((number for own, number in _SYSTEM if own == name), None)
+    reason = "priority class names with 'system-' prefix are reserved for system use only. error: "
+    known = next((number for own, number in _SYSTEM_PRIORITY_CLASSES if own == name), None)
     if known is None:
-        return [forbidden_field("metadata.name", f"{why}{name} is not a known system priority class")]
-    return [forbidden_field("metadata.name", f"{why}value of {name} PriorityClass must be {known}")]
+        return [forbidden_field("metadata.name", f"{reason}{name} is not a known system priority class")]
+    return [forbidden_field("metadata.name", f"{reason}value of {name} PriorityClass must be {known}")]
 
 
-_SYSTEM = (("system-node-critical", 2_000_001_000), ("system-cluster-critical", 2_000_000_000))
-_HIGHEST = 1_000_000_000
+_SYSTEM_PRIORITY_CLASSES = (("system-node-critical", 2_000_001_000), ("system-cluster-critical", 2_000_000_000))
+_MAX_USER_PRIORITY = 1_000_000_000
 
 
 def validate_priority_class(obj: JsonObject) -> list[FieldError]:
     name, value = obj["metadata"].get("name", ""), obj.get("value", 0)
-    found = reserved_name(name, value)
-    if not name.startswith("system-") and value > _HIGHEST:
-        why = f"maximum allowed value of a user defined priority is {_HIGHEST}"
-        found.append(forbidden_field("value", why))
+    found = validate_reserved_name(name, value)
+    if not name.startswith("system-") and value > _MAX_USER_PRIORITY:
+        reason = f"maximum allowed value of a user defined priority is {_MAX_USER_PRIORITY}"
+        found.append(forbidden_field("value", reason))
     policy = obj.get("preemptionPolicy")
     if policy not in ("Never", "PreemptLowerPriority"):
         supported = ("PreemptLowerPriority", "Never")

@@ -22,8 +22,8 @@ RUNS_AS = PREFIX + "runs-as"
 """As what the simulator runs a node that came with a snapshot (`kubelet/imported_nodes`)."""
 
 
-class Fault(NamedTuple):
-    """What is wrong with a board.  kind: one of `FAULTS`, "" for nothing.
+class NodeFault(NamedTuple):
+    """What is wrong with a board.  kind: one of `FAULT_KINDS`, "" for nothing.
 
     seconds: of a brownout from one reset to the next; of a slow board what everything takes longer; else 0.
     """
@@ -37,29 +37,29 @@ class Fault(NamedTuple):
         return self.kind in ("partitioned", "stopped")
 
 
-FAULTS = ("partitioned", "stopped", "brownout", "slow")
-_LASTING = {"brownout": (60.0, 10.0, 86400.0), "slow": (5.0, 0.001, 3600.0)}
+FAULT_KINDS = ("partitioned", "stopped", "brownout", "slow")
+_FAULT_DURATIONS = {"brownout": (60.0, 10.0, 86400.0), "slow": (5.0, 0.001, 3600.0)}
 """Faults that may have a duration: what it is unless given, at least and at most, in seconds."""
-NO_FAULT = Fault()
-FAULT_FORMS = "partitioned, stopped, brownout, brownout:D (10s to 24h), slow and slow:D (1ms to 1h)"
+NO_FAULT = NodeFault()
+FAULT_SYNTAX = "partitioned, stopped, brownout, brownout:D (10s to 24h), slow and slow:D (1ms to 1h)"
 
 
-def fault(text: str) -> Fault | None:
+def parse_fault(text: str) -> NodeFault | None:
     """`stopped`, `slow` or `slow:5s`; None for what is no fault."""
     kind, colon, duration = text.partition(":")
-    if kind not in FAULTS or (colon and kind not in _LASTING):
+    if kind not in FAULT_KINDS or (colon and kind not in _FAULT_DURATIONS):
         return None
-    if kind not in _LASTING:
-        return Fault(kind)
-    usual, least, most = _LASTING[kind]
+    if kind not in _FAULT_DURATIONS:
+        return NodeFault(kind)
+    usual, least, most = _FAULT_DURATIONS[kind]
     try:
         lasts = parse_duration(duration) if colon else usual
     except ValueError:
         return None
-    return Fault(kind, lasts) if least <= lasts <= most else None
+    return NodeFault(kind, lasts) if least <= lasts <= most else None
 
 
-def seconds(text: str) -> float | None:
+def parse_seconds(text: str) -> float | None:
     """The number of seconds a text is, None where it is none."""
     try:
         number = float(text)
@@ -68,36 +68,36 @@ def seconds(text: str) -> float | None:
     return number if 0 <= number < math.inf else None
 
 
-def exit_code(text: str) -> int | None:
+def parse_exit_code(text: str) -> int | None:
     """The exit code a text is, None where it is none."""
     plain = text.isascii() and text.isdecimal() and len(text) <= 3
     return int(text) if plain and int(text) <= 255 else None
 
 
-class Value(NamedTuple):
-    """fits: whether a text may be the value.  otherwise: what it is then, after `is`."""
+class ValueRule(NamedTuple):
+    """is_valid: whether a text may be the value.  error_detail: what it is then, after `is`."""
 
-    fits: Callable[[str], bool]
-    otherwise: str
+    is_valid: Callable[[str], bool]
+    error_detail: str
 
 
-_SECONDS = Value(lambda text: seconds(text) is not None, "no number of seconds")
+_SECONDS = ValueRule(lambda text: parse_seconds(text) is not None, "no number of seconds")
 
-KNOWN: Mapping[str, Mapping[str, Value]] = {
+KNOWN_ANNOTATIONS: Mapping[str, Mapping[str, ValueRule]] = {
     "Pod": {
         RUN_SECONDS: _SECONDS,
-        EXIT_CODE: Value(lambda text: exit_code(text) is not None, "no exit code between 0 and 255"),
+        EXIT_CODE: ValueRule(lambda text: parse_exit_code(text) is not None, "no exit code between 0 and 255"),
         READY_AFTER_SECONDS: _SECONDS,
-        LOG: Value(lambda text: True, "no text"),
+        LOG: ValueRule(lambda text: True, "no text"),
     },
     "Node": {
-        FAULT: Value(lambda text: fault(text) is not None, f"none of {FAULT_FORMS}"),
-        RUNS_AS: Value(bool, "no kind of board, and no amounts"),
+        FAULT: ValueRule(lambda text: parse_fault(text) is not None, f"none of {FAULT_SYNTAX}"),
+        RUNS_AS: ValueRule(bool, "no kind of board, and no amounts"),
     },
 }
 
 
-def problems(kind: str, metadata: Mapping[str, Any]) -> list[str]:
+def validate_sim_annotations(kind: str, metadata: Mapping[str, Any]) -> list[str]:
     """What is wrong with the steering annotations of a Pod or a Node, by its metadata."""
     annotations: Mapping[str, str] | None = metadata.get("annotations")
     if not annotations:
@@ -105,16 +105,16 @@ def problems(kind: str, metadata: Mapping[str, Any]) -> list[str]:
     found = []
     for name, text in annotations.items():
         if name.startswith(PREFIX):
-            value = KNOWN[kind].get(name)
+            value = KNOWN_ANNOTATIONS[kind].get(name)
             if value is None:
-                found.append(_misplaced(name, kind))
-            elif not value.fits(text):
-                found.append(f"annotation {name} is {value.otherwise}: {text!r}")
+                found.append(_unknown_annotation_message(name, kind))
+            elif not value.is_valid(text):
+                found.append(f"annotation {name} is {value.error_detail}: {text!r}")
     return found
 
 
-def _misplaced(name: str, kind: str) -> str:
-    for other, known in KNOWN.items():
+def _unknown_annotation_message(name: str, kind: str) -> str:
+    for other, known in KNOWN_ANNOTATIONS.items():
         if name in known:
             return f"annotation {name} belongs on a {other}, not on a {kind}"
-    return f"annotation {name} is unknown on a {kind}; there are: {', '.join(KNOWN[kind])}"
+    return f"annotation {name} is unknown on a {kind}; there are: {', '.join(KNOWN_ANNOTATIONS[kind])}"

@@ -3,29 +3,39 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim.schema_helpers import META, kind, list_of, own, part, reference, text
+from kube32_sim.apis.sim.schema_helpers import (
+    META,
+    kind_schema,
+    list_schema,
+    object_schema,
+    reference,
+    sim_reference,
+    string,
+)
 
 _MODE = "Real: time moves by itself. Virtual: it moves only when it is advanced."
 _NOW = "The time that it is, by this clock."
 
 
 def definitions() -> dict[str, JsonObject]:
-    status = part(
-        "How a clock goes, and what time it is.", {"mode": text(_MODE), "now": reference(f"{META}.MicroTime", _NOW)}
+    status = object_schema(
+        "How a clock goes, and what time it is.", {"mode": string(_MODE), "now": reference(f"{META}.MicroTime", _NOW)}
     )
-    asked = part(
+    asked = object_schema(
         "How far a clock is to be advanced.",
-        {"duration": text("How far, as Go writes durations: 500ms, 15s, 1m30s; or a number of seconds. Required.")},
+        {"duration": string("How far, as Go writes durations: 500ms, 15s, 1m30s; or a number of seconds. Required.")},
     )
-    clock = kind(
-        "Clock", "The simulator's clock: there is one, named cluster.", status=own("ClockStatus", "What it shows.")
+    clock = kind_schema(
+        "Clock",
+        "The simulator's clock: there is one, named cluster.",
+        status=sim_reference("ClockStatus", "What it shows."),
     )
-    clocks = list_of("Clock")
-    advance = kind(
+    clocks = list_schema("Clock")
+    advance = kind_schema(
         "ClockAdvance",
         "Moves a virtual clock on. The answer comes when everything due by then has run.",
-        spec=own("ClockAdvanceSpec", "How far."),
-        status=own("ClockStatus", "The clock afterwards."),
+        spec=sim_reference("ClockAdvanceSpec", "How far."),
+        status=sim_reference("ClockStatus", "The clock afterwards."),
     )
     found = {"Clock": clock, "ClockList": clocks, "ClockStatus": status}
     return {**found, "ClockAdvance": advance, "ClockAdvanceSpec": asked}

@@ -12,15 +12,15 @@ PREFIX = "io.kube32.sim.v1alpha1"
 META = "io.k8s.apimachinery.pkg.apis.meta.v1"
 
 
-def flag(description: str) -> JsonObject:
+def boolean(description: str) -> JsonObject:
     return {"description": description, "type": ["boolean", "null"]}
 
 
-def number(description: str) -> JsonObject:
+def integer(description: str) -> JsonObject:
     return {"description": description, "format": "int32", "type": ["integer", "null"]}
 
 
-def text(description: str) -> JsonObject:
+def string(description: str) -> JsonObject:
     return {"description": description, "type": ["string", "null"]}
 
 
@@ -28,27 +28,27 @@ def reference(key: str, description: str) -> JsonObject:
     return {"$ref": f"#/$defs/{key}", "description": description}
 
 
-def own(name: str, description: str) -> JsonObject:
+def sim_reference(name: str, description: str) -> JsonObject:
     return reference(f"{PREFIX}.{name}", description)
 
 
-def part(description: str, properties: JsonObject) -> JsonObject:
+def object_schema(description: str, properties: JsonObject) -> JsonObject:
     return {"description": description, "properties": properties, "type": ["object", "null"]}
 
 
-def kind(name: str, description: str, **parts: JsonObject) -> JsonObject:
+def kind_schema(name: str, description: str, **parts: JsonObject) -> JsonObject:
     identity = {
-        "apiVersion": {**text("Which version of which group the object is written in."), "enum": [API_VERSION]},
-        "kind": {**text("What the object is."), "enum": [name]},
+        "apiVersion": {**string("Which version of which group the object is written in."), "enum": [API_VERSION]},
+        "kind": {**string("What the object is."), "enum": [name]},
         "metadata": reference(f"{META}.ObjectMeta", "Standard metadata."),
     }
     named = [{"group": GROUP, "kind": name, "version": VERSION}]
-    return {**part(description, {**identity, **parts}), "x-kubernetes-group-version-kind": named}
+    return {**object_schema(description, {**identity, **parts}), "x-kubernetes-group-version-kind": named}
 
 
-def list_of(name: str) -> JsonObject:
+def list_schema(name: str) -> JsonObject:
     items = {"description": "The objects.", "items": {"$ref": f"#/$defs/{PREFIX}.{name}"}, "type": "array"}
-    made = kind(f"{name}List", f"A list of objects of kind {name}.", items=items)
+    made = kind_schema(f"{name}List", f"A list of objects of kind {name}.", items=items)
     made["properties"]["metadata"] = reference(f"{META}.ListMeta", "Standard metadata of lists.")
     return {**made, "required": ["items"]}
 

@@ -15,7 +15,7 @@ from typing import Any, Protocol
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
-from kube32_sim.apimachinery.strategy import Lookup
+from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.apis import conversion
@@ -27,20 +27,20 @@ NAMESPACES = ("", "namespaces")
 
 @dataclass(slots=True)
 class AdmissionRequest:
-    """row: the type in the version asked for.  operation: CREATE, UPDATE, DELETE or CONNECT.  name: "" where it is yet
-    to be made up.  options: the request's options as JSON (`CreateOptions`, …), with apiVersion and kind.
+    """resource_type: the type in the version asked for.  operation: CREATE, UPDATE, DELETE or CONNECT.  name: "" where
+    it is yet to be made up.  options: the request's options as JSON (`CreateOptions`, …), with apiVersion and kind.
 
     obj: the object wanted, None for a DELETE.  old: the current one, None for a CREATE; never to be changed.
     body: the type of these two where it is not the row's, such as Scale, Binding and Eviction; kept as shown then.
     changes: how often `obj` has become another one.  notes: what plugins remember of this request, by their own keys.
     """
 
-    row: ResourceType
+    resource_type: ResourceType
     operation: str
     namespace: str
     name: str
     table: ResourceTable
-    cluster: Lookup
+    cluster: ObjectReader
     subresource: str = ""
     user: User = ADMIN
     dry_run: bool = False
@@ -51,39 +51,39 @@ class AdmissionRequest:
     changes: int = 0
     notes: dict[str, Any] = field(default_factory=dict)
 
-    def shown(self, row: ResourceType | None = None) -> JsonObject | None:
+    def versioned_object(self, resource_type: ResourceType | None = None) -> JsonObject | None:
         """The object wanted with apiVersion and kind, as a version shows it (the one asked for); None: there is none.
 
         Below its first level it is shared: never change it.
         """
-        return self._shown(self.obj, row)
+        return self._to_version(self.obj, resource_type)
 
-    def shown_old(self, row: ResourceType | None = None) -> JsonObject | None:
+    def versioned_old_object(self, resource_type: ResourceType | None = None) -> JsonObject | None:
         """The current object, likewise."""
-        return self._shown(self.old, row)
+        return self._to_version(self.old, resource_type)
 
-    def kind_row(self, row: ResourceType | None = None) -> ResourceType:
+    def object_type(self, resource_type: ResourceType | None = None) -> ResourceType:
         """The type of what `shown` answers."""
-        return self.body or row or self.row
+        return self.body or resource_type or self.resource_type
 
-    def _shown(self, obj: JsonObject | None, row: ResourceType | None) -> JsonObject | None:
+    def _to_version(self, obj: JsonObject | None, resource_type: ResourceType | None) -> JsonObject | None:
         if obj is None:
             return None
-        of = self.kind_row(row)
-        content = conversion.to_view(of, obj) if self.body is None else obj
+        of = self.object_type(resource_type)
+        content = conversion.from_storage_version(of, obj) if self.body is None else obj
         return {"kind": of.kind, "apiVersion": of.api_version, **content}
 
-    def change(self, made: JsonObject, row: ResourceType | None = None) -> bool:
+    def change(self, made: JsonObject, resource_type: ResourceType | None = None) -> bool:
         """Take another object, in the form of `shown`: it is decoded and gets its defaults.  Whether it is another.
 
         Fields that the schema does not know are dropped.  Raises ApiError 500 for what is no such object (upstream).
         """
-        of = self.kind_row(row)
+        of = self.object_type(resource_type)
         plain = {name: value for name, value in made.items() if name not in ("apiVersion", "kind")}
-        obj = _decoded(plain, of)
+        obj = _decode(plain, of)
         if self.body is None:
-            obj = conversion.from_view(of, obj)
-            self.row.strategy.default(obj)
+            obj = conversion.to_storage_version(of, obj)
+            self.resource_type.strategy.default(obj)
         if obj == self.obj:
             return False
         self.obj = obj
@@ -93,32 +93,32 @@ class AdmissionRequest:
     def namespace_object(self) -> JsonObject | None:
         """The namespace of the object (for a Namespace: itself as it is now); None for what is in none."""
         name = self.namespace
-        if self.row.storage == NAMESPACES:
+        if self.resource_type.group_resource == NAMESPACES:
             name = self.name
         found = self.cluster.get(NAMESPACES, "", name) if name else None
         return None if found is None else {"kind": "Namespace", "apiVersion": "v1", **found}
 
 
-def _decoded(plain: JsonObject, row: ResourceType) -> JsonObject:
-    if not row.schema:
-        return decode_custom(plain, row.kind, row)[0]
+def _decode(plain: JsonObject, resource_type: ResourceType) -> JsonObject:
+    if not resource_type.schema:
+        return decode_custom(plain, resource_type.kind, resource_type)[0]
     try:
-        return decode_value(plain, row.schema)[0]
+        return decode_value(plain, resource_type.schema)[0]
     except DecodeError as error:
         raise errors.internal_error(str(error)) from None
 
 
-class Policies(Protocol):
+class PolicyDispatcher(Protocol):
     """Policies of one kind of admission, all that there are; they decide without waiting for anything.
 
-    active: whether there are any.  concerns: whether any could be for this operation on this type, to be answered at
+    active: whether there are any.  handles: whether any could be for this operation on this type, to be answered at
     once.  Both are asked for every write.
     """
 
     @property
     def active(self) -> bool: ...
 
-    def concerns(self, row: ResourceType, subresource: str, operation: str) -> bool: ...
+    def handles(self, resource_type: ResourceType, subresource: str, operation: str) -> bool: ...
 
     def mutate(self, request: AdmissionRequest, *, again: bool) -> Sequence[str]:
         """Change the object (`request.change`); answers warnings, raises ApiError to refuse.
@@ -130,9 +130,9 @@ class Policies(Protocol):
         """Answers warnings, raises ApiError to refuse."""
 
 
-def group_version_kind(row: ResourceType) -> JsonObject:
-    return {"group": row.group, "version": row.version, "kind": row.kind}
+def group_version_kind(resource_type: ResourceType) -> JsonObject:
+    return {"group": resource_type.group, "version": resource_type.version, "kind": resource_type.kind}
 
 
-def group_version_resource(row: ResourceType) -> JsonObject:
-    return {"group": row.group, "version": row.version, "resource": row.plural}
+def group_version_resource(resource_type: ResourceType) -> JsonObject:
+    return {"group": resource_type.group, "version": resource_type.version, "resource": resource_type.plural}

@@ -15,12 +15,12 @@ from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.options import OptionError
 
-UID = "1.3.6.1.4.1.57683.2"
+UID_OID = "1.3.6.1.4.1.57683.2"
 """The attribute of a subject that is the user's uid."""
-CREDENTIAL = "authentication.kubernetes.io/credential-id"
+CREDENTIAL_ID_KEY = "authentication.kubernetes.io/credential-id"
 
 
-def prepare(context: ssl.SSLContext, authorities: Path | None) -> None:
+def configure_tls(context: ssl.SSLContext, authorities: Path | None) -> None:
     """What every server's TLS is: 1.2 or newer whatever the system's configuration says, one handshake a connection.
 
     authorities: a file with those of whose certificates callers are known; None: no certificates are asked for.
@@ -28,10 +28,10 @@ def prepare(context: ssl.SSLContext, authorities: Path | None) -> None:
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.options |= ssl.OP_NO_RENEGOTIATION | ssl.OP_NO_COMPRESSION
     if authorities is not None:
-        _ask_for_certificates(context, authorities)
+        _request_client_certificates(context, authorities)
 
 
-def _ask_for_certificates(context: ssl.SSLContext, authorities: Path) -> None:
+def _request_client_certificates(context: ssl.SSLContext, authorities: Path) -> None:
     """OptionError where the file cannot be used."""
     option = f"--client-ca-file {authorities}"
     try:
@@ -47,21 +47,21 @@ def _ask_for_certificates(context: ssl.SSLContext, authorities: Path) -> None:
     context.verify_mode = ssl.CERT_OPTIONAL
 
 
-class _Holder(NamedTuple):
+class _CertificateIdentity(NamedTuple):
     """Whose a certificate is, and from when to when it is good (seconds since 1970)."""
 
     user: User | None
     start: float
-    end: float
+    not_after: float
 
 
-class ClientCertificates:
+class X509Authenticator:
     """Knows callers by the certificates that TLS has verified.  Certificates are good in real time."""
 
     def __init__(self) -> None:
         self._clock = RealClock()
 
-    def user(self, transport: Any) -> User | None:
+    def authenticate(self, transport: Any) -> User | None:
         """Of a connection; None where it shows no certificate, or one without a name.
 
         Raises ValueError where its certificate is not good any more.
@@ -70,14 +70,14 @@ class ClientCertificates:
         shown = tls.getpeercert(True) if tls is not None else None
         if not shown:
             return None
-        holder = _holder(shown)
-        if not holder.start <= self._clock.now() <= holder.end:
+        holder = _parse_identity(shown)
+        if not holder.start <= self._clock.now() <= holder.not_after:
             raise ValueError("the certificate is not good now")
         return holder.user
 
 
 @lru_cache(maxsize=4096)
-def _holder(certificate: bytes) -> _Holder:
+def _parse_identity(certificate: bytes) -> _CertificateIdentity:
     """certificate: as DER."""
     from cryptography import x509
     from cryptography.hazmat.primitives.hashes import SHA256
@@ -89,9 +89,9 @@ def _holder(certificate: bytes) -> _Holder:
     def values(oid: ObjectIdentifier) -> list[str]:
         return [str(each.value) for each in found.subject.get_attributes_for_oid(oid)]
 
-    names, uids = values(NameOID.COMMON_NAME), values(ObjectIdentifier(UID))
+    names, uids = values(NameOID.COMMON_NAME), values(ObjectIdentifier(UID_OID))
     if not names or not names[-1]:
-        return _Holder(None, start, end)
+        return _CertificateIdentity(None, start, end)
     groups = (*values(NameOID.ORGANIZATION_NAME), "system:authenticated")
-    extra = {CREDENTIAL: [f"X509SHA256={found.fingerprint(SHA256()).hex()}"]}
-    return _Holder(User(names[-1], uids[0] if uids else "", groups, extra, certified=True), start, end)
+    extra = {CREDENTIAL_ID_KEY: [f"X509SHA256={found.fingerprint(SHA256()).hex()}"]}
+    return _CertificateIdentity(User(names[-1], uids[0] if uids else "", groups, extra, certified=True), start, end)

@@ -8,22 +8,22 @@ from aiohttp import web
 from kube32_sim.apimachinery import errors
 from kube32_sim.apis.core.service_account_tokens import (
     CONFIGURATION_PATH,
-    KEYS_PATH,
+    JWKS_PATH,
     SigningKey,
-    configuration,
-    key_set,
+    build_jwks,
+    openid_configuration,
 )
-from kube32_sim.apiserver.endpoints.responses import answer
+from kube32_sim.apiserver.endpoints.responses import build_response
 
-CACHED = {"Cache-Control": "public, max-age=3600"}
+CACHE_HEADERS = {"Cache-Control": "public, max-age=3600"}
 
 
-def document(path: str, method: str, address: str, key: SigningKey) -> web.Response | None:
+def serve_document(path: str, method: str, address: str, key: SigningKey) -> web.Response | None:
     """The answer at one of the two paths; None elsewhere.  address: of this server, `host:port`.  key: its own."""
-    if path not in (CONFIGURATION_PATH, KEYS_PATH):
+    if path not in (CONFIGURATION_PATH, JWKS_PATH):
         return None
     if method != "GET":
         raise errors.method_not_allowed()
-    if path == KEYS_PATH:
-        return answer(orjson.dumps(key_set(key)), 200, "application/jwk-set+json", (), CACHED)
-    return answer(orjson.dumps(configuration(address)), 200, "application/json", (), CACHED)
+    if path == JWKS_PATH:
+        return build_response(orjson.dumps(build_jwks(key)), 200, "application/jwk-set+json", (), CACHE_HEADERS)
+    return build_response(orjson.dumps(openid_configuration(address)), 200, "application/json", (), CACHE_HEADERS)

@@ -8,7 +8,7 @@ from kube32_sim.apiserver.registry.custom_types import API_SERVICES
 from kube32_sim.storage.interface import Store
 
 
-def refuse_aggregated(store: Store, info: RequestInfo) -> None:
+def reject_aggregated(store: Store, info: RequestInfo) -> None:
     """501 for a path of a group, or of its version, that an APIService leaves to another server."""
     if info.prefix != "apis" or not info.group:
         return

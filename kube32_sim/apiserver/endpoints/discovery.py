@@ -19,15 +19,15 @@ import orjson
 from kube32_sim.apimachinery.errors import method_not_allowed, path_not_found
 from kube32_sim.apimachinery.paths import RequestInfo
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType, Subresource, version_rank
-from kube32_sim.apimachinery.serializer.negotiation import Accepted
+from kube32_sim.apimachinery.serializer.negotiation import NegotiatedFormat
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.builtin import GROUP_ORDER
 from kube32_sim.version import GIT_VERSION
 
-READ = ("get", "list", "watch")
+READ_VERBS = ("get", "list", "watch")
 
 
-def version_document() -> JsonObject:
+def build_version_info() -> JsonObject:
     """The answer to `GET /version`."""
     minor = GIT_VERSION.split(".")[1]
     machine = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
@@ -58,7 +58,7 @@ def groups_in_order(table: ResourceTable) -> dict[str, list[str]]:
     return ordered
 
 
-def api_versions(address: str) -> JsonObject:
+def build_api_versions(address: str) -> JsonObject:
     """`/api`."""
     return {
         "kind": "APIVersions",
@@ -67,95 +67,99 @@ def api_versions(address: str) -> JsonObject:
     }
 
 
-def _group_version(group: str, version: str) -> JsonObject:
+def _build_group_version(group: str, version: str) -> JsonObject:
     return {"groupVersion": f"{group}/{version}", "version": version}
 
 
-def _group(group: str, versions: list[str]) -> JsonObject:
-    entries = [_group_version(group, version) for version in versions]
+def _build_group(group: str, versions: list[str]) -> JsonObject:
+    entries = [_build_group_version(group, version) for version in versions]
     return {"name": group, "versions": entries, "preferredVersion": entries[0]}
 
 
-def group_list(table: ResourceTable) -> JsonObject:
+def build_group_list(table: ResourceTable) -> JsonObject:
     """`/apis`."""
-    groups = [_group(group, versions) for group, versions in groups_in_order(table).items() if group]
+    groups = [_build_group(group, versions) for group, versions in groups_in_order(table).items() if group]
     return {"kind": "APIGroupList", "apiVersion": "v1", "groups": groups}
 
 
-def group_document(table: ResourceTable, group: str) -> JsonObject:
+def build_api_group(table: ResourceTable, group: str) -> JsonObject:
     """`/apis/GROUP`."""
     versions = groups_in_order(table).get(group)
     if not versions:
         raise path_not_found()
-    return {"kind": "APIGroup", "apiVersion": "v1", **_group(group, versions)}
+    return {"kind": "APIGroup", "apiVersion": "v1", **_build_group(group, versions)}
 
 
-def _sorted_rows(table: ResourceTable, group: str, version: str) -> list[ResourceType]:
-    return sorted(table.rows(group, version), key=lambda row: row.plural)
+def _sorted_types(table: ResourceTable, group: str, version: str) -> list[ResourceType]:
+    return sorted(table.resource_types(group, version), key=lambda resource_type: resource_type.plural)
 
 
-Storages = Collection[tuple[str, str]]
+GroupResources = Collection[tuple[str, str]]
 
 
-def _verbs(row: ResourceType, read_only: Storages) -> tuple[str, ...]:
-    return tuple(verb for verb in row.verbs if verb in READ) if row.storage in read_only else row.verbs
+def _allowed_verbs(resource_type: ResourceType, read_only: GroupResources) -> tuple[str, ...]:
+    return (
+        tuple(verb for verb in resource_type.verbs if verb in READ_VERBS)
+        if resource_type.group_resource in read_only
+        else resource_type.verbs
+    )
 
 
-def storage_version_hash(row: ResourceType) -> str:
-    """Tells clients which type objects are stored as; row: that type's own (`ResourceTable.by_storage`)."""
-    named = f"{row.group}/{row.version}/{row.kind}".encode()
+def storage_version_hash(resource_type: ResourceType) -> str:
+    """Tells clients which type objects are stored as; row: that type's own (`ResourceTable.by_group_resource`)."""
+    named = f"{resource_type.group}/{resource_type.version}/{resource_type.kind}".encode()
     return base64.b64encode(hashlib.sha256(named).digest()[:8]).decode()
 
 
-def resource_list(table: ResourceTable, group: str, version: str, read_only: Storages = ()) -> JsonObject:
+def build_resource_list(table: ResourceTable, group: str, version: str, read_only: GroupResources = ()) -> JsonObject:
     """`/api/v1` and `/apis/GROUP/VERSION`; read_only: storages of types that nobody may write."""
-    rows = _sorted_rows(table, group, version)
+    rows = _sorted_types(table, group, version)
     if not rows:
         raise path_not_found()
     resources = []
-    for row in rows:
-        entry = _resource(row, read_only)
-        if row.stored and "watch" in row.verbs:
-            entry["storageVersionHash"] = storage_version_hash(table.by_storage(row.storage))
+    for resource_type in rows:
+        entry = _build_resource(resource_type, read_only)
+        if resource_type.stored and "watch" in resource_type.verbs:
+            entry["storageVersionHash"] = storage_version_hash(table.by_group_resource(resource_type.group_resource))
         resources.append(entry)
-        resources.extend(_subresource(row, sub) for sub in row.subresources)
+        resources.extend(_build_subresource(resource_type, sub) for sub in resource_type.subresources)
     api_version = {"apiVersion": "v1"} if group else {}
     return {"kind": "APIResourceList", **api_version, "groupVersion": rows[0].api_version, "resources": resources}
 
 
-def _resource(row: ResourceType, read_only: Storages) -> JsonObject:
+def _build_resource(resource_type: ResourceType, read_only: GroupResources) -> JsonObject:
     entry: JsonObject = {
-        "name": row.plural,
-        "singularName": row.singular,
-        "namespaced": row.namespaced,
-        "kind": row.kind,
-        "verbs": _verbs(row, read_only),
+        "name": resource_type.plural,
+        "singularName": resource_type.singular,
+        "namespaced": resource_type.namespaced,
+        "kind": resource_type.kind,
+        "verbs": _allowed_verbs(resource_type, read_only),
     }
-    return {**entry, **_names(row)}
+    return {**entry, **_build_aliases(resource_type)}
 
 
-def _names(row: ResourceType) -> JsonObject:
+def _build_aliases(resource_type: ResourceType) -> JsonObject:
     names: JsonObject = {}
-    if row.short_names:
-        names["shortNames"] = row.short_names
-    if row.categories:
-        names["categories"] = row.categories
+    if resource_type.short_names:
+        names["shortNames"] = resource_type.short_names
+    if resource_type.categories:
+        names["categories"] = resource_type.categories
     return names
 
 
-def _subresource(row: ResourceType, sub: Subresource) -> JsonObject:
+def _build_subresource(resource_type: ResourceType, sub: Subresource) -> JsonObject:
     foreign = {"group": sub.group, "version": sub.version} if sub.group else {}
     return {
-        "name": f"{row.plural}/{sub.name}",
+        "name": f"{resource_type.plural}/{sub.name}",
         "singularName": "",
-        "namespaced": row.namespaced,
+        "namespaced": resource_type.namespaced,
         **foreign,
         "kind": sub.kind,
         "verbs": sub.verbs,
     }
 
 
-def aggregated(table: ResourceTable, *, core: bool, read_only: Storages = ()) -> JsonObject:
+def build_aggregated_discovery(table: ResourceTable, *, core: bool, read_only: GroupResources = ()) -> JsonObject:
     """Everything under `/api` (core) or `/apis` in one document."""
     items = [
         {
@@ -163,7 +167,10 @@ def aggregated(table: ResourceTable, *, core: bool, read_only: Storages = ()) ->
             "versions": [
                 {
                     "version": name,
-                    "resources": [_aggregated_resource(row, read_only) for row in _sorted_rows(table, group, name)],
+                    "resources": [
+                        _build_aggregated_resource(resource_type, read_only)
+                        for resource_type in _sorted_types(table, group, name)
+                    ],
                     "freshness": "Current",
                 }
                 for name in versions
@@ -175,35 +182,35 @@ def aggregated(table: ResourceTable, *, core: bool, read_only: Storages = ()) ->
     return {"kind": "APIGroupDiscoveryList", "apiVersion": "apidiscovery.k8s.io/v2", "metadata": {}, "items": items}
 
 
-def _response_kind(row: ResourceType, kind: str, group: str, version: str) -> JsonObject:
+def _response_kind(resource_type: ResourceType, kind: str, group: str, version: str) -> JsonObject:
     """As recorded: built-in types leave group and version empty where they are their own, custom ones fill them in."""
-    if row.names_in_list and not group:
-        group, version = row.group, row.version
+    if resource_type.names_in_list and not group:
+        group, version = resource_type.group, resource_type.version
     return {"group": group, "version": version, "kind": kind}
 
 
-def _aggregated_resource(row: ResourceType, read_only: Storages) -> JsonObject:
+def _build_aggregated_resource(resource_type: ResourceType, read_only: GroupResources) -> JsonObject:
     entry: JsonObject = {
-        "resource": row.plural,
-        "responseKind": _response_kind(row, row.kind, "", ""),
-        "scope": "Namespaced" if row.namespaced else "Cluster",
-        "singularResource": row.singular,
-        "verbs": _verbs(row, read_only),
-        **_names(row),
+        "resource": resource_type.plural,
+        "responseKind": _response_kind(resource_type, resource_type.kind, "", ""),
+        "scope": "Namespaced" if resource_type.namespaced else "Cluster",
+        "singularResource": resource_type.singular,
+        "verbs": _allowed_verbs(resource_type, read_only),
+        **_build_aliases(resource_type),
     }
-    if row.subresources:
+    if resource_type.subresources:
         entry["subresources"] = [
             {
                 "subresource": sub.name,
-                "responseKind": _response_kind(row, sub.kind, sub.group, sub.version),
+                "responseKind": _response_kind(resource_type, sub.kind, sub.group, sub.version),
                 "verbs": sub.verbs,
             }
-            for sub in row.subresources
+            for sub in resource_type.subresources
         ]
     return entry
 
 
-def index_document(table: ResourceTable, others: Iterable[str]) -> JsonObject:
+def build_root_paths(table: ResourceTable, others: Iterable[str]) -> JsonObject:
     """`/`: the paths that there are; others: besides those of groups and versions."""
     found = ["/apis/", *others]
     for group, versions in groups_in_order(table).items():
@@ -212,40 +219,40 @@ def index_document(table: ResourceTable, others: Iterable[str]) -> JsonObject:
     return {"paths": sorted({"/apis", *found})}
 
 
-class Document(NamedTuple):
+class EncodedDocument(NamedTuple):
     """An encoded answer; etag: for the header of that name and If-None-Match, quotes included."""
 
     body: bytes
     etag: str
 
 
-def encode(document: JsonObject) -> Document:
+def encode(document: JsonObject) -> EncodedDocument:
     body = orjson.dumps(document)
-    return Document(body, f'"{hashlib.sha512(body).hexdigest().upper()}"')
+    return EncodedDocument(body, f'"{hashlib.sha512(body).hexdigest().upper()}"')
 
 
-class Discovery:
+class DiscoveryHandler:
     """The documents of one table, encoded and kept until the table changes.
 
     address: `host:port` that `/api` tells clients, set when the server knows its port.  read_only: storages of types
     that nobody may write, because they are computed.
     """
 
-    def __init__(self, table: ResourceTable, address: str = "", read_only: Storages = ()) -> None:
+    def __init__(self, table: ResourceTable, address: str = "", read_only: GroupResources = ()) -> None:
         self._table = table
         self._read_only = read_only
-        self._documents: dict[tuple[str, str, str, str], Document] = {}
-        self._changed = -1
+        self._documents: dict[tuple[str, str, str, str], EncodedDocument] = {}
+        self._table_version = -1
         self.address = address
 
-    def answer(self, info: RequestInfo, accepted: Accepted) -> Document:
+    def handle(self, info: RequestInfo, accepted: NegotiatedFormat) -> EncodedDocument:
         """The document of a discovery path, as JSON; raises ApiError 404 and 405.
 
         Whether a 404 is to be a plain text, `apimachinery.paths.not_found_is_plain` knows.
         """
-        if self._table.changed != self._changed:
+        if self._table.changed != self._table_version:
             self._documents.clear()
-            self._changed = self._table.changed
+            self._table_version = self._table.changed
         key = (info.prefix, info.group, info.version, accepted.version if accepted.form == "discovery" else "")
         found = self._documents.get(key)
         if found is None:
@@ -258,9 +265,9 @@ class Discovery:
     def _compute(self, prefix: str, group: str, version: str, aggregated_version: str) -> JsonObject:
         if aggregated_version and not group and not version:
             core = prefix == "api"
-            return aggregated(self._table, core=core, read_only=self._read_only)
+            return build_aggregated_discovery(self._table, core=core, read_only=self._read_only)
         if version:
-            return resource_list(self._table, group, version, self._read_only)
+            return build_resource_list(self._table, group, version, self._read_only)
         if group:
-            return group_document(self._table, group)
-        return api_versions(self.address) if prefix == "api" else group_list(self._table)
+            return build_api_group(self._table, group)
+        return build_api_versions(self.address) if prefix == "api" else build_group_list(self._table)

@@ -10,32 +10,36 @@ from collections.abc import Sequence
 
 from aiohttp import HttpVersion11, web
 
-from kube32_sim.apiserver.endpoints.non_resource import TEXT
-from kube32_sim.apiserver.endpoints.watch import Streams
+from kube32_sim.apiserver.endpoints.non_resource import TEXT_CONTENT_TYPE
+from kube32_sim.apiserver.endpoints.watch import StreamTracker
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.apiserver.registry.logs import Log, Run, current_run
+from kube32_sim.apiserver.registry.logs import ContainerLog, ContainerRun, current_run
 from kube32_sim.storage.objects import StoredObject
-from kube32_sim.storage.watch import Objects, Selection, WatchBroadcaster
+from kube32_sim.storage.watch import PassthroughEncoder, Selection, WatchBroadcaster
 
 
 class LogStream:
-    def __init__(self, request: web.BaseRequest, asked: WriteRequest, log: Log, run: Run) -> None:
+    def __init__(self, request: web.BaseRequest, asked: WriteRequest, log: ContainerLog, run: ContainerRun) -> None:
         self._request = request
-        self._asked = asked
-        self.storage = asked.row.storage
+        self._target = asked
+        self.group_resource = asked.resource_type.group_resource
         self._log = log
         self._run = run
         self._sent = False
         self._done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
-    async def run(self, hub: WatchBroadcaster, streams: Streams) -> web.StreamResponse:
+    async def run(self, broadcaster: WatchBroadcaster, streams: StreamTracker) -> web.StreamResponse:
         """Answer to the end.  Call it in the same turn in which the log was read, so that no end is missed."""
-        selection = Selection(namespace=self._asked.namespace, name=self._asked.name)
-        member = hub.join(self._asked.row.storage, selection, Objects(), self._look, self.end)
-        member.go_live()
+        selection = Selection(namespace=self._target.namespace, name=self._target.name)
+        watcher = broadcaster.add_watcher(
+            self._target.resource_type.group_resource, selection, PassthroughEncoder(), self._on_events, self.end
+        )
+        watcher.go_live()
         streams.add(self)
         try:
-            response = web.StreamResponse(headers={"Content-Type": TEXT, "Cache-Control": "no-cache, private"})
+            response = web.StreamResponse(
+                headers={"Content-Type": TEXT_CONTENT_TYPE, "Cache-Control": "no-cache, private"}
+            )
             if self._request.version >= HttpVersion11:
                 response.enable_chunked_encoding()
             await response.prepare(self._request)
@@ -46,7 +50,7 @@ class LogStream:
             return response
         finally:
             streams.discard(self)
-            member.stop()
+            watcher.stop()
 
     def close(self) -> None:
         """The server stops: end, and wait for no reader who is behind."""
@@ -54,7 +58,7 @@ class LogStream:
         if not self._sent and self._request.transport is not None:
             self._request.transport.abort()
 
-    def _look(self, events: Sequence[tuple[str, StoredObject]]) -> None:
+    def _on_events(self, events: Sequence[tuple[str, StoredObject]]) -> None:
         for kind, stored in events:
             if kind == "DELETED" or current_run(stored.object(), self._run.container) != self._run:
                 self.end()

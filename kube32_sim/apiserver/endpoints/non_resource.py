@@ -15,55 +15,55 @@ from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock
-from kube32_sim.apis.apiextensions.naming import DEFINITIONS
-from kube32_sim.apis.core.service_account_tokens import CONFIGURATION_PATH, KEYS_PATH
+from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
+from kube32_sim.apis.core.service_account_tokens import CONFIGURATION_PATH, JWKS_PATH
 from kube32_sim.apiserver.endpoints import discovery
 from kube32_sim.storage.interface import Store
 
 if TYPE_CHECKING:
-    from kube32_sim.apiserver.endpoints.openapi import OpenAPI, OpenAPIResponse, StoredDefinitions
+    from kube32_sim.apiserver.endpoints.openapi import CRDSource, OpenAPIHandler, OpenAPIResponse
 
 
-STARTED = "poststarthook/start-cluster"
+STARTUP_CHECK = "poststarthook/start-cluster"
 """The check that loops and boards have been started."""
-_ALIVE = ("ping", "log", "etcd")
+_LIVENESS_CHECKS = ("ping", "log", "etcd")
 _CHECKS: Mapping[str, tuple[str, ...]] = {
-    "healthz": (*_ALIVE, STARTED),
-    "livez": _ALIVE,
-    "readyz": (*_ALIVE, "etcd-readiness", "informer-sync", STARTED, "shutdown"),
+    "healthz": (*_LIVENESS_CHECKS, STARTUP_CHECK),
+    "livez": _LIVENESS_CHECKS,
+    "readyz": (*_LIVENESS_CHECKS, "etcd-readiness", "informer-sync", STARTUP_CHECK, "shutdown"),
 }
 """The checks in upstream's order.  Those of informers pass whenever anything is answered at all."""
 _STORE_CHECKS = ("etcd", "etcd-readiness")
 """Those of the store, by the names that they have upstream."""
-_OTHERS = (
-    CONFIGURATION_PATH, "/metrics", "/openapi/v2", "/openapi/v3", "/openapi/v3/", KEYS_PATH, "/version",
+_NON_RESOURCE_PATHS = (
+    CONFIGURATION_PATH, "/metrics", "/openapi/v2", "/openapi/v3", "/openapi/v3/", JWKS_PATH, "/version",
     *(f"/{prefix}{check and '/'}{check}" for prefix, checks in _CHECKS.items() for check in ("", *checks)),
 )  # fmt: skip
 """The paths of what is not about groups and versions."""
-TEXT = "text/plain; charset=utf-8"
+TEXT_CONTENT_TYPE = "text/plain; charset=utf-8"
 _YEAR = 365 * 86400
-PROMETHEUS = "text/plain; version=0.0.4; charset=utf-8"
+PROMETHEUS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class NonResourceResponse:
     body: bytes
     content_type: str = negotiation.JSON
     status: int = 200
     headers: Mapping[str, str] = field(default_factory=dict)
 
 
-class CustomDefinitions:
+class StoreCRDSource:
     """The CustomResourceDefinitions of a store (see `openapi.StoredDefinitions`)."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
 
     def all(self) -> dict[Hashable, Callable[[], JsonObject]]:
-        return {(stored.uid, stored.revision): stored.object for stored in self._store.list(DEFINITIONS)}
+        return {(stored.uid, stored.revision): stored.object for stored in self._store.list(CRD_RESOURCE)}
 
 
-class Documents:
+class NonResourceHandler:
     """metrics: the Prometheus text.  ready: whether the server may be used.  (`discovery.address` is set later.)
 
     definitions: CustomResourceDefinitions, whose schemas OpenAPI has.  computed: storages of what nobody may write.
@@ -76,74 +76,76 @@ class Documents:
         table: ResourceTable,
         metrics: Callable[[], str],
         ready: Callable[[], bool],
-        definitions: StoredDefinitions | None = None,
-        computed: discovery.Storages = (),
+        definitions: CRDSource | None = None,
+        computed: discovery.GroupResources = (),
         trouble: Callable[[], str] = str,
         *,
         needs_store: bool = True,
     ) -> None:
-        self.discovery = discovery.Discovery(table, read_only=computed)
+        self.discovery = discovery.DiscoveryHandler(table, read_only=computed)
         self._table = table
         self._definitions = definitions
-        self._caches = RealClock()  # those of clients, who live in their own time
+        self._real_clock = RealClock()  # those of clients, who live in their own time
         self._metrics = metrics
         self._ready = ready
-        self._trouble = trouble
-        self._indifferent = () if needs_store else ("livez",)
+        self._health_error = trouble
+        self._store_independent_probes = () if needs_store else ("livez",)
 
-    def find(self, info: RequestInfo, query: Query, accept: str, if_none_match: str) -> Found | None:
+    def handle(self, info: RequestInfo, query: Query, accept: str, if_none_match: str) -> NonResourceResponse | None:
         """The answer to a GET; None where there is no such page."""
         if info.kind == "discovery":
-            return self._discovery(info, accept, if_none_match)
+            return self._handle_discovery(info, accept, if_none_match)
         if info.kind == "openapi":
-            return self._openapi_document(self._openapi.answer(info, query, accept, if_none_match))
+            return self._openapi_document(self._openapi.handle(info, query, accept, if_none_match))
         if info.kind == "version":
-            negotiation.check_route(accept, negotiation.JSON)
-            return Found(orjson.dumps(discovery.version_document(), option=orjson.OPT_INDENT_2))
+            negotiation.check_route_accept(accept, negotiation.JSON)
+            return NonResourceResponse(orjson.dumps(discovery.build_version_info(), option=orjson.OPT_INDENT_2))
         if info.kind == "index":
-            return Found(orjson.dumps(discovery.index_document(self._table, _OTHERS), option=orjson.OPT_INDENT_2))
+            return NonResourceResponse(
+                orjson.dumps(discovery.build_root_paths(self._table, _NON_RESOURCE_PATHS), option=orjson.OPT_INDENT_2)
+            )
         if info.kind == "metrics":
-            return Found(self._metrics().encode(), PROMETHEUS)
+            return NonResourceResponse(self._metrics().encode(), PROMETHEUS_CONTENT_TYPE)
         if info.kind == "health":
-            return self._health(info.prefix, info.rest, query)
+            return self._handle_health(info.prefix, info.rest, query)
         return None
 
     @cached_property
-    def _openapi(self) -> OpenAPI:
-        from kube32_sim.apiserver.endpoints.openapi import OpenAPI  # takes its time, which a start has not
+    def _openapi(self) -> OpenAPIHandler:
+        from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler  # takes its time, which a start has not
 
-        return OpenAPI(self._table, self._definitions)
+        return OpenAPIHandler(self._table, self._definitions)
 
-    def _openapi_document(self, answer: OpenAPIResponse) -> Found:
+    def _openapi_document(self, answer: OpenAPIResponse) -> NonResourceResponse:
         headers = answer.headers
-        if answer.forever:
-            headers = {**headers, "Expires": formatdate(self._caches.now() + _YEAR, usegmt=True)}
-        return Found(answer.body, answer.content_type, answer.status, headers)
+        if answer.immutable:
+            headers = {**headers, "Expires": formatdate(self._real_clock.now() + _YEAR, usegmt=True)}
+        return NonResourceResponse(answer.body, answer.content_type, answer.status, headers)
 
-    def _health(self, prefix: str, check: str, query: Query) -> Found | None:
+    def _handle_health(self, prefix: str, check: str, query: Query) -> NonResourceResponse | None:
         """All checks of `healthz`, `livez` or `readyz`, or one of them; each told if `verbose` or one fails."""
-        checks = {name: self._passed(prefix, name) for name in _CHECKS[prefix]}
+        checks = {name: self._run_check(prefix, name) for name in _CHECKS[prefix]}
         if check:
-            return _verdict(checks[check], b"ok", b"not ready\n") if check in checks else None
+            return _health_response(checks[check], b"ok", b"not ready\n") if check in checks else None
         excluded = query.get("exclude", ())
         ok = all(passed or name in excluded for name, passed in checks.items())
-        told = "".join(f"{_told(name, passed, name in excluded)}\n" for name, passed in checks.items())
+        told = "".join(f"{_format_check(name, passed, name in excluded)}\n" for name, passed in checks.items())
         told += f"{prefix} check {'passed' if ok else 'failed'}\n"
-        return _verdict(ok, told.encode() if "verbose" in query else b"ok", told.encode())
+        return _health_response(ok, told.encode() if "verbose" in query else b"ok", told.encode())
 
-    def _passed(self, prefix: str, check: str) -> bool:
+    def _run_check(self, prefix: str, check: str) -> bool:
         if check in _STORE_CHECKS:
-            return prefix in self._indifferent or not self._trouble()
-        return check != STARTED or self._ready()
+            return prefix in self._store_independent_probes or not self._health_error()
+        return check != STARTUP_CHECK or self._ready()
 
-    def _discovery(self, info: RequestInfo, accept: str, if_none_match: str) -> Found:
+    def _handle_discovery(self, info: RequestInfo, accept: str, if_none_match: str) -> NonResourceResponse:
         whole = not info.version and not info.group
         accepted = negotiation.negotiate_discovery(accept, aggregated=whole, routed=has_route(info))
-        document = self.discovery.answer(info, accepted)
+        document = self.discovery.handle(info, accepted)
         headers = {"ETag": document.etag, "Vary": "Accept"}
         if document.etag in if_none_match:
-            return Found(b"", accepted.content_type, 304, headers)
-        return Found(document.body, accepted.content_type, 200, headers)
+            return NonResourceResponse(b"", accepted.content_type, 304, headers)
+        return NonResourceResponse(document.body, accepted.content_type, 200, headers)
 
 
 def has_route(info: RequestInfo) -> bool:
@@ -154,11 +156,11 @@ def has_route(info: RequestInfo) -> bool:
     return info.kind == "version" or (info.kind == "discovery" and (info.prefix == "api" or bool(info.version)))
 
 
-def _told(name: str, passed: bool, excluded: bool) -> str:
+def _format_check(name: str, passed: bool, excluded: bool) -> str:
     if excluded:
         return f"[+]{name} excluded: ok"
     return f"[+]{name} ok" if passed else f"[-]{name} failed: reason withheld"
 
 
-def _verdict(ok: bool, passed: bytes, failed: bytes) -> Found:
-    return Found(passed, TEXT) if ok else Found(failed, TEXT, 503)
+def _health_response(ok: bool, passed: bytes, failed: bytes) -> NonResourceResponse:
+    return NonResourceResponse(passed, TEXT_CONTENT_TYPE) if ok else NonResourceResponse(failed, TEXT_CONTENT_TYPE, 503)

@@ -13,11 +13,11 @@ from kube32_sim.apimachinery.managedfields.entries import manager_name
 from kube32_sim.apimachinery.paths import Query, RequestInfo
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.users import User
-from kube32_sim.apiserver.endpoints.responses import JSON_HEADERS, warning
+from kube32_sim.apiserver.endpoints.responses import JSON_HEADERS, warning_header
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 
 if TYPE_CHECKING:
-    from kube32_sim.apiserver.endpoints.watch import Stream
+    from kube32_sim.apiserver.endpoints.watch import WatchStream
 
 
 import zlib
@@ -39,9 +39,9 @@ class RequestContext:
         "info",
         "query",
         "request",
-        "row",
+        "resource_type",
         "seen",
-        "stale",
+        "stale_reason",
         "stream",
         "stream_headers",
         "subresource",
@@ -50,44 +50,44 @@ class RequestContext:
     )
 
     def __init__(
-        self, request: web.BaseRequest, info: RequestInfo, query: Query, user: User, target: paths.Target
+        self, request: web.BaseRequest, info: RequestInfo, query: Query, user: User, target: paths.RequestTarget
     ) -> None:
         self.request = request
         self.info = info
         self.query = query
         self.user = user
-        self.row, self.subresource = target
-        self.accepted = negotiation.PLAIN
+        self.resource_type, self.subresource = target
+        self.accepted = negotiation.DEFAULT_FORMAT
         self.stream_headers = CIMultiDict(JSON_HEADERS)
         self.warnings: list[str] = []
         self.seen = 0
-        self.stale = ""
-        self.stream: Callable[..., Stream] | None = None
+        self.stale_reason = ""
+        self.stream: Callable[..., WatchStream] | None = None
 
-    def headers_sent_at_once(self) -> CIMultiDict[str]:
+    def build_stream_headers(self) -> CIMultiDict[str]:
         """Those of an answer that is a stream."""
-        if self.stale:
-            self.stream_headers.add(*warning(self.stale))
+        if self.stale_reason:
+            self.stream_headers.add(*warning_header(self.stale_reason))
         return self.stream_headers
 
-    def asked(self, wanted: options.WriteOptions = options.PLAIN_WRITE) -> WriteRequest:
+    def to_write_request(self, wanted: options.WriteOptions = options.DEFAULT_WRITE_OPTIONS) -> WriteRequest:
         info = self.info
         manager = manager_name(wanted.field_manager, self.request.headers.get("User-Agent", ""))
         return WriteRequest(
-            self.row, info.namespace, info.name, info.subresource, wanted.dry_run, self.user, manager, wanted
+            self.resource_type, info.namespace, info.name, info.subresource, wanted.dry_run, self.user, manager, wanted
         )
 
 
 async def read_body(request: web.BaseRequest) -> bytes:
     """All of it.  Raises ApiError 400, or HTTPRequestEntityTooLarge: at once where the client says beforehand."""
-    _let_send(request)
+    _send_continue(request)
     try:
         return await request.read()
     except (ValueError, zlib.error, web.RequestPayloadError) as error:
         raise errors.bad_request(f"the request body cannot be read: {error}") from error
 
 
-def _let_send(request: web.BaseRequest) -> None:
+def _send_continue(request: web.BaseRequest) -> None:
     """Tell a client that waits for it (`Expect: 100-continue`) to send its body, unless that is too large."""
     if request.content.is_eof():
         return
@@ -100,6 +100,6 @@ def _let_send(request: web.BaseRequest) -> None:
         request.transport.write(b"HTTP/1.1 100 Continue\r\n\r\n")
 
 
-def told(text: str) -> str:
+def sanitize_text(text: str) -> str:
     """A header or path, without what is no text, so that it can be written as JSON."""
     return text.encode("utf-8", "replace").decode()

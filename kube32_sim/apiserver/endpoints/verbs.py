@@ -14,45 +14,57 @@ from multidict import CIMultiDict
 
 from kube32_sim.apimachinery import errors, options
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.redaction import REDACTED, unquoted
+from kube32_sim.apimachinery.redaction import REDACTED, redact_error_values
 from kube32_sim.apimachinery.resources import ResourceType, Subresource
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.serializer.field_validation import STRICT
-from kube32_sim.apimachinery.serializer.negotiation import Accepted
+from kube32_sim.apimachinery.serializer.negotiation import NegotiatedFormat
 from kube32_sim.apimachinery.tables import parse_include
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers import columns_for
 from kube32_sim.apiserver.endpoints import bodies, reviews
-from kube32_sim.apiserver.endpoints.apply_configuration import Configuration
-from kube32_sim.apiserver.endpoints.formats import JsonFormat, MetadataFormat, ResponseFormat, Shapes, TableFormat
+from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
+from kube32_sim.apiserver.endpoints.formats import (
+    JsonFormat,
+    MetadataFormat,
+    ResponseFormat,
+    TableFormat,
+    VersioningCodec,
+)
 from kube32_sim.apiserver.endpoints.list_stream import send_list
 from kube32_sim.apiserver.endpoints.log_stream import LogStream
-from kube32_sim.apiserver.endpoints.non_resource import TEXT
+from kube32_sim.apiserver.endpoints.non_resource import TEXT_CONTENT_TYPE
 from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
-from kube32_sim.apiserver.endpoints.responses import JSON_HEADERS, Ready, answer
-from kube32_sim.apiserver.endpoints.watch import Stream, Streams, WatchOptions
+from kube32_sim.apiserver.endpoints.responses import JSON_HEADERS, EncodedResponse, build_response
+from kube32_sim.apiserver.endpoints.watch import StreamTracker, WatchOptions, WatchStream
 from kube32_sim.apiserver.registry import connections, logs, subresources
-from kube32_sim.apiserver.registry.deletion import success
+from kube32_sim.apiserver.registry.deletion import success_status
 from kube32_sim.apiserver.registry.interfaces import WriteResult
-from kube32_sim.apiserver.registry.lists import list_page, select
+from kube32_sim.apiserver.registry.lists import build_selection, list_page
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.apiserver.registry.tokens import Tokens
+from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.storage.interface import CompactedError, StoreUnavailableError
 from kube32_sim.storage.watch import WatchBroadcaster
 
-READING = frozenset(("get", "list", "watch"))
+READ_VERBS = frozenset(("get", "list", "watch"))
 
 
-class Verbs:
+class ResourceHandler:
     def __init__(
-        self, registry: Registry, hub: WatchBroadcaster, streams: Streams, tokens: Tokens | None = None
+        self,
+        registry: Registry,
+        broadcaster: WatchBroadcaster,
+        streams: StreamTracker,
+        tokens: BearerTokenAuthenticator | None = None,
     ) -> None:
         """tokens: by which callers are known, for who asks whose one is."""
         self._registry = registry
-        self._tokens = tokens or Tokens(None, registry.clock.now, registry.lookup, registry.signing_key)
-        self._hub = hub
-        self._shapes = Shapes(registry.table)
-        self._json = JsonFormat(self._shapes)
+        self._tokens = tokens or BearerTokenAuthenticator(
+            None, registry.clock.now, registry.lookup, registry.signing_key
+        )
+        self._broadcaster = broadcaster
+        self._codec = VersioningCodec(registry.table)
+        self._json = JsonFormat(self._codec)
         self.streams = streams
         self._verbs: dict[str, Callable[[RequestContext], Awaitable[web.StreamResponse]]] = {
             "get": self._get,
@@ -65,36 +77,38 @@ class Verbs:
             "deletecollection": self._delete_collection,
         }
 
-    async def __call__(self, call: RequestContext, accept: str) -> web.StreamResponse:
+    async def __call__(self, context: RequestContext, accept: str) -> web.StreamResponse:
         await self._registry.clock.wait_until_idle()
-        if call.subresource is not None:
-            return await self._subresource(call, accept)
-        verb = call.info.verb
-        if verb not in READING:
-            self._registry.refuse_computed(call.row, verb)
-        call.accepted = negotiation.negotiate(accept, call.row, watch=verb == "watch", collection=verb == "list")
-        return await self._verbs[verb](call)
+        if context.subresource is not None:
+            return await self._subresource(context, accept)
+        verb = context.info.verb
+        if verb not in READ_VERBS:
+            self._registry.reject_if_computed(context.resource_type, verb)
+        context.accepted = negotiation.negotiate(
+            accept, context.resource_type, watch=verb == "watch", collection=verb == "list"
+        )
+        return await self._verbs[verb](context)
 
-    async def kept(self, call: RequestContext, response: web.StreamResponse) -> bool:
+    async def wait_for_durable_response(self, context: RequestContext, response: web.StreamResponse) -> bool:
         """Wait until everything that an answer tells of is kept for good.
 
         False where a read has to be repeated, because it told of what was undone; raises Unavailable for a write.
         """
         if response.prepared:
             return True
-        seen = call.seen or self._registry.store.revision
-        if call.info.verb in READING:
-            return await self._is_kept(seen)
+        seen = context.seen or self._registry.store.revision
+        if context.info.verb in READ_VERBS:
+            return await self._wait_until_durable(seen)
         await self._registry.store.wait_until_durable(seen)
         return True
 
-    async def refusal_kept(self, call: RequestContext, error: ApiError) -> bool:
+    async def wait_for_durable_error(self, context: RequestContext, error: ApiError) -> bool:
         """The same of a refusal: False where what there was or was not for a read is otherwise now."""
-        if call.info.verb not in READING or isinstance(error, StoreUnavailableError):
+        if context.info.verb not in READ_VERBS or isinstance(error, StoreUnavailableError):
             return True
-        return await self._is_kept(self._registry.store.revision)
+        return await self._wait_until_durable(self._registry.store.revision)
 
-    async def _is_kept(self, revision: int) -> bool:
+    async def _wait_until_durable(self, revision: int) -> bool:
         """Wait until it is; False where it was undone."""
         try:
             await self._registry.store.wait_until_durable(revision)
@@ -104,261 +118,308 @@ class Verbs:
 
     # forms
 
-    def _form(self, call: RequestContext, *, is_list: bool) -> ResponseFormat:
-        accepted = call.accepted
+    def _select_format(self, context: RequestContext, *, is_list: bool) -> ResponseFormat:
+        accepted = context.accepted
         if accepted.form == "object":
             return self._json
         if accepted.form == "table":
-            include = parse_include((call.query.get("includeObject") or ("",))[0])
-            return TableFormat(self._shapes, self._registry.clock, include, accepted.version)
-        negotiation.check_form(accepted, call.row, is_list=is_list)
+            include = parse_include((context.query.get("includeObject") or ("",))[0])
+            return TableFormat(self._codec, self._registry.clock, include, accepted.version)
+        negotiation.check_transform(accepted, context.resource_type, is_list=is_list)
         return MetadataFormat(accepted.version)
 
-    def _encoded(
-        self, accepted: Accepted, body: bytes, status: int = 200, warnings: Sequence[str] = ()
+    def _respond(
+        self, accepted: NegotiatedFormat, body: bytes, status: int = 200, warnings: Sequence[str] = ()
     ) -> web.Response:
-        return answer(body, status, accepted.content_type, warnings)
+        return build_response(body, status, accepted.content_type, warnings)
 
-    def _result(self, call: RequestContext, result: WriteResult) -> web.Response:
-        form = self._form(call, is_list=False)
+    def _respond_with_result(self, context: RequestContext, result: WriteResult) -> web.Response:
+        response_format = self._select_format(context, is_list=False)
         status = 201 if result.created else 200
         if result.stored is not None:
-            body = form.one(call.row, result.stored)
+            body = response_format.encode_object(context.resource_type, result.stored)
         else:
-            body = form.unstored(call.row, result.object())
-        return self._encoded(call.accepted, body, status, list(dict.fromkeys(result.warnings)))
+            body = response_format.encode_unstored(context.resource_type, result.object())
+        return self._respond(context.accepted, body, status, list(dict.fromkeys(result.warnings)))
 
-    def _plain(
-        self, call: RequestContext, obj: JsonObject, status: int = 200, warnings: Sequence[str] = ()
+    def _respond_with_object(
+        self, context: RequestContext, obj: JsonObject, status: int = 200, warnings: Sequence[str] = ()
     ) -> web.Response:
         """An answer that is not an object of the call's type; a Status has no other form than its own."""
-        if call.accepted.form == "object" or obj["kind"] == "Status":
-            return self._encoded(call.accepted, orjson.dumps(obj), status, warnings)
+        if context.accepted.form == "object" or obj["kind"] == "Status":
+            return self._respond(context.accepted, orjson.dumps(obj), status, warnings)
         group, _, version = obj["apiVersion"].rpartition("/")
-        row = replace(bodies.expected(group, version, obj["kind"]), columns=columns_for(group, obj["kind"]))
-        return self._encoded(call.accepted, self._form(call, is_list=False).unstored(row, obj), status, warnings)
+        resource_type = replace(
+            bodies.build_body_type(group, version, obj["kind"]), columns=columns_for(group, obj["kind"])
+        )
+        return self._respond(
+            context.accepted,
+            self._select_format(context, is_list=False).encode_unstored(resource_type, obj),
+            status,
+            warnings,
+        )
 
     # reading
 
-    async def _refuse_future(self, version: int | None) -> None:
-        if version is not None and not await self._registry.store.reached(version):
+    async def _wait_for_revision(self, version: int | None) -> None:
+        if version is not None and not await self._registry.store.wait_for_revision(version):
             raise errors.timeout_rv_too_large(version, self._registry.store.revision)
 
-    async def _get(self, call: RequestContext) -> web.StreamResponse:
-        await self._refuse_future(options.get_options(call.query))
-        form = self._form(call, is_list=False)
-        call.stale = await self._registry.bring_up_to_date(call.row)
-        stored = self._registry.get(call.asked())
-        call.seen = stored.revision
-        body = form.one(call.row, stored)
-        if call.accepted is negotiation.PLAIN:
+    async def _get(self, context: RequestContext) -> web.StreamResponse:
+        await self._wait_for_revision(options.parse_get_options(context.query))
+        response_format = self._select_format(context, is_list=False)
+        context.stale_reason = await self._registry.ensure_fresh(context.resource_type)
+        stored = self._registry.get(context.to_write_request())
+        context.seen = stored.revision
+        body = response_format.encode_object(context.resource_type, stored)
+        if context.accepted is negotiation.DEFAULT_FORMAT:
             return web.Response(body=body, headers=CIMultiDict(JSON_HEADERS))
-        return self._encoded(call.accepted, body)
+        return self._respond(context.accepted, body)
 
-    async def _list(self, call: RequestContext) -> web.StreamResponse:
-        wanted = options.list_options(call.query, call.row)
-        form = self._form(call, is_list=True)
+    async def _list(self, context: RequestContext) -> web.StreamResponse:
+        wanted = options.parse_list_options(context.query, context.resource_type)
+        response_format = self._select_format(context, is_list=True)
         version = wanted.resource_version
-        await self._refuse_future(version)
+        await self._wait_for_revision(version)
         exact = wanted.match == "Exact" or (version and wanted.limit and not wanted.match)
-        call.stale = await self._registry.bring_up_to_date(call.row)
-        selection = select(call.row, call.info.namespace, wanted.labels, wanted.fields)
-        if not call.row.stored:
-            page = self._registry.own.page(call.row, selection, wanted.continue_)
-            return self._encoded(call.accepted, form.many(call.row, page))
+        context.stale_reason = await self._registry.ensure_fresh(context.resource_type)
+        selection = build_selection(context.resource_type, context.info.namespace, wanted.labels, wanted.fields)
+        if not context.resource_type.stored:
+            page = self._registry.virtual.page(context.resource_type, selection, wanted.continue_)
+            return self._respond(context.accepted, response_format.encode_list(context.resource_type, page))
         page = list_page(
             self._registry.store,
-            call.row,
+            context.resource_type,
             selection,
             revision=version if exact else None,
             limit=0 if version == 0 and not wanted.continue_ else wanted.limit,
             continue_token=wanted.continue_,
         )
-        call.seen = page.revision
-        if not await self._is_kept(page.revision):  # a stream cannot be repeated once it has begun
-            return await self._list(call)
-        return await send_list(call.request, call.headers_sent_at_once(), call.accepted, form, call.row, page)
+        context.seen = page.revision
+        if not await self._wait_until_durable(page.revision):  # a stream cannot be repeated once it has begun
+            return await self._list(context)
+        return await send_list(
+            context.request,
+            context.build_stream_headers(),
+            context.accepted,
+            response_format,
+            context.resource_type,
+            page,
+        )
 
-    async def _watch(self, call: RequestContext) -> web.StreamResponse:
-        name = call.info.name
-        wanted = options.list_options(call.query, call.row, watch=True, name=name)
-        form = self._form(call, is_list=False)
-        call.stale = await self._registry.bring_up_to_date(call.row)
+    async def _watch(self, context: RequestContext) -> web.StreamResponse:
+        name = context.info.name
+        wanted = options.parse_list_options(context.query, context.resource_type, watch=True, name=name)
+        response_format = self._select_format(context, is_list=False)
+        context.stale_reason = await self._registry.ensure_fresh(context.resource_type)
         version, initial = wanted.resource_version, wanted.send_initial_events
-        await self._refuse_future(version)
+        await self._wait_for_revision(version)
         if initial is not None:
             since, present = (None, True) if initial else (version or None, False)
         else:
             since, present = (version or None), True
         self.streams.admit()
-        timeout = wanted.timeout_seconds or self.streams.lasting()
+        timeout = wanted.timeout_seconds or self.streams.next_timeout()
         watching = WatchOptions(
             since, present, bool(initial and wanted.allow_bookmarks), wanted.allow_bookmarks, timeout
         )
-        selection = select(call.row, call.info.namespace, wanted.labels, wanted.fields)
-        protobuf = call.accepted.encoding == "protobuf"
-        make = call.stream or Stream
-        stream = make(call.request, self._registry, self._hub, call.row, selection, form, watching, protobuf)
-        call.stream_headers["Content-Type"] = negotiation.stream_type(call.accepted)
-        response = web.StreamResponse(headers=call.headers_sent_at_once())
-        if call.request.version >= HttpVersion11:
+        selection = build_selection(context.resource_type, context.info.namespace, wanted.labels, wanted.fields)
+        protobuf = context.accepted.encoding == "protobuf"
+        make = context.stream or WatchStream
+        stream = make(
+            context.request,
+            self._registry,
+            self._broadcaster,
+            context.resource_type,
+            selection,
+            response_format,
+            watching,
+            protobuf,
+        )
+        context.stream_headers["Content-Type"] = negotiation.stream_type(context.accepted)
+        response = web.StreamResponse(headers=context.build_stream_headers())
+        if context.request.version >= HttpVersion11:
             response.enable_chunked_encoding()
         try:
             await stream.run(response, self.streams)
         except CompactedError as error:
-            return Ready(body=stream.expired(error), headers=call.stream_headers)
+            return EncodedResponse(body=stream.encode_expired(error), headers=context.stream_headers)
         return response
 
     # writing
 
-    async def _body(
-        self, call: RequestContext, validation: str, row: ResourceType | None = None
+    async def _decode_body(
+        self, context: RequestContext, validation: str, resource_type: ResourceType | None = None
     ) -> tuple[JsonObject, list[str]]:
-        data = await read_body(call.request)
-        kind = negotiation.body_media(call.request.headers.get("Content-Type", ""), protobuf=not call.row.names_in_list)
-        if not call.row.stored and "update" in call.row.verbs:
+        data = await read_body(context.request)
+        kind = negotiation.body_encoding(
+            context.request.headers.get("Content-Type", ""), protobuf=not context.resource_type.names_in_list
+        )
+        if not context.resource_type.stored and "update" in context.resource_type.verbs:
             validation = STRICT  # what is passed over would not do what was meant, and nobody finds it stored
-        obj, warnings = bodies.decode_body(data, kind, row or call.row, validation)
-        call.warnings.extend(warnings)
+        obj, warnings = bodies.decode_body(data, kind, resource_type or context.resource_type, validation)
+        context.warnings.extend(warnings)
         return obj, warnings
 
-    async def _create(self, call: RequestContext) -> web.StreamResponse:
-        wanted = options.create_options(call.query)
-        obj, warnings = await self._body(call, wanted.field_validation)
-        if not call.row.stored and "get" in call.row.verbs:
-            result = await self._registry.own.create(call.asked(wanted), obj)
-            return self._result(call, replace(result, warnings=warnings))
-        if not call.row.stored:
-            answered = await reviews.answer(self._registry, call.asked(wanted), obj, call.user, self._tokens)
-            return self._plain(call, answered, 201, warnings)
-        result = await self._registry.create(call.asked(wanted), self._shapes.stored(call.row, obj))
-        return self._result(call, replace(result, warnings=[*warnings, *result.warnings]))
+    async def _create(self, context: RequestContext) -> web.StreamResponse:
+        wanted = options.parse_create_options(context.query)
+        obj, warnings = await self._decode_body(context, wanted.field_validation)
+        if not context.resource_type.stored and "get" in context.resource_type.verbs:
+            result = await self._registry.virtual.create(context.to_write_request(wanted), obj)
+            return self._respond_with_result(context, replace(result, warnings=warnings))
+        if not context.resource_type.stored:
+            answered = await reviews.handle_review(
+                self._registry, context.to_write_request(wanted), obj, context.user, self._tokens
+            )
+            return self._respond_with_object(context, answered, 201, warnings)
+        result = await self._registry.create(
+            context.to_write_request(wanted), self._codec.stored(context.resource_type, obj)
+        )
+        return self._respond_with_result(context, replace(result, warnings=[*warnings, *result.warnings]))
 
-    async def _update(self, call: RequestContext) -> web.StreamResponse:
-        wanted = options.update_options(call.query)
-        obj, warnings = await self._body(call, wanted.field_validation)
-        if not call.row.stored:
-            return self._plain(call, await self._registry.own.update(call.asked(wanted), obj), 200, warnings)
-        result = await self._registry.update(call.asked(wanted), self._shapes.stored(call.row, obj))
-        return self._result(call, replace(result, warnings=[*warnings, *result.warnings]))
+    async def _update(self, context: RequestContext) -> web.StreamResponse:
+        wanted = options.parse_update_options(context.query)
+        obj, warnings = await self._decode_body(context, wanted.field_validation)
+        if not context.resource_type.stored:
+            return self._respond_with_object(
+                context, await self._registry.virtual.update(context.to_write_request(wanted), obj), 200, warnings
+            )
+        result = await self._registry.update(
+            context.to_write_request(wanted), self._codec.stored(context.resource_type, obj)
+        )
+        return self._respond_with_result(context, replace(result, warnings=[*warnings, *result.warnings]))
 
-    async def _patch(self, call: RequestContext) -> web.StreamResponse:
-        patcher, wanted = await self._patcher(call, call.row)
-        if not call.row.stored:
-            return await self._patch_own(call, patcher, wanted)
-        if isinstance(patcher, Configuration):
-            result = await self._registry.apply(call.asked(wanted), patcher, force=wanted.force)
-            return self._result(call, replace(result, warnings=[*patcher.warnings, *result.warnings]))
-        warnings = call.warnings
+    async def _patch(self, context: RequestContext) -> web.StreamResponse:
+        patcher, wanted = await self._read_patch(context, context.resource_type)
+        if not context.resource_type.stored:
+            return await self._patch_virtual(context, patcher, wanted)
+        if isinstance(patcher, ApplyConfiguration):
+            result = await self._registry.apply(context.to_write_request(wanted), patcher, force=wanted.force)
+            return self._respond_with_result(context, replace(result, warnings=[*patcher.warnings, *result.warnings]))
+        warnings = context.warnings
 
         def change(current: JsonObject) -> JsonObject:
-            shown = self._shapes.view(call.row, current)
-            obj, found = patcher.apply(shown, wanted.field_validation, call.info.subresource)
+            shown = self._codec.view(context.resource_type, current)
+            obj, found = patcher.apply(shown, wanted.field_validation, context.info.subresource)
             warnings.extend(found)
-            return self._shapes.stored(call.row, obj)
+            return self._codec.stored(context.resource_type, obj)
 
         try:
-            result = await self._registry.patch(call.asked(wanted), change)
+            result = await self._registry.patch(context.to_write_request(wanted), change)
         except ApiError as error:
-            raise (unquoted(error) if patcher.reveals else error) from None
+            raise (redact_error_values(error) if patcher.reveals else error) from None
         told = [REDACTED] if patcher.reveals and result.warnings else result.warnings
-        return self._result(call, replace(result, warnings=[*warnings, *told]))
+        return self._respond_with_result(context, replace(result, warnings=[*warnings, *told]))
 
-    async def _patch_own(
-        self, call: RequestContext, patcher: bodies.Patcher | Configuration, wanted: options.WriteOptions
+    async def _patch_virtual(
+        self, context: RequestContext, patcher: bodies.Patcher | ApplyConfiguration, wanted: options.WriteOptions
     ) -> web.StreamResponse:
-        if isinstance(patcher, Configuration):
-            raise errors.unsupported_media_type(f"server-side apply of {call.row.plural} is not supported: use PUT")
-        asked = call.asked(wanted)
-        obj, warnings = patcher.apply(self._registry.get(asked).object(), STRICT, "")
-        return self._plain(call, await self._registry.own.update(asked, obj), 200, warnings)
+        if isinstance(patcher, ApplyConfiguration):
+            raise errors.unsupported_media_type(
+                f"server-side apply of {context.resource_type.plural} is not supported: use PUT"
+            )
+        request = context.to_write_request(wanted)
+        obj, warnings = patcher.apply(self._registry.get(request).object(), STRICT, "")
+        return self._respond_with_object(context, await self._registry.virtual.update(request, obj), 200, warnings)
 
-    async def _patcher(
-        self, call: RequestContext, row: ResourceType
-    ) -> tuple[bodies.Patcher | Configuration, options.WriteOptions]:
-        data = await read_body(call.request)
-        patcher = bodies.patcher(data, call.request.headers.get("Content-Type", ""), row)
+    async def _read_patch(
+        self, context: RequestContext, resource_type: ResourceType
+    ) -> tuple[bodies.Patcher | ApplyConfiguration, options.WriteOptions]:
+        data = await read_body(context.request)
+        patcher = bodies.create_patcher(data, context.request.headers.get("Content-Type", ""), resource_type)
         if patcher.kind != "apply":
-            return patcher, options.patch_options(call.query)
-        wanted = options.patch_options(call.query, apply=True)
-        return Configuration(data, row, wanted.field_validation), wanted
+            return patcher, options.parse_patch_options(context.query)
+        wanted = options.parse_patch_options(context.query, apply=True)
+        return ApplyConfiguration(data, resource_type, wanted.field_validation), wanted
 
-    async def _delete_options(self, call: RequestContext) -> options.DeleteOptions:
-        data = await read_body(call.request)
+    async def _delete_options(self, context: RequestContext) -> options.DeleteOptions:
+        data = await read_body(context.request)
         if not data:
-            return options.delete_options(call.query)
-        kind = negotiation.body_media(call.request.headers.get("Content-Type", ""))
-        return options.delete_options(call.query, bodies.decode_plain(data, kind))
+            return options.parse_delete_options(context.query)
+        kind = negotiation.body_encoding(context.request.headers.get("Content-Type", ""))
+        return options.parse_delete_options(context.query, bodies.decode_untyped(data, kind))
 
-    async def _delete(self, call: RequestContext) -> web.StreamResponse:
-        wanted = await self._delete_options(call)
-        call.warnings.extend(self._registry.deletion_warnings(call.row, wanted))  # Also sent if the delete fails.
-        doing = self._registry if call.row.stored else self._registry.own
-        result = await doing.delete(call.asked(), wanted)
-        if not result.removed or call.row.strategy.returns_deleted:
-            return self._result(call, result)
-        return self._plain(call, success(call.row, call.info.name, result.object()), 200, result.warnings)
-
-    async def _delete_collection(self, call: RequestContext) -> web.StreamResponse:
-        selected = options.list_options(call.query, call.row)
-        wanted = await self._delete_options(call)
-        form = self._form(call, is_list=True)
-        selection = select(call.row, call.info.namespace, selected.labels, selected.fields)
-        page = list_page(
-            self._registry.store, call.row, selection, limit=selected.limit, continue_token=selected.continue_
+    async def _delete(self, context: RequestContext) -> web.StreamResponse:
+        wanted = await self._delete_options(context)
+        context.warnings.extend(
+            self._registry.deletion_warnings(context.resource_type, wanted)
+        )  # Also sent if the delete fails.
+        doing = self._registry if context.resource_type.stored else self._registry.virtual
+        result = await doing.delete(context.to_write_request(), wanted)
+        if not result.removed or context.resource_type.strategy.returns_deleted:
+            return self._respond_with_result(context, result)
+        return self._respond_with_object(
+            context, success_status(context.resource_type, context.info.name, result.object()), 200, result.warnings
         )
-        warnings = await self._registry.delete_collection(call.asked(), page.items, wanted)
+
+    async def _delete_collection(self, context: RequestContext) -> web.StreamResponse:
+        selected = options.parse_list_options(context.query, context.resource_type)
+        wanted = await self._delete_options(context)
+        response_format = self._select_format(context, is_list=True)
+        selection = build_selection(context.resource_type, context.info.namespace, selected.labels, selected.fields)
+        page = list_page(
+            self._registry.store,
+            context.resource_type,
+            selection,
+            limit=selected.limit,
+            continue_token=selected.continue_,
+        )
+        warnings = await self._registry.delete_collection(context.to_write_request(), page.items, wanted)
         page = replace(page, revision=self._registry.store.revision)
-        return self._encoded(call.accepted, form.many(call.row, page), 200, warnings)
+        return self._respond(context.accepted, response_format.encode_list(context.resource_type, page), 200, warnings)
 
     # subresources
 
-    async def _subresource(self, call: RequestContext, accept: str) -> web.StreamResponse:
-        name, verb = call.info.subresource, call.info.verb
+    async def _subresource(self, context: RequestContext, accept: str) -> web.StreamResponse:
+        name, verb = context.info.subresource, context.info.verb
         if name == "log":
-            negotiation.check_log(accept)
-            return await self._log(call)
+            negotiation.check_log_accept(accept)
+            return await self._log(context)
         if name in ("exec", "attach", "portforward", "proxy"):
-            container = (call.query.get("container") or ("",))[0]
-            await connections.admit(self._registry, call.asked(), call.query)
-            raise await connections.refusal(self._registry, call.asked(), container)
-        call.accepted = negotiation.negotiate(accept, call.row, created=verb == "create")
+            container = (context.query.get("container") or ("",))[0]
+            await connections.admit(self._registry, context.to_write_request(), context.query)
+            raise await connections.connect_error(self._registry, context.to_write_request(), container)
+        context.accepted = negotiation.negotiate(accept, context.resource_type, created=verb == "create")
         if name == "scale":
-            return await self._scale(call)
-        if verb == "create" and call.subresource is not None:
-            return await self._post_subresource(call, call.subresource)
-        return await self._verbs[verb](call)
+            return await self._scale(context)
+        if verb == "create" and context.subresource is not None:
+            return await self._post_subresource(context, context.subresource)
+        return await self._verbs[verb](context)
 
-    async def _log(self, call: RequestContext) -> web.StreamResponse:
-        wanted = options.log_options(call.query, call.info.name)
-        log = logs.read(self._registry, call.asked(), wanted)
+    async def _log(self, context: RequestContext) -> web.StreamResponse:
+        wanted = options.parse_log_options(context.query, context.info.name)
+        log = logs.read(self._registry, context.to_write_request(), wanted)
         if log is None:
             return web.Response(status=204)
         if wanted.follow and log.run is not None:
             self.streams.admit()
-            return await LogStream(call.request, call.asked(), log, log.run).run(self._hub, self.streams)
-        return answer(log.body, 200, TEXT)
+            return await LogStream(context.request, context.to_write_request(), log, log.run).run(
+                self._broadcaster, self.streams
+            )
+        return build_response(log.body, 200, TEXT_CONTENT_TYPE)
 
-    async def _post_subresource(self, call: RequestContext, sub: Subresource) -> web.StreamResponse:
-        wanted = options.create_options(call.query)
-        row = bodies.expected_of(call.row, sub, await read_body(call.request))
-        body, warnings = await self._body(call, wanted.field_validation, row)
-        obj = await subresources.create(self._registry, call.asked(wanted), body)
-        return self._plain(call, obj, 201, warnings)
+    async def _post_subresource(self, context: RequestContext, sub: Subresource) -> web.StreamResponse:
+        wanted = options.parse_create_options(context.query)
+        resource_type = bodies.get_subresource_body_type(context.resource_type, sub, await read_body(context.request))
+        body, warnings = await self._decode_body(context, wanted.field_validation, resource_type)
+        obj = await subresources.create(self._registry, context.to_write_request(wanted), body)
+        return self._respond_with_object(context, obj, 201, warnings)
 
-    async def _scale(self, call: RequestContext) -> web.StreamResponse:
-        sub = call.subresource
+    async def _scale(self, context: RequestContext) -> web.StreamResponse:
+        sub = context.subresource
         if sub is None:
             raise errors.path_not_found()
-        expected = bodies.expected(sub.group, sub.version, sub.kind)
-        if call.info.verb == "get":
-            await self._refuse_future(options.get_options(call.query))
-            obj = subresources.get_scale(self._registry, call.asked())
-        elif call.info.verb == "update":
-            wanted = options.update_options(call.query)
-            body, _ = await self._body(call, wanted.field_validation, expected)
-            obj = await subresources.put_scale(self._registry, call.asked(wanted), lambda _: body)
+        expected = bodies.build_body_type(sub.group, sub.version, sub.kind)
+        if context.info.verb == "get":
+            await self._wait_for_revision(options.parse_get_options(context.query))
+            obj = subresources.get_scale(self._registry, context.to_write_request())
+        elif context.info.verb == "update":
+            wanted = options.parse_update_options(context.query)
+            body, _ = await self._decode_body(context, wanted.field_validation, expected)
+            obj = await subresources.put_scale(self._registry, context.to_write_request(wanted), lambda _: body)
         else:
-            patcher, wanted = await self._patcher(call, expected)
-            obj = await subresources.patch_scale(self._registry, call.asked(wanted), patcher, wanted, call.warnings)
-        return self._plain(call, obj, 200, list(dict.fromkeys(call.warnings)))
+            patcher, wanted = await self._read_patch(context, expected)
+            obj = await subresources.patch_scale(
+                self._registry, context.to_write_request(wanted), patcher, wanted, context.warnings
+            )
+        return self._respond_with_object(context, obj, 200, list(dict.fromkeys(context.warnings)))

@@ -18,31 +18,31 @@ from aiohttp import HttpVersion11, web
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.types import Storage
+from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apimachinery.util.clock import RealClock, yield_to_loop
-from kube32_sim.apiserver.endpoints.formats import ResponseFormat, frames_of
+from kube32_sim.apiserver.endpoints.formats import ResponseFormat, create_watch_encoder
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.registry.lists import list_page
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.options import DEFAULT_LIMITS, Limits, flag
+from kube32_sim.options import DEFAULT_LIMITS, Limits, flag_name
 from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.objects import StoredObject
 from kube32_sim.storage.watch import Selection, WatchBroadcaster, Watcher
 
 BATCH_BYTES = 256 << 10
 """Past events are sent in pieces of about this size, waiting for the reader in between."""
-NOTICED = 256 << 10
+SLOW_READER_BYTES = 256 << 10
 """Bytes unread from which a reader is counted among those who are behind."""
-UNREAD = f"{flag('max_watch_backlog_bytes')} or {flag('max_total_backlog_bytes')}"
-RELIEF = 0.75
+BACKLOG_FLAGS = f"{flag_name('max_watch_backlog_bytes')} or {flag_name('max_total_backlog_bytes')}"
+BACKLOG_LOW_WATERMARK = 0.75
 """What may be left of the bound on what all leave unread once it was passed, so that it is not soon passed again."""
-STALLED = 60.0
+WRITE_TIMEOUT = 60.0
 """Seconds that one piece of the past may take to be read."""
-SPREAD = 0.618034
+TIMEOUT_JITTER_STEP = 0.618034
 """Watches that begin together end apart: each so much further round between the shortest and the longest one."""
 BOOKMARK_SECONDS = 60.0
-INITIAL_END = "k8s.io/initial-events-end"
-GONE_SECONDS = 1.0
+INITIAL_EVENTS_END = "k8s.io/initial-events-end"
+TYPE_REMOVAL_GRACE_SECONDS = 1.0
 """How long watches outlive their type, from upstream's handler of custom resources."""
 
 
@@ -58,148 +58,155 @@ class WatchOptions:
     timeout: float
 
 
-class Closable(Protocol):
-    """An answer that goes on until something ends it.  storage: of the type it is about."""
+class ClosableStream(Protocol):
+    """An answer that goes on until something ends it.  group_resource: of the type it is about."""
 
-    storage: Storage
+    group_resource: GroupResource
 
     def end(self) -> None: ...
 
     def close(self) -> None: ...
 
 
-class Streams:
+class StreamTracker:
     """All open watches and followed logs of a server: closing it ends them."""
 
-    def __init__(self, limits: Limits = DEFAULT_LIMITS, refusals: RejectionCounter | None = None) -> None:
-        self.refusals = refusals or RejectionCounter()
-        self._open: set[Closable] = set()
-        self._patience = RealClock()  # of the clients, whatever time it is in here
+    def __init__(self, limits: Limits = DEFAULT_LIMITS, rejections: RejectionCounter | None = None) -> None:
+        self.rejections = rejections or RejectionCounter()
+        self._open: set[ClosableStream] = set()
+        self._real_clock = RealClock()  # of the clients, whatever time it is in here
         self._limits = limits
-        self._begun = 0
-        self._behind: dict[Stream, int] = {}
+        self._started_count = 0
+        self._backlogs: dict[WatchStream, int] = {}
         """Who has left how much unread, when that was last looked at."""
-        self._unread = 0
+        self._total_backlog = 0
 
-    def add(self, stream: Closable) -> None:
+    def add(self, stream: ClosableStream) -> None:
         self._open.add(stream)
 
-    def discard(self, stream: Closable) -> None:
+    def discard(self, stream: ClosableStream) -> None:
         self._open.discard(stream)
-        if self._behind:
-            self._unread -= self._behind.pop(stream, 0)  # type: ignore[call-overload]
+        if self._backlogs:
+            self._total_backlog -= self._backlogs.pop(stream, 0)  # type: ignore[call-overload]
 
     def __len__(self) -> int:
         return len(self._open)
 
-    def about(self, storage: Storage) -> int:
+    def about(self, group_resource: GroupResource) -> int:
         """How many are about this type."""
-        return sum(stream.storage == storage for stream in self._open)
+        return sum(stream.group_resource == group_resource for stream in self._open)
 
     def admit(self) -> None:
         """Raises ApiError 429 where there are as many as there may be."""
-        most = self._limits.max_watches
-        if len(self._open) >= most:
+        maximum = self._limits.max_watches
+        if len(self._open) >= maximum:
             raise errors.too_many_requests(
-                f"too many watches: {most} are open ({flag('max_watches')}); try again later",
-                bound=flag("max_watches"),
+                f"too many watches: {maximum} are open ({flag_name('max_watches')}); try again later",
+                bound=flag_name("max_watches"),
             )
 
-    def lasting(self) -> float:
+    def next_timeout(self) -> float:
         """Seconds that a watch lasts whose client does not say: between the least and twice that, as upstream."""
-        self._begun += 1
-        return self._limits.min_request_timeout * (1.0 + self._begun * SPREAD % 1.0)
+        self._started_count += 1
+        return self._limits.min_request_timeout * (1.0 + self._started_count * TIMEOUT_JITTER_STEP % 1.0)
 
     @property
-    def most_unread(self) -> int:
+    def max_backlog_bytes(self) -> int:
         """Bytes that one reader may leave unread."""
         return self._limits.max_watch_backlog_bytes
 
-    def behind(self, stream: Stream, unread: int) -> None:
+    def behind(self, stream: WatchStream, unread: int) -> None:
         """A reader has left so much unread, which may be more than all together may."""
-        self._unread += unread - self._behind.get(stream, 0)
-        self._behind[stream] = unread
-        if self._unread > self._limits.max_total_backlog_bytes:
-            self._relieve()
+        self._total_backlog += unread - self._backlogs.get(stream, 0)
+        self._backlogs[stream] = unread
+        if self._total_backlog > self._limits.max_total_backlog_bytes:
+            self._evict_slow_readers()
 
-    def _relieve(self) -> None:
+    def _evict_slow_readers(self) -> None:
         """Look at all of them again; cut off who is furthest behind, and the next, until there is room."""
-        self._behind = {stream: unread for stream in self._behind if (unread := stream.unread()) > NOTICED}
-        self._unread = sum(self._behind.values())
-        for stream in sorted(self._behind, key=lambda one: self._behind[one], reverse=True):
-            if self._unread <= RELIEF * self._limits.max_total_backlog_bytes:
+        self._backlogs = {
+            stream: unread for stream in self._backlogs if (unread := stream.backlog_bytes()) > SLOW_READER_BYTES
+        }
+        self._total_backlog = sum(self._backlogs.values())
+        for stream in sorted(self._backlogs, key=lambda one: self._backlogs[one], reverse=True):
+            if self._total_backlog <= BACKLOG_LOW_WATERMARK * self._limits.max_total_backlog_bytes:
                 break
-            self._unread -= self._behind.pop(stream)
-            stream.cut()
+            self._total_backlog -= self._backlogs.pop(stream)
+            stream.terminate()
 
-    def end_of(self, storage: Storage, gone: bool) -> None:
+    def stop_for_resource(self, group_resource: GroupResource, gone: bool) -> None:
         """End what is about a type that is another one now: clients ask anew.
 
         gone: there is no such type any more.  Then they end a little later, as upstream's do: clients that watch the
         definitions too have heard of it by then, and ask no more; kopf's operators would fail if they did.
         """
-        about = [stream for stream in self._open if stream.storage == storage]
+        about = [stream for stream in self._open if stream.group_resource == group_resource]
         if gone:
-            self._patience.call_at(self._patience.now() + GONE_SECONDS, partial(_end, about))
+            self._real_clock.call_at(self._real_clock.now() + TYPE_REMOVAL_GRACE_SECONDS, partial(_stop_streams, about))
         else:
-            _end(about)
+            _stop_streams(about)
 
     def close(self) -> None:
         for stream in tuple(self._open):
             stream.close()
 
 
-def _end(streams: Iterable[Closable]) -> None:
+def _stop_streams(streams: Iterable[ClosableStream]) -> None:
     for stream in streams:
         stream.end()
 
 
-class Stream:
+class WatchStream:
     def __init__(
         self,
         request: web.BaseRequest,
         registry: Registry,
-        hub: WatchBroadcaster,
-        row: ResourceType,
+        broadcaster: WatchBroadcaster,
+        resource_type: ResourceType,
         selection: Selection,
-        form: ResponseFormat,
+        response_format: ResponseFormat,
         options: WatchOptions,
         protobuf: bool = False,
     ) -> None:
         self._request = request
         self._store = registry.store
-        self._hub = hub
-        self._row = row
-        self.storage = row.storage
+        self._broadcaster = broadcaster
+        self._resource_type = resource_type
+        self.group_resource = resource_type.group_resource
         self._selection = selection
-        self._frames = frames_of(row, form, request.version >= HttpVersion11, protobuf)
+        self._encoder = create_watch_encoder(resource_type, response_format, request.version >= HttpVersion11, protobuf)
         self._options = options
         self._done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._member: Watcher | None = None
-        self._patience = RealClock()  # of the client, which asks to be told within its own time
+        self._watcher: Watcher | None = None
+        self._real_clock = RealClock()  # of the client, which asks to be told within its own time
         self._timers: list[Callable[[], None]] = []
         self._live = False
         self._start = 0
-        self._streams = Streams()
+        self._streams = StreamTracker()
 
-    async def run(self, response: web.StreamResponse, streams: Streams) -> None:
+    async def run(self, response: web.StreamResponse, streams: StreamTracker) -> None:
         """Send the stream to its end.  The response is not prepared yet."""
         self._streams = streams
-        most = streams.most_unread
-        self._member = self._hub.join(
-            self._row.storage, self._selection, self._frames, self._deliver, self.cut, limit=most
+        maximum = streams.max_backlog_bytes
+        self._watcher = self._broadcaster.add_watcher(
+            self._resource_type.group_resource,
+            self._selection,
+            self._encoder,
+            self._deliver,
+            self.terminate,
+            limit=maximum,
         )
         streams.add(self)
         try:
-            past = self._past()
+            past = self._initial_events()
             await response.prepare(self._request)
             await self._catch_up(response, past)
             await self._done
-            self._member.stop()  # the end may have to wait for its reader: nothing may be written after it
+            self._watcher.stop()  # the end may have to wait for its reader: nothing may be written after it
             await response.write_eof()
         finally:
             streams.discard(self)
-            self._member.stop()
+            self._watcher.stop()
             for cancel in self._timers:
                 cancel()
 
@@ -211,31 +218,36 @@ class Stream:
         """The server stops: end, and wait for no reader who is behind."""
         self.end()
         transport = self._request.transport
-        if transport is not None and (not self._live or _behind(transport)):
+        if transport is not None and (not self._live or _is_write_buffer_full(transport)):
             transport.abort()
 
-    def expired(self, error: CompactedError) -> bytes:
+    def encode_expired(self, error: CompactedError) -> bytes:
         """What a watch from before the kept history is told, in its stream."""
-        return self._frames.frame("ERROR", orjson.dumps(errors.too_old(error.requested, error.oldest).status()))
+        return self._encoder.frame(
+            "ERROR", orjson.dumps(errors.resource_version_too_old(error.requested, error.oldest).status())
+        )
 
     # the past
 
-    def _past(self) -> list[tuple[str, StoredObject]]:
+    def _initial_events(self) -> list[tuple[str, StoredObject]]:
         """What to send before going live, from one instant (raises Compacted before anything was sent)."""
         since = self._options.since
-        self._start = at = self._hub.position
+        self._start = at = self._broadcaster.position
         if since is None:
-            present = self._options.initial and list_page(self._store, self._row, self._selection, revision=at).items
+            present = (
+                self._options.initial
+                and list_page(self._store, self._resource_type, self._selection, revision=at).items
+            )
             return [("ADDED", stored) for stored in present or ()]
-        events = self._store.events_since(self._row.storage, since)
+        events = self._store.events_since(self._resource_type.group_resource, since)
         seen = (self._selection.transition(event) for event in events if event.revision <= at)
         return [step for step in seen if step is not None]
 
     async def _catch_up(self, response: web.StreamResponse, past: list[tuple[str, StoredObject]]) -> None:
-        self._frames.begin(bool(past))
+        self._encoder.mark_caught_up(bool(past))
         waiting, size, first = [], 0, True
         for kind, stored in past:
-            data = self._frames.first(kind, stored) if first else self._frames.encode(kind, stored)
+            data = self._encoder.first(kind, stored) if first else self._encoder.encode(kind, stored)
             first = False
             waiting.append(data)
             size += len(data)
@@ -244,26 +256,26 @@ class Stream:
                 await yield_to_loop()  # a quick reader does not keep us waiting
                 waiting, size = [], 0
         if self._options.initial_end:
-            waiting.append(self._bookmark(self._start, {INITIAL_END: "true"}))
+            waiting.append(self._bookmark(self._start, {INITIAL_EVENTS_END: "true"}))
         if waiting:
             await self._write(response, b"".join(waiting))
         timeout = self._options.timeout
-        self._after(timeout, self._time_out)
+        self._call_later(timeout, self._time_out)
         if self._options.bookmarks:
             # as upstream: every minute, and shortly before the end
             first_at = min(BOOKMARK_SECONDS, max(timeout - 2.0, 0.0))
-            self._after(first_at, self._send_bookmark)
+            self._call_later(first_at, self._send_bookmark)
         self._live = True
-        if self._member is not None:
-            self._member.go_live()
+        if self._watcher is not None:
+            self._watcher.go_live()
 
     async def _write(self, response: web.StreamResponse, data: bytes) -> None:
         """One piece; who does not read it keeps neither the past nor what happens meanwhile waiting for ever."""
         try:
-            async with asyncio.timeout(STALLED):
+            async with asyncio.timeout(WRITE_TIMEOUT):
                 await response.write(data)
         except TimeoutError:
-            self.cut()
+            self.terminate()
             raise ConnectionResetError("the past of a watch was not read in time") from None
 
     # live
@@ -275,20 +287,20 @@ class Stream:
             return
         transport.write(data)
         unread = transport.get_write_buffer_size()
-        if unread > NOTICED:
-            if unread > self._streams.most_unread:
-                self.cut()
+        if unread > SLOW_READER_BYTES:
+            if unread > self._streams.max_backlog_bytes:
+                self.terminate()
             else:
                 self._streams.behind(self, unread)
 
-    def unread(self) -> int:
+    def backlog_bytes(self) -> int:
         """Bytes that wait for the reader."""
         transport = self._request.transport
         return 0 if transport is None else transport.get_write_buffer_size()
 
-    def cut(self) -> None:
+    def terminate(self) -> None:
         """Cut off a reader that has fallen behind: it will list and watch anew."""
-        self._streams.refusals.tell(UNREAD, "a watcher that does not read was cut off")
+        self._streams.rejections.log_limit(BACKLOG_FLAGS, "a watcher that does not read was cut off")
         transport = self._request.transport
         if transport is not None:
             transport.abort()
@@ -299,19 +311,19 @@ class Stream:
         metadata: dict[str, object] = {"resourceVersion": str(revision)}
         if annotations:
             metadata["annotations"] = annotations
-        return self._frames.bookmark(metadata)
+        return self._encoder.bookmark(metadata)
 
     def _bookmark_now(self) -> None:
-        self._hub.flush()  # what has happened in this turn comes before the bookmark that covers it
-        self._deliver(self._frames.join([self._bookmark(self._hub.position)]))
+        self._broadcaster.flush()  # what has happened in this turn comes before the bookmark that covers it
+        self._deliver(self._encoder.join([self._bookmark(self._broadcaster.position)]))
 
     def _send_bookmark(self) -> None:
         self._bookmark_now()
         self._timers.pop()
-        self._after(BOOKMARK_SECONDS, self._send_bookmark)
+        self._call_later(BOOKMARK_SECONDS, self._send_bookmark)
 
-    def _after(self, seconds: float, callback: Callable[[], None]) -> None:
-        self._timers.append(self._patience.call_at(self._patience.now() + seconds, callback))
+    def _call_later(self, seconds: float, callback: Callable[[], None]) -> None:
+        self._timers.append(self._real_clock.call_at(self._real_clock.now() + seconds, callback))
 
     def _time_out(self) -> None:
         if self._options.bookmarks:
@@ -319,6 +331,6 @@ class Stream:
         self.end()
 
 
-def _behind(transport: asyncio.WriteTransport) -> bool:
+def _is_write_buffer_full(transport: asyncio.WriteTransport) -> bool:
     """Whether so much waits for the reader that writing has to wait."""
     return transport.get_write_buffer_size() > transport.get_write_buffer_limits()[1]

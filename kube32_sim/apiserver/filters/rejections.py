@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.util.clock import RealClock
 
 log = logging.getLogger(__name__)
 
-QUIET_SECONDS = 60.0
+LOG_INTERVAL = 60.0
 """How long nothing more is said of the same thing, in real time."""
 
 
@@ -23,7 +23,7 @@ class LogRateLimiter:
     def __init__(self) -> None:
         self._clock = RealClock()
         self._quiet_until: dict[str, float] = {}
-        self._untold: Counter[str] = Counter()
+        self._suppressed: Counter[str] = Counter()
 
     def more(self, what: str) -> int | None:
         """How many were not told since the last that was; None where this one is not to be told either.
@@ -32,10 +32,10 @@ class LogRateLimiter:
         """
         now = self._clock.now()
         if now < self._quiet_until.get(what, now):
-            self._untold[what] += 1
+            self._suppressed[what] += 1
             return None
-        self._quiet_until[what] = now + QUIET_SECONDS
-        return self._untold.pop(what, 0)
+        self._quiet_until[what] = now + LOG_INTERVAL
+        return self._suppressed.pop(what, 0)
 
 
 class RejectionCounter:
@@ -43,18 +43,18 @@ class RejectionCounter:
 
     def __init__(self) -> None:
         self.counts: Counter[int] = Counter()
-        self._seldom = LogRateLimiter()
+        self._log_limiter = LogRateLimiter()
 
-    def note(self, error: ApiError) -> None:
+    def record(self, error: ApiError) -> None:
         """Take notice of an answer, if it is for a bound."""
-        if not error.bound:
+        if not error.limit:
             return
         self.counts[error.code] += 1
-        self.tell(error.bound, f"a client got {error.code}, {error.message}")
+        self.log_limit(error.limit, f"a client got {error.code}, {error.message}")
 
-    def tell(self, bound: str, what: str) -> None:
+    def log_limit(self, bound: str, what: str) -> None:
         """Log that a bound was met, unless it was a moment ago."""
-        more = self._seldom.more(bound)
+        more = self._log_limiter.more(bound)
         if more is not None:
             besides = f" ({more} more since this was last told)" if more else ""
             log.warning("%s: %s%s", bound, what, besides)

@@ -8,17 +8,17 @@ from __future__ import annotations
 
 from multidict import CIMultiDict
 
-NO_PAGE = "default-src 'none'; frame-ancestors 'none'"
-_POLICY, _CACHE = "Content-Security-Policy", "Cache-Control"
-_SNIFFING = "X-Content-Type-Options"
-KEEP_NOTHING = "no-cache, private"
+DENY_ALL_CSP = "default-src 'none'; frame-ancestors 'none'"
+_CSP_HEADER, _CACHE_CONTROL_HEADER = "Content-Security-Policy", "Cache-Control"
+_NOSNIFF_HEADER = "X-Content-Type-Options"
+NO_CACHE = "no-cache, private"
 
 
-def harden(headers: CIMultiDict[str]) -> None:
+def add_security_headers(headers: CIMultiDict[str]) -> None:
     """Add to the headers of an answer what it does not say itself; versions of libraries are nobody's business."""
     headers.pop("Server", None)
-    headers[_SNIFFING] = "nosniff"
-    if _POLICY not in headers:
-        headers[_POLICY] = NO_PAGE
-    if _CACHE not in headers:
-        headers[_CACHE] = KEEP_NOTHING
+    headers[_NOSNIFF_HEADER] = "nosniff"
+    if _CSP_HEADER not in headers:
+        headers[_CSP_HEADER] = DENY_ALL_CSP
+    if _CACHE_CONTROL_HEADER not in headers:
+        headers[_CACHE_CONTROL_HEADER] = NO_CACHE

@@ -11,8 +11,8 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.util.clock import Clock, RealClock
-from kube32_sim.apimachinery.util.metrics import Histogram, Meters
-from kube32_sim.apiserver.metrics.requests import Traffic
+from kube32_sim.apimachinery.util.metrics import ClusterMetrics, Histogram
+from kube32_sim.apiserver.metrics.requests import RequestMetrics
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.watch import WatchBroadcaster
 from kube32_sim.version import GIT_VERSION, VERSION
@@ -20,11 +20,11 @@ from kube32_sim.version import GIT_VERSION, VERSION
 if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry, Metric
 
-_STARTED = RealClock().now()
-Seats = Callable[[], Mapping[str, int]]
+_PROCESS_START_TIME = RealClock().now()
+InflightCounter = Callable[[], Mapping[str, int]]
 
 
-class Metrics:
+class MetricsCollector:
     """Prometheus collector for one cluster.
 
     Hot paths update plain counters, which are converted on each scrape. The first scrape imports `prometheus_client`.
@@ -38,17 +38,17 @@ class Metrics:
     def __init__(
         self,
         store: Store,
-        hub: WatchBroadcaster,
+        broadcaster: WatchBroadcaster,
         clock: Clock,
-        traffic: Traffic,
-        meters: Meters,
+        traffic: RequestMetrics,
+        meters: ClusterMetrics,
         leads: Callable[[], bool | None] = lambda: None,
         refused: Mapping[int, int] = MappingProxyType({}),
-        inflight: Seats = dict,
+        inflight: InflightCounter = dict,
     ) -> None:
-        self._store, self._hub, self._clock = store, hub, clock
-        self._traffic, self._meters = traffic, meters
-        self._leads, self._refused, self._inflight = leads, refused, inflight
+        self._store, self._broadcaster, self._clock = store, broadcaster, clock
+        self._request_metrics, self._meters = traffic, meters
+        self._is_leader, self._rejections, self._inflight = leads, refused, inflight
 
     def text(self) -> str:
         """Render the cluster's metrics in the Prometheus text format."""
@@ -67,15 +67,20 @@ class Metrics:
     def collect(self) -> Iterator[Metric]:
         """Yield the metric families that have samples."""
         families = chain(
-            self._server(), self._requests(), self._stored(), self._scheduler(), self._loops(), self._process()
+            self._server(),
+            self._collect_requests(),
+            self._collect_storage(),
+            self._scheduler(),
+            self._collect_controllers(),
+            self._collect_process(),
         )
         return (metric for metric in families if metric.samples)
 
-    def _requests(self) -> Iterator[Metric]:
+    def _collect_requests(self) -> Iterator[Metric]:
         about = "Number of requests, by verb, resource and status code."
-        yield build_family("apiserver_request_total", "counter", about, self._traffic.counts())
+        yield build_family("apiserver_request_total", "counter", about, self._request_metrics.counts())
         about = "Request latency in seconds, excluding long-running requests such as watches and logs."
-        yield build_histograms("apiserver_request_duration_seconds", about, self._traffic.durations())
+        yield build_histograms("apiserver_request_duration_seconds", about, self._request_metrics.durations())
 
     def _server(self) -> Iterator[Metric]:
         version = {"git_version": GIT_VERSION, "simulator_version": VERSION}
@@ -86,7 +91,7 @@ class Metrics:
             "Number of requests that are worked on, by kind; those of one object are answered at once.",
             [({"request_kind": kind}, number) for kind, number in self._inflight().items()],
         )
-        watches = [({"verb": "WATCH"}, self._hub.count())]
+        watches = [({"verb": "WATCH"}, self._broadcaster.count())]
         yield build_family("apiserver_longrunning_requests", "gauge", "Number of open watches.", watches)
         yield build_family(
             "apiserver_watch_events_total",
@@ -94,20 +99,23 @@ class Metrics:
             "Number of events that were sent to watches, by resource.",
             (
                 ({"group": group, "resource": plural}, number)
-                for (group, plural), number in sorted(self._hub.told.items())
+                for (group, plural), number in sorted(self._broadcaster.events_sent.items())
             ),
         )
         yield build_family(
             "apiserver_request_terminations_total",
             "counter",
             "Number of requests that met a bound, by status code.",
-            (({"code": str(code), "component": "apiserver"}, number) for code, number in sorted(self._refused.items())),
+            (
+                ({"code": str(code), "component": "apiserver"}, number)
+                for code, number in sorted(self._rejections.items())
+            ),
         )
-        if (leads := self._leads()) is not None:
+        if (leads := self._is_leader()) is not None:
             about = "Whether this replica runs the control loops."
             yield build_family("leader_election_master_status", "gauge", about, [({"name": "kube32-sim"}, int(leads))])
 
-    def _stored(self) -> Iterator[Metric]:
+    def _collect_storage(self) -> Iterator[Metric]:
         store = self._store
         yield build_family(
             "apiserver_storage_objects",
@@ -115,13 +123,13 @@ class Metrics:
             "Number of stored objects, by resource.",
             [
                 ({"resource": f"{plural}.{group}" if group else plural}, store.count((group, plural)))
-                for group, plural in sorted(store.storages())
+                for group, plural in sorted(store.group_resources())
             ],
         )
         about = "Newest resourceVersion."
         yield build_family("kube32_sim_store_revision", "gauge", about, [({}, store.revision)])
         about = "Whether what is written can be kept now (1) or not (0)."
-        yield build_family("kube32_sim_store_up", "gauge", about, [({}, int(not store.trouble))])
+        yield build_family("kube32_sim_store_up", "gauge", about, [({}, int(not store.health_error))])
         about = "The time that it is in the cluster, in seconds since 1970."
         labels = {"mode": self._clock.mode}
         yield build_family("kube32_sim_clock_seconds", "gauge", about, [(labels, self._clock.now())])
@@ -144,7 +152,7 @@ class Metrics:
             about, waiting = "Number of pods that wait for a node.", len(scheduler.cache.waiting)
             yield build_family("scheduler_pending_pods", "gauge", about, [({"queue": "unschedulable"}, waiting)])
 
-    def _loops(self) -> Iterator[Metric]:
+    def _collect_controllers(self) -> Iterator[Metric]:
         loops = [({"name": name}, meter) for name, meter in sorted(self._meters.loops.items())]
         for name, kind, about, value in (
             ("workqueue_adds_total", "counter", "Number of keys that a loop looked at.", "adds"),
@@ -159,17 +167,17 @@ class Metrics:
             [(labels, meter.duration) for labels, meter in loops],
         )
 
-    def _process(self) -> Iterator[Metric]:
+    def _collect_process(self) -> Iterator[Metric]:
         times = os.times()
         about = "Processor time of the process, in seconds."
         yield build_family("process_cpu_seconds_total", "counter", about, [({}, round(times.user + times.system, 3))])
         about = "When the process began, in seconds since 1970."
-        yield build_family("process_start_time_seconds", "gauge", about, [({}, round(_STARTED, 3))])
+        yield build_family("process_start_time_seconds", "gauge", about, [({}, round(_PROCESS_START_TIME, 3))])
         if sys.platform == "linux":
-            yield from _linux()
+            yield from _collect_procfs()
 
 
-def _linux() -> Iterator[Metric]:
+def _collect_procfs() -> Iterator[Metric]:
     with open("/proc/self/statm", encoding="ascii") as file:
         pages = file.read().split()
     size = os.sysconf("SC_PAGE_SIZE")

@@ -5,28 +5,28 @@ from __future__ import annotations
 from collections import Counter
 
 from kube32_sim.apimachinery.paths import RequestInfo
-from kube32_sim.apimachinery.util.metrics import REQUEST_SECONDS, Histogram
+from kube32_sim.apimachinery.util.metrics import REQUEST_BUCKETS, Histogram
 
 _LabelPairs = tuple[tuple[str, str], ...]
-_VERBS = {"create": "POST", "update": "PUT"}
+_VERB_LABELS = {"create": "POST", "update": "PUT"}
 """What upstream calls them in metrics; the others are called as they are, in capitals."""
-_PAGES = frozenset(("health", "version", "metrics", "openapi", "discovery"))
-_LASTING = frozenset(("watch", "connect"))
+_NON_RESOURCE_ROUTES = frozenset(("health", "version", "metrics", "openapi", "discovery"))
+_LONG_RUNNING_VERBS = frozenset(("watch", "connect"))
 """Verbs whose durations say nothing."""
 
 
 class _Series:
     """One answer code of one thing that is asked for."""
 
-    __slots__ = ("duration", "labels", "number")
+    __slots__ = ("count", "duration", "labels")
 
     def __init__(self, labels: _LabelPairs, duration: Histogram | None) -> None:
         self.labels = labels
         self.duration = duration
-        self.number = 0
+        self.count = 0
 
 
-class Traffic:
+class RequestMetrics:
     """All requests so far.
 
     Only paths that are served have labels of their own: clients cannot fill the memory with what there is not.
@@ -36,7 +36,7 @@ class Traffic:
         self._series: dict[object, _Series] = {}
         self._durations: dict[_LabelPairs, Histogram] = {}
 
-    def note(self, info: RequestInfo | None, method: str, code: int, seconds: float) -> None:
+    def record(self, info: RequestInfo | None, method: str, code: int, seconds: float) -> None:
         """An answer.  info: None where nothing is served at the path.  seconds: from the request to its answer."""
         if info is None:
             key: object = (method, code)
@@ -45,22 +45,22 @@ class Traffic:
             key = (code, verb, plural, subresource, not namespace, not name, group, version, kind)
         series = self._series.get(key)
         if series is None:
-            series = self._series[key] = self._new(info, method, code)
-        series.number += 1
+            series = self._series[key] = self._create_series(info, method, code)
+        series.count += 1
         if series.duration is not None:
             series.duration.observe(seconds)
 
-    def _new(self, info: RequestInfo | None, method: str, code: int) -> _Series:
-        labels = _labels(info, method)
-        lasts = info is not None and (info.verb in _LASTING or info.subresource == "log")
-        duration = None if lasts else self._durations.setdefault(tuple(labels.items()), Histogram(REQUEST_SECONDS))
+    def _create_series(self, info: RequestInfo | None, method: str, code: int) -> _Series:
+        labels = _build_labels(info, method)
+        lasts = info is not None and (info.verb in _LONG_RUNNING_VERBS or info.subresource == "log")
+        duration = None if lasts else self._durations.setdefault(tuple(labels.items()), Histogram(REQUEST_BUCKETS))
         return _Series((("code", str(code)), *labels.items()), duration)
 
     def counts(self) -> list[tuple[dict[str, str], int]]:
         """Return the number of requests for each label set."""
         totals: Counter[_LabelPairs] = Counter()
         for series in self._series.values():
-            totals[series.labels] += series.number
+            totals[series.labels] += series.count
         return [(dict(labels), total) for labels, total in totals.items()]
 
     def durations(self) -> list[tuple[dict[str, str], Histogram]]:
@@ -68,17 +68,17 @@ class Traffic:
         return [(dict(labels), histogram) for labels, histogram in self._durations.items()]
 
 
-def _labels(info: RequestInfo | None, method: str) -> dict[str, str]:
+def _build_labels(info: RequestInfo | None, method: str) -> dict[str, str]:
     labels = dict.fromkeys(("group", "version", "resource", "subresource", "scope"), "")
     if info is None:
         return {"component": "apiserver", "verb": method if method.isalpha() and len(method) < 8 else "other", **labels}
-    if info.kind in _PAGES:
+    if info.kind in _NON_RESOURCE_ROUTES:
         first = info.path.split("/", 2)[1]
         return {"component": "apiserver", "verb": method, **labels, "subresource": f"/{first}"}
     scope = "resource" if info.name else "namespace" if info.namespace else "cluster"
     return {
         "component": "apiserver",
-        "verb": _VERBS.get(info.verb, info.verb.upper()),
+        "verb": _VERB_LABELS.get(info.verb, info.verb.upper()),
         "group": info.group,
         "version": info.version,
         "resource": info.plural,

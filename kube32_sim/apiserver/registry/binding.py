@@ -4,40 +4,40 @@ from __future__ import annotations
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.admission.plugins.pod_topology import labels_of
+from kube32_sim.apiserver.admission.plugins.pod_topology import get_topology_labels
 from kube32_sim.apiserver.admission.request import CREATE
-from kube32_sim.apiserver.registry.identity import fit_namespace, precondition_failed
+from kube32_sim.apiserver.registry.identity import ensure_namespace_matches, precondition_failed
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 
-SCHEDULER = "system:kube-scheduler"
+SCHEDULER_USER = "system:kube-scheduler"
 """As whom the scheduler binds; what others bind is their own affair."""
 SUCCESS: JsonObject = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201}
 
 
-async def bind_named(registry: Registry, asked: WriteRequest, binding: JsonObject) -> JsonObject:
+async def create_binding(registry: Registry, request: WriteRequest, binding: JsonObject) -> JsonObject:
     """POST to the collection `bindings`: the Binding itself names the pod."""
     metadata = binding.setdefault("metadata", {})
-    fit_namespace(asked, metadata)
-    asked = asked._replace(name=metadata.get("name", ""))
-    binding = await registry.admit(asked, CREATE, binding, asked.row)
-    row = registry.table.by_storage(("", "pods"))
-    return await bind(registry, asked._replace(row=row, subresource="binding"), binding)
+    ensure_namespace_matches(request, metadata)
+    request = request._replace(name=metadata.get("name", ""))
+    binding = await registry.admit(request, CREATE, binding, request.resource_type)
+    resource_type = registry.table.by_group_resource(("", "pods"))
+    return await bind(registry, request._replace(resource_type=resource_type, subresource="binding"), binding)
 
 
-async def bind(registry: Registry, asked: WriteRequest, binding: JsonObject) -> JsonObject:
+async def bind(registry: Registry, request: WriteRequest, binding: JsonObject) -> JsonObject:
     """Assign a pod to the node that binding.target names; a pod that has one already is a 409."""
     metadata = binding.get("metadata") or {}
-    if metadata.get("name", "") != asked.name:
+    if metadata.get("name", "") != request.name:
         raise errors.bad_request("name in URL does not match name in Binding object")
-    node = _node(asked, binding.get("target") or {})
-    labels = labels_of(node, registry.context(asked))
+    node = _validate_target(request, binding.get("target") or {})
+    labels = get_topology_labels(node, registry.context(request))
 
     def change(pod: JsonObject) -> JsonObject:
-        _check_preconditions(asked, pod["metadata"], metadata)
-        _check_bindable(asked, pod)
-        if registry.store.optimistic and asked.user.name == SCHEDULER:
-            _check_room(registry, asked, pod, node)
+        _check_preconditions(request, pod["metadata"], metadata)
+        _check_bindable(request, pod)
+        if registry.store.optimistic and request.user.name == SCHEDULER_USER:
+            _check_fit(registry, request, pod, node)
         pod["spec"]["nodeName"] = node
         if metadata.get("annotations"):
             pod["metadata"].setdefault("annotations", {}).update(metadata["annotations"])
@@ -54,42 +54,44 @@ async def bind(registry: Registry, asked: WriteRequest, binding: JsonObject) -> 
         status["conditions"] = [*others, scheduled]
         return pod
 
-    await registry.finish(asked, change, decides=True)
+    await registry.update_without_strategy(request, change, decides=True)
     return dict(SUCCESS)
 
 
-def _node(asked: WriteRequest, target: JsonObject) -> str:
+def _validate_target(request: WriteRequest, target: JsonObject) -> str:
     """The node that is meant; 422 for what is wrong with that (upstream's words, where it says 500)."""
     kind, node = target.get("kind", ""), str(target.get("name", ""))
     wrong = [errors.not_supported("target.kind", kind, ["Node", "<empty>"])] if kind not in ("", "Node") else []
     if not node:
         wrong.append(errors.required("target.name"))
     if wrong:
-        raise errors.invalid("", "Binding", asked.name, wrong)
+        raise errors.invalid("", "Binding", request.name, wrong)
     return node
 
 
-def _check_room(registry: Registry, asked: WriteRequest, pod: JsonObject, node: str) -> None:
+def _check_fit(registry: Registry, request: WriteRequest, pod: JsonObject, node: str) -> None:
     """The scheduler chose a moment ago; another server may have put a pod there since.  It tries again then."""
-    why = registry.misfit(pod, node)
-    if why:
-        raise errors.conflict("", "pods/binding", asked.name, f'pod {asked.name} does not fit on node "{node}": {why}')
+    reason = registry.check_fit(pod, node)
+    if reason:
+        raise errors.conflict(
+            "", "pods/binding", request.name, f'pod {request.name} does not fit on node "{node}": {reason}'
+        )
 
 
-def _check_preconditions(asked: WriteRequest, found: JsonObject, wanted: JsonObject) -> None:
+def _check_preconditions(request: WriteRequest, found: JsonObject, wanted: JsonObject) -> None:
     """A Binding may say which pod it means by uid, and which state of it by resourceVersion."""
     for shown, key in (("UID", "uid"), ("ResourceVersion", "resourceVersion")):
         if wanted.get(key) and wanted[key] != found.get(key):
-            raise precondition_failed(asked, shown, wanted[key], found.get(key, ""))
+            raise precondition_failed(request, shown, wanted[key], found.get(key, ""))
 
 
-def _check_bindable(asked: WriteRequest, pod: JsonObject) -> None:
-    why = ""
+def _check_bindable(request: WriteRequest, pod: JsonObject) -> None:
+    reason = ""
     if "deletionTimestamp" in pod["metadata"]:
-        why = f"pod {asked.name} is being deleted, cannot be assigned to a host"
+        reason = f"pod {request.name} is being deleted, cannot be assigned to a host"
     elif pod["spec"].get("nodeName"):
-        why = f'pod {asked.name} is already assigned to node "{pod["spec"]["nodeName"]}"'
+        reason = f'pod {request.name} is already assigned to node "{pod["spec"]["nodeName"]}"'
     elif pod["spec"].get("schedulingGates"):
-        why = f"pod {asked.name} has non-empty .spec.schedulingGates"
-    if why:
-        raise errors.conflict("", "pods/binding", asked.name, why)
+        reason = f"pod {request.name} has non-empty .spec.schedulingGates"
+    if reason:
+        raise errors.conflict("", "pods/binding", request.name, reason)

@@ -13,12 +13,12 @@ import logging
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 
-from kube32_sim.apimachinery.selectors import label_set
-from kube32_sim.apimachinery.types import JsonObject, Storage
+from kube32_sim.apimachinery.selectors import selector_from_set
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
-from kube32_sim.apimachinery.util.ids import Ids
-from kube32_sim.apis.discovery.endpoint_slices import MANAGED_BY, MANAGER, SERVICE_LABEL, slices_of
-from kube32_sim.apis.discovery.endpoints import Entry, endpoints_of, entries_of, has_endpoints
+from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apis.discovery.endpoint_slices import MANAGED_BY, MANAGER, SERVICE_LABEL, build_slices
+from kube32_sim.apis.discovery.endpoints import PodEndpoint, build_endpoints, pod_endpoints, selects_pods
 from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, Store, StoreUnavailableError
 from kube32_sim.storage.objects import Event, StoredObject
 from kube32_sim.storage.watch import WatchBroadcaster
@@ -27,17 +27,17 @@ log = logging.getLogger(__name__)
 
 SERVICES, PODS = ("", "services"), ("", "pods")
 ENDPOINTS, SLICES = ("", "endpoints"), ("discovery.k8s.io", "endpointslices")
-COMPUTED = (ENDPOINTS, SLICES)
-OWN = "default/kubernetes"
+COMPUTED_RESOURCES = (ENDPOINTS, SLICES)
+KUBERNETES_SERVICE_KEY = "default/kubernetes"
 """The Service of the API server itself, whose endpoints nobody computes."""
 
-AGAIN = 1.0
+RETRY_INTERVAL = 1.0
 """Seconds after which watchers are told of what could not be stored."""
-Place = tuple[str, str, str]
+LabelIndexKey = tuple[str, str, str]
 """(namespace, label, value): where Services that select this label are found."""
 
 
-class Selecting:
+class ServiceState:
     """A Service that selects pods.  entries: by the pods' keys; None until somebody looks."""
 
     def __init__(self, stored: StoredObject) -> None:
@@ -45,26 +45,26 @@ class Selecting:
         self.namespace = stored.namespace
         self.service = stored.object()
         selector: Mapping[str, str] = self.service["spec"]["selector"]
-        self.matches = label_set(selector).matches
-        self.place: Place = (stored.namespace, *min(selector.items()))
-        self.entries: dict[str, tuple[Entry, ...]] | None = None
+        self.matches = selector_from_set(selector).matches
+        self.index_key: LabelIndexKey = (stored.namespace, *min(selector.items()))
+        self.entries: dict[str, tuple[PodEndpoint, ...]] | None = None
 
-    def contributed(self, pod: StoredObject) -> tuple[Entry, ...]:
-        return entries_of(self.service, pod.object()) if self.matches(pod.labels) else ()
+    def entries_for_pod(self, pod: StoredObject) -> tuple[PodEndpoint, ...]:
+        return pod_endpoints(self.service, pod.object()) if self.matches(pod.labels) else ()
 
-    def learn(self, pods: Iterable[StoredObject]) -> list[Entry]:
+    def load_entries(self, pods: Iterable[StoredObject]) -> list[PodEndpoint]:
         """All entries; the namespace's pods are looked at the first time only."""
         if self.entries is None:
-            found = ((pod.key, self.contributed(pod)) for pod in pods)
+            found = ((pod.key, self.entries_for_pod(pod)) for pod in pods)
             self.entries = {key: entries for key, entries in found if entries}
         return [entry for entries in self.entries.values() for entry in entries]
 
-    def hear(self, event: Event) -> bool:
+    def handle_pod_event(self, event: Event) -> bool:
         """Take in a pod's change; answers whether it matters."""
         if self.entries is None:
             return True
         key = event.stored.key
-        new = () if event.type == "DELETED" else self.contributed(event.stored)
+        new = () if event.type == "DELETED" else self.entries_for_pod(event.stored)
         if new == self.entries.get(key, ()):
             return False
         self.entries.pop(key, None)
@@ -74,31 +74,33 @@ class Selecting:
 
 
 class ComputedEndpoints:
-    storages = frozenset(COMPUTED)
+    group_resources = frozenset(COMPUTED_RESOURCES)
 
-    def __init__(self, store: Store, hubs: Iterable[WatchBroadcaster], clock: Clock, ids: Ids) -> None:
+    def __init__(self, store: Store, hubs: Iterable[WatchBroadcaster], clock: Clock, ids: IdGenerator) -> None:
         """hubs: where watchers are."""
         self._store = store
-        self._hubs = tuple(hubs)
-        self._turns = {storage: asyncio.Lock() for storage in COMPUTED}
+        self._broadcasters = tuple(hubs)
+        self._locks = {group_resource: asyncio.Lock() for group_resource in COMPUTED_RESOURCES}
         self._clock = clock
         self._ids = ids
-        self._selecting: dict[str, Selecting] = {}
-        self._places: dict[Place, dict[str, Selecting]] = {}
+        self._services: dict[str, ServiceState] = {}
+        self._label_index: dict[LabelIndexKey, dict[str, ServiceState]] = {}
         self._slices: dict[str, set[str]] = {}
         self._made_for: dict[str, str] = {}
         """uids of the Services that the stored Endpoints are of."""
-        self._dirty: dict[Storage, dict[str, None]] = {storage: {} for storage in COMPUTED}
+        self._dirty: dict[GroupResource, dict[str, None]] = {
+            group_resource: {} for group_resource in COMPUTED_RESOURCES
+        }
         self._scheduled = self._writing = False
-        self._recall()
+        self._mark_stored_dirty()
         for stored in store.list(SERVICES):
-            self._take(stored)
+            self._track_service(stored)
         store.subscribe(self._service_changed, [SERVICES])
         store.subscribe(self._pod_changed, [PODS])
         if store.deferred:
-            store.subscribe(self._written, COMPUTED)
+            store.subscribe(self._endpoints_changed, COMPUTED_RESOURCES)
 
-    def _recall(self) -> None:
+    def _mark_stored_dirty(self) -> None:
         """What an earlier run has computed is to be looked at: what it is of may have gone."""
         for stored in self._store.list(SLICES):
             key = f"{stored.namespace}/{stored.labels.get(SERVICE_LABEL, '')}"
@@ -106,105 +108,105 @@ class ComputedEndpoints:
                 self._slices.setdefault(key, set()).add(stored.key)
                 self._dirty[SLICES][key] = None
         for stored in self._store.list(ENDPOINTS):
-            if stored.key != OWN and self._store.get(SERVICES, stored.key) is None:
+            if stored.key != KUBERNETES_SERVICE_KEY and self._store.get(SERVICES, stored.key) is None:
                 self._dirty[ENDPOINTS][stored.key] = None
 
     # what changes
 
-    def _take(self, stored: StoredObject) -> None:
-        if has_endpoints(stored.object()):
-            selecting = self._selecting[stored.key] = Selecting(stored)
-            self._places.setdefault(selecting.place, {})[stored.key] = selecting
-            self._touch(stored.key)
+    def _track_service(self, stored: StoredObject) -> None:
+        if selects_pods(stored.object()):
+            selecting = self._services[stored.key] = ServiceState(stored)
+            self._label_index.setdefault(selecting.index_key, {})[stored.key] = selecting
+            self._mark_dirty(stored.key)
 
     def _service_changed(self, event: Event) -> None:
         key = event.stored.key
-        before = self._selecting.pop(key, None)
+        before = self._services.pop(key, None)
         if before is not None:
-            at = self._places[before.place]
+            at = self._label_index[before.index_key]
             del at[key]
             if not at:
-                del self._places[before.place]
-            self._touch(key)
+                del self._label_index[before.index_key]
+            self._mark_dirty(key)
         if event.type != "DELETED":
-            self._take(event.stored)
+            self._track_service(event.stored)
 
     def _pod_changed(self, event: Event) -> None:
         states = [event.stored] if event.previous is None else [event.stored, event.previous]
-        concerned: dict[str, Selecting] = {}
+        concerned: dict[str, ServiceState] = {}
         for state in states:
             for pair in state.labels.items():
-                concerned.update(self._places.get((state.namespace, *pair), ()))
+                concerned.update(self._label_index.get((state.namespace, *pair), ()))
         for key, selecting in concerned.items():
-            if any(selecting.matches(state.labels) for state in states) and selecting.hear(event):
-                self._touch(key)
+            if any(selecting.matches(state.labels) for state in states) and selecting.handle_pod_event(event):
+                self._mark_dirty(key)
 
-    def _written(self, event: Event) -> None:
+    def _endpoints_changed(self, event: Event) -> None:
         """Where that is not our doing, something that we wrote could not be kept: it is computed anew."""
         stored = event.stored
-        if self._writing or stored.key == OWN:
+        if self._writing or stored.key == KUBERNETES_SERVICE_KEY:
             return
-        if stored.storage == ENDPOINTS:
-            self._touch(stored.key, [ENDPOINTS])
+        if stored.group_resource == ENDPOINTS:
+            self._mark_dirty(stored.key, [ENDPOINTS])
         elif stored.labels.get(MANAGED_BY) == MANAGER:
             key = f"{stored.namespace}/{stored.labels.get(SERVICE_LABEL, '')}"
             self._slices.setdefault(key, set()).add(stored.key)
-            self._touch(key, [SLICES])
+            self._mark_dirty(key, [SLICES])
 
-    def _touch(self, key: str, storages: Iterable[Storage] = COMPUTED) -> None:
-        for storage in storages:
-            self._dirty[storage][key] = None
-        self._tell_later()
+    def _mark_dirty(self, key: str, storages: Iterable[GroupResource] = COMPUTED_RESOURCES) -> None:
+        for group_resource in storages:
+            self._dirty[group_resource][key] = None
+        self._schedule_sync()
 
-    def _tell_later(self) -> None:
+    def _schedule_sync(self) -> None:
         """If there are watchers."""
-        if not self._scheduled and any(map(self._watched, COMPUTED)):
+        if not self._scheduled and any(map(self._watched, COMPUTED_RESOURCES)):
             self._scheduled = True
-            self._clock.spawn(self._turn(), "computed endpoints")
+            self._clock.spawn(self._sync_watched(), "computed endpoints")
 
-    def _watched(self, storage: Storage) -> bool:
-        return any(hub.watching(storage) for hub in self._hubs)
+    def _watched(self, group_resource: GroupResource) -> bool:
+        return any(broadcaster.has_watchers(group_resource) for broadcaster in self._broadcasters)
 
-    async def _turn(self) -> None:
+    async def _sync_watched(self) -> None:
         self._scheduled = False
-        for storage in filter(self._watched, COMPUTED):
+        for group_resource in filter(self._watched, COMPUTED_RESOURCES):
             try:
-                await self.refresh(storage)
+                await self.refresh(group_resource)
             except StoreUnavailableError as error:
-                log.warning("watchers of %s are not told of changes yet: %s", storage[1], error)
-                self._clock.call_at(self._clock.now() + AGAIN, self._tell_later)
+                log.warning("watchers of %s are not told of changes yet: %s", group_resource[1], error)
+                self._clock.call_at(self._clock.now() + RETRY_INTERVAL, self._schedule_sync)
 
     # what follows
 
-    async def bring_up_to_date(self, storage: Storage) -> str:
-        """See `interfaces.Computed`: while nothing can be written, what is stored is read."""
-        if storage in self.storages:
+    async def ensure_fresh(self, group_resource: GroupResource) -> str:
+        """See `interfaces.ComputedResources`: while nothing can be written, what is stored is read."""
+        if group_resource in self.group_resources:
             try:
-                await self.refresh(storage)
+                await self.refresh(group_resource)
             except StoreUnavailableError as error:
-                return f"{storage[1]} may be out of date: {error.message}"
+                return f"{group_resource[1]} may be out of date: {error.message}"
         return ""
 
-    async def refresh(self, storage: Storage) -> None:
+    async def refresh(self, group_resource: GroupResource) -> None:
         """Make what is stored of a type follow from the present Services and Pods; raises Unavailable."""
-        turns = self._turns[storage]
-        if not self._dirty[storage] and not turns.locked():
+        turns = self._locks[group_resource]
+        if not self._dirty[group_resource] and not turns.locked():
             return
         async with turns:  # who comes while another is at it waits for him
-            while self._dirty[storage]:
-                key = next(iter(self._dirty[storage]))
-                del self._dirty[storage][key]
+            while self._dirty[group_resource]:
+                key = next(iter(self._dirty[group_resource]))
+                del self._dirty[group_resource][key]
                 try:
-                    await (self._refresh_endpoints(key) if storage == ENDPOINTS else self._refresh_slices(key))
+                    await (self._refresh_endpoints(key) if group_resource == ENDPOINTS else self._refresh_slices(key))
                 except BaseException:
-                    self._dirty[storage][key] = None
+                    self._dirty[group_resource][key] = None
                     raise
 
-    def _entries(self, selecting: Selecting) -> list[Entry]:
-        return selecting.learn(self._store.list(PODS, selecting.namespace) if selecting.entries is None else ())
+    def _entries(self, selecting: ServiceState) -> list[PodEndpoint]:
+        return selecting.load_entries(self._store.list(PODS, selecting.namespace) if selecting.entries is None else ())
 
     async def _refresh_endpoints(self, key: str) -> None:
-        selecting = self._selecting.get(key)
+        selecting = self._services.get(key)
         if selecting is None:
             self._made_for.pop(key, None)
             await self._drop(ENDPOINTS, key)
@@ -213,13 +215,13 @@ class ComputedEndpoints:
         if self._made_for.get(key, uid) != uid:  # another Service of that name, whose Endpoints are others too
             await self._drop(ENDPOINTS, key)
         self._made_for[key] = uid
-        await self._put(selecting, ENDPOINTS, key, endpoints_of(selecting.service, self._entries(selecting)))
+        await self._put(selecting, ENDPOINTS, key, build_endpoints(selecting.service, self._entries(selecting)))
 
     async def _refresh_slices(self, key: str) -> None:
-        selecting = self._selecting.get(key)
+        selecting = self._services.get(key)
         there = sorted(self._slices.get(key, ()))
         before = [stored.object() for one in there if (stored := self._store.get(SLICES, one)) is not None]
-        made = slices_of(selecting.service, self._entries(selecting), before) if selecting is not None else []
+        made = build_slices(selecting.service, self._entries(selecting), before) if selecting is not None else []
         wanted = {f"{obj['metadata']['namespace']}/{obj['metadata']['name']}": obj for obj in made}
         for stale in (one for one in there if one not in wanted):
             await self._drop(SLICES, stale)
@@ -231,7 +233,7 @@ class ComputedEndpoints:
                 await self._put(selecting, SLICES, slice_key, obj)
 
     @contextmanager
-    def _ours(self) -> Iterator[None]:
+    def _mark_own_writes(self) -> Iterator[None]:
         """What is written meanwhile is; where writes may be undone they are done at once."""
         self._writing = True
         try:
@@ -239,20 +241,20 @@ class ComputedEndpoints:
         finally:
             self._writing = False
 
-    async def _drop(self, storage: Storage, key: str) -> None:
-        if self._store.get(storage, key) is not None:
-            with suppress(KeyNotFoundError), self._ours():
-                await self._store.delete(storage, key, lambda _: None)
+    async def _drop(self, group_resource: GroupResource, key: str) -> None:
+        if self._store.get(group_resource, key) is not None:
+            with suppress(KeyNotFoundError), self._mark_own_writes():
+                await self._store.delete(group_resource, key, lambda _: None)
 
-    async def _put(self, selecting: Selecting, storage: Storage, key: str, obj: JsonObject) -> None:
+    async def _put(self, selecting: ServiceState, group_resource: GroupResource, key: str, obj: JsonObject) -> None:
         metadata = obj["metadata"]
         # They have been there since the Service was, whenever somebody first looked.
         metadata["creationTimestamp"] = selecting.service["metadata"]["creationTimestamp"]
-        stored = self._store.get(storage, key)
+        stored = self._store.get(group_resource, key)
         if stored is None:
             metadata["uid"] = self._ids.uid()
-            with suppress(KeyExistsError), self._ours():  # another process has computed the same
-                await self._store.create(storage, key, obj)
+            with suppress(KeyExistsError), self._mark_own_writes():  # another process has computed the same
+                await self._store.create(group_resource, key, obj)
             return
         old = stored.object()
         kept = ("uid", "generation", "resourceVersion")
@@ -261,5 +263,7 @@ class ComputedEndpoints:
             return
         if "generation" in metadata and {**obj, "metadata": None} != {**old, "metadata": None}:
             metadata["generation"] += 1
-        with suppress(KeyNotFoundError), self._ours():
-            await self._store.update(storage, key, lambda current: obj if current.revision == stored.revision else None)
+        with suppress(KeyNotFoundError), self._mark_own_writes():
+            await self._store.update(
+                group_resource, key, lambda current: obj if current.revision == stored.revision else None
+            )

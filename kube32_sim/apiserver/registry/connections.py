@@ -5,26 +5,26 @@ from __future__ import annotations
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.paths import Query
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.ip_validation import sloppy_ip
+from kube32_sim.apis.ip_validation import parse_ip_sloppy
 from kube32_sim.apis.sim.annotations import RUN_SECONDS
 from kube32_sim.apiserver.admission.request import CONNECT
-from kube32_sim.apiserver.endpoints.bodies import expected
+from kube32_sim.apiserver.endpoints.bodies import build_body_type
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.apiserver.registry.logs import check_node, container_named
+from kube32_sim.apiserver.registry.logs import check_node, resolve_container
 from kube32_sim.apiserver.registry.registry import Registry
 
 _FLAGS = ("stdin", "stdout", "stderr", "tty")
 
 
-async def admit(registry: Registry, asked: WriteRequest, query: Query) -> None:
+async def admit(registry: Registry, request: WriteRequest, query: Query) -> None:
     """Ask those who want to know of connections; raises ApiError where one of them forbids it."""
-    sub = asked.row.subresource(asked.subresource)
+    sub = request.resource_type.subresource(request.subresource)
     if sub is not None:
-        kind = expected(asked.row.group, asked.row.version, sub.kind)
-        await registry.admit(asked, CONNECT, _options(sub.kind, query), kind)
+        kind = build_body_type(request.resource_type.group, request.resource_type.version, sub.kind)
+        await registry.admit(request, CONNECT, _build_connect_options(sub.kind, query), kind)
 
 
-def _options(kind: str, query: Query) -> JsonObject:
+def _build_connect_options(kind: str, query: Query) -> JsonObject:
     """The query as the object that it stands for: PodExecOptions and the like."""
     first = {name: values[0] for name, values in query.items() if values}
     made: JsonObject = {name: True for name in _FLAGS if first.get(name, "").lower() in ("1", "t", "true")}
@@ -39,33 +39,35 @@ def _options(kind: str, query: Query) -> JsonObject:
     return made
 
 
-async def refusal(registry: Registry, asked: WriteRequest, container: str = "") -> errors.ApiError:
+async def connect_error(registry: Registry, request: WriteRequest, container: str = "") -> errors.ApiError:
     """What to answer, since no containers run here; raises ApiError for what upstream refuses before it connects."""
-    what, port = asked.subresource, ""
+    what, port = request.subresource, ""
     if what == "proxy":
-        name, port = _proxied(asked)
-        asked = asked._replace(name=name)
-    if asked.row.kind == "Service":
-        await _check_service(registry, asked, port)
+        name, port = _split_proxy_target(request)
+        request = request._replace(name=name)
+    if request.resource_type.kind == "Service":
+        await _check_service(registry, request, port)
     else:
-        obj = registry.get(asked).object()
-        if asked.row.kind == "Pod":
-            _check_pod(registry, obj, asked, container)
-    message = f"{what} is not supported: {asked.row.kind.lower()} {asked.name} is simulated, nothing runs in it"
+        obj = registry.get(request).object()
+        if request.resource_type.kind == "Pod":
+            _check_pod(registry, obj, request, container)
+    message = (
+        f"{what} is not supported: {request.resource_type.kind.lower()} {request.name} is simulated, nothing runs in it"
+    )
     if what == "attach":  # who attaches waits for the end
         message += f"; its annotation {RUN_SECONDS} says when it ends"
     return errors.not_implemented(message)
 
 
-def _check_pod(registry: Registry, pod: JsonObject, asked: WriteRequest, container: str) -> None:
-    if asked.subresource == "proxy":
+def _check_pod(registry: Registry, pod: JsonObject, request: WriteRequest, container: str) -> None:
+    if request.subresource == "proxy":
         if not _is_reachable(pod):
             raise errors.bad_request("address not allowed")
         return
-    if asked.subresource != "portforward":
-        container_named(pod, asked.name, container)
+    if request.subresource != "portforward":
+        resolve_container(pod, request.name, container)
     if not pod["spec"].get("nodeName"):
-        raise errors.bad_request(f"pod {asked.name} does not have a host assigned")
+        raise errors.bad_request(f"pod {request.name} does not have a host assigned")
     check_node(registry, pod)
 
 
@@ -73,26 +75,26 @@ def _is_reachable(pod: JsonObject) -> bool:
     """Whether the pod has an address that a proxy may connect to."""
     status = pod.get("status") or {}
     addresses = status.get("podIPs") or [{"ip": status.get("podIP", "")}]
-    address = sloppy_ip(addresses[0].get("ip", ""))
+    address = parse_ip_sloppy(addresses[0].get("ip", ""))
     return address is not None and not (
         address.is_loopback or address.is_link_local or address.is_multicast or address.is_unspecified
     )
 
 
-async def _check_service(registry: Registry, asked: WriteRequest, port: str) -> None:
+async def _check_service(registry: Registry, request: WriteRequest, port: str) -> None:
     """A port that is given by its number is looked up in the Service; where to go then, in its Endpoints."""
     if port.isdecimal():
-        registry.get(asked)
-    row = registry.table.by_storage(("", "endpoints"))
-    await registry.bring_up_to_date(row)
-    registry.get(asked._replace(row=row, subresource=""))
+        registry.get(request)
+    resource_type = registry.table.by_group_resource(("", "endpoints"))
+    await registry.ensure_fresh(resource_type)
+    registry.get(request._replace(resource_type=resource_type, subresource=""))
 
 
-def _proxied(asked: WriteRequest) -> tuple[str, str]:
+def _split_proxy_target(request: WriteRequest) -> tuple[str, str]:
     """The object and the port in `name`, `name:port` or `scheme:name:port`."""
-    parts = asked.name.split(":")
+    parts = request.name.split(":")
     scheme, name = (parts[0], parts[1]) if len(parts) == 3 else ("", parts[0])
     if len(parts) > 3 or not name or scheme not in ("", "http", "https"):
-        kind = asked.row.kind.lower()
-        raise errors.bad_request(f"invalid {kind} request {errors.go_value(asked.name)}")
+        kind = request.resource_type.kind.lower()
+        raise errors.bad_request(f"invalid {kind} request {errors.go_value(request.name)}")
     return name, parts[-1] if len(parts) > 1 else ""

@@ -9,50 +9,52 @@ from __future__ import annotations
 from dataclasses import replace
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.options import DeleteOptions, delete_options
+from kube32_sim.apimachinery.options import DeleteOptions, parse_delete_options
 from kube32_sim.apimachinery.selectors import label_selector
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.state import ready
+from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.apiserver.registry.deletion import check_preconditions
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 
 BUDGETS = ("policy", "poddisruptionbudgets")
-MOST_DISRUPTED = 2000
+MAX_DISRUPTED_PODS = 2000
 """Evicted pods that a budget's status may still name; there are more only where nothing counts budgets."""
 RETRY_AFTER = 10
 """Seconds after which to ask again while a budget has not been counted."""
 
-VIOLATES = "Cannot evict pod as it would violate the pod's disruption budget."
-TWO_BUDGETS = "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support."
-TOO_BIG = "DisruptedPods map too big - too many evictions not confirmed by PDB controller"
+BUDGET_VIOLATION_MESSAGE = "Cannot evict pod as it would violate the pod's disruption budget."
+MULTIPLE_BUDGETS_MESSAGE = (
+    "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support."
+)
+TOO_MANY_DISRUPTED_MESSAGE = "DisruptedPods map too big - too many evictions not confirmed by PDB controller"
 
 
-async def evict(registry: Registry, asked: WriteRequest, eviction: JsonObject) -> None:
+async def evict(registry: Registry, request: WriteRequest, eviction: JsonObject) -> None:
     """Delete a pod; ApiError 429 where a budget forbids it just now, 400 where two budgets guard it.
 
     (Upstream says 500 to the latter, for something that the client alone can change.)
     """
-    if (eviction.get("metadata") or {}).get("name", "") != asked.name:
+    if (eviction.get("metadata") or {}).get("name", "") != request.name:
         raise errors.bad_request("name in URL does not match name in Eviction object")
-    options = delete_options({}, eviction.get("deleteOptions") or {})
-    options = replace(options, dry_run=options.dry_run or asked.dry_run)
-    pod = registry.get(asked).object()
-    check_preconditions(asked.row, asked.name, pod["metadata"], options)
-    if _counts(pod):
-        await _ask_budget(registry, asked, pod, options.dry_run)
+    options = parse_delete_options({}, eviction.get("deleteOptions") or {})
+    options = replace(options, dry_run=options.dry_run or request.dry_run)
+    pod = registry.get(request).object()
+    check_preconditions(request.resource_type, request.name, pod["metadata"], options)
+    if _counts_as_disruption(pod):
+        await _consume_budget(registry, request, pod, options.dry_run)
     if not options.dry_run:
-        options = await _tell_why(registry, asked, options)
-    await registry.delete(asked, options)
+        options = await _mark_disruption_target(registry, request, options)
+    await registry.delete(request, options)
 
 
-def _counts(pod: JsonObject) -> bool:
+def _counts_as_disruption(pod: JsonObject) -> bool:
     """Whether evicting the pod disrupts anything: one that has ended, not begun or is going already does not."""
     phase = (pod.get("status") or {}).get("phase")
     return phase not in ("Succeeded", "Failed", "Pending") and "deletionTimestamp" not in pod["metadata"]
 
 
-async def _tell_why(registry: Registry, asked: WriteRequest, options: DeleteOptions) -> DeleteOptions:
+async def _mark_disruption_target(registry: Registry, request: WriteRequest, options: DeleteOptions) -> DeleteOptions:
     """Write the condition DisruptionTarget into the pod; answers what to ask for in the deletion then."""
     target = {
         "type": "DisruptionTarget",
@@ -63,11 +65,11 @@ async def _tell_why(registry: Registry, asked: WriteRequest, options: DeleteOpti
     }
 
     def change(current: JsonObject) -> JsonObject:
-        check_preconditions(asked.row, asked.name, current["metadata"], options)
+        check_preconditions(request.resource_type, request.name, current["metadata"], options)
         _set_condition(current.setdefault("status", {}), target)
         return current
 
-    result = await registry.finish(asked, change)
+    result = await registry.update_without_strategy(request, change)
     if not options.resource_version:
         return options
     return replace(options, resource_version=result.object()["metadata"]["resourceVersion"])
@@ -88,28 +90,30 @@ def _set_condition(status: JsonObject, condition: JsonObject) -> None:
 # budgets
 
 
-async def _ask_budget(registry: Registry, asked: WriteRequest, pod: JsonObject, dry_run: bool) -> None:
+async def _consume_budget(registry: Registry, request: WriteRequest, pod: JsonObject, dry_run: bool) -> None:
     """Take one disruption from the budget of a pod, if it has one and is healthy; ApiError where that cannot be."""
     labels = pod["metadata"].get("labels") or {}
     budgets = [
         budget
-        for budget in registry.lookup.list(BUDGETS, asked.namespace)
+        for budget in registry.lookup.list(BUDGETS, request.namespace)
         if label_selector(budget.get("spec", {}).get("selector")).matches(labels)
     ]
     if len(budgets) > 1:
-        raise errors.bad_request(TWO_BUDGETS)
-    if not budgets or (not ready(pod) and _spares_the_unhealthy(budgets[0])):
+        raise errors.bad_request(MULTIPLE_BUDGETS_MESSAGE)
+    if not budgets or (not is_ready(pod) and _allows_unhealthy_eviction(budgets[0])):
         return
 
     def spend(budget: JsonObject) -> JsonObject:
-        return _spent(budget, asked.name, registry.clock.timestamp())
+        return _check_and_decrement(budget, request.name, registry.clock.timestamp())
 
-    row = registry.table.by_storage(BUDGETS)
+    resource_type = registry.table.by_group_resource(BUDGETS)
     name = budgets[0]["metadata"]["name"]
-    await registry.finish(WriteRequest(row, asked.namespace, name, "status", dry_run), spend)
+    await registry.update_without_strategy(
+        WriteRequest(resource_type, request.namespace, name, "status", dry_run), spend
+    )
 
 
-def _spares_the_unhealthy(budget: JsonObject) -> bool:
+def _allows_unhealthy_eviction(budget: JsonObject) -> bool:
     """Whether pods that are not healthy may go without being counted."""
     if budget.get("spec", {}).get("unhealthyPodEvictionPolicy") == "AlwaysAllow":
         return True
@@ -118,24 +122,26 @@ def _spares_the_unhealthy(budget: JsonObject) -> bool:
     return bool(status.get("currentHealthy", 0) >= desired > 0)
 
 
-def _spent(budget: JsonObject, pod_name: str, now: str) -> JsonObject:
+def _check_and_decrement(budget: JsonObject, pod_name: str, now: str) -> JsonObject:
     """The budget after one more disruption; ApiError 429 where it allows none."""
     status = budget.setdefault("status", {})
     name = budget["metadata"]["name"]
     if status.get("observedGeneration", 0) < budget["metadata"].get("generation", 0):
-        raise _refused(f"The disruption budget {name} is still being processed by the server.", RETRY_AFTER)
-    if len(status.get("disruptedPods") or ()) > MOST_DISRUPTED:
-        raise errors.forbidden("policy", "poddisruptionbudget", name, TOO_BIG)
+        raise _budget_violation_error(
+            f"The disruption budget {name} is still being processed by the server.", RETRY_AFTER
+        )
+    if len(status.get("disruptedPods") or ()) > MAX_DISRUPTED_PODS:
+        raise errors.forbidden("policy", "poddisruptionbudget", name, TOO_MANY_DISRUPTED_MESSAGE)
     if status.get("disruptionsAllowed", 0) <= 0:
-        raise _refused(f"The disruption budget {name} {_why_not(status)}", None)
+        raise _budget_violation_error(f"The disruption budget {name} {_describe_violation(status)}", None)
     status["disruptionsAllowed"] -= 1
     if status["disruptionsAllowed"] == 0:
-        _set_condition(status, _insufficient(status, now))
+        _set_condition(status, _insufficient_pods_condition(status, now))
     status["disruptedPods"] = {**(status.get("disruptedPods") or {}), pod_name: now}
     return budget
 
 
-def _why_not(status: JsonObject) -> str:
+def _describe_violation(status: JsonObject) -> str:
     """Where the budget could not be counted its numbers say nothing."""
     conditions = status.get("conditions") or ()
     told: JsonObject = next((one for one in conditions if one.get("type") == "DisruptionAllowed"), {})
@@ -149,7 +155,7 @@ def _why_not(status: JsonObject) -> str:
     return "does not allow evicting pods currently" + (f" ({reason}): {message}" if message else "")
 
 
-def _insufficient(status: JsonObject, now: str) -> JsonObject:
+def _insufficient_pods_condition(status: JsonObject, now: str) -> JsonObject:
     return {
         "type": "DisruptionAllowed",
         "status": "False",
@@ -160,10 +166,10 @@ def _insufficient(status: JsonObject, now: str) -> JsonObject:
     }
 
 
-def _refused(why: str, retry_after: int | None) -> errors.ApiError:
-    details: JsonObject = {"causes": [{"reason": "DisruptionBudget", "message": why}]}
+def _budget_violation_error(reason: str, retry_after: int | None) -> errors.ApiError:
+    details: JsonObject = {"causes": [{"reason": "DisruptionBudget", "message": reason}]}
     headers = []
     if retry_after is not None:
         details["retryAfterSeconds"] = retry_after
         headers = [("Retry-After", str(retry_after))]
-    return errors.ApiError(429, "TooManyRequests", VIOLATES, details, headers)
+    return errors.ApiError(429, "TooManyRequests", BUDGET_VIOLATION_MESSAGE, details, headers)

@@ -30,8 +30,8 @@ CONTINUE_TOO_OLD = (
 )
 
 
-def select(
-    row: ResourceType,
+def build_selection(
+    resource_type: ResourceType,
     namespace: str,
     labels: selectors.LabelSelector | None = None,
     fields: FieldSelector | None = None,
@@ -39,24 +39,24 @@ def select(
     """The selection a list, watch or deletecollection asks for."""
     name, exact = "", None
     if fields is not None:
-        once = _required_once(fields)
+        once = _exact_match_fields(fields)
         name = once.get("metadata.name", "")
         if name:
             fields = fields.without("metadata.name")
-        for path in row.indexed:
+        for path in resource_type.indexed:
             if path in once:
                 exact, fields = (path, once[path]), fields.without(path)
                 break
     return Selection(
         namespace,
         name,
-        None if labels is None or labels.everything else labels,
-        None if fields is None or fields.everything else fields,
+        None if labels is None or labels.matches_all else labels,
+        None if fields is None or fields.matches_all else fields,
         exact,
     )
 
 
-def _required_once(fields: FieldSelector) -> dict[str, str]:
+def _exact_match_fields(fields: FieldSelector) -> dict[str, str]:
     """The paths that have one requirement, which asks for one value."""
     paths = [requirement.path for requirement in fields.requirements]
     return {path: value for path, op, value in fields.requirements if op == "=" and paths.count(path) == 1}
@@ -79,57 +79,60 @@ def encode_continue(revision: int, key: str) -> str:
 
 def decode_continue(token: str) -> tuple[int, str]:
     """(revision, key after which to go on); revision below 0: as of now.  Raises ApiError 400, in upstream's words."""
-    fields = _token_fields(token)
+    fields = _parse_token(token)
     version, revision, start = fields.get("v") or "", fields.get("rv") or 0, fields.get("start") or ""
     for name, value, kind in (("v", version, str), ("rv", revision, int), ("start", start, str)):
         if type(value) is not kind:
-            raise _bad_token(f": json: cannot unmarshal into Go struct field continueToken.{name}")
+            raise _invalid_token_error(f": json: cannot unmarshal into Go struct field continueToken.{name}")
     if version != "meta.k8s.io/v1":
-        raise _bad_token(f": server does not recognize this encoded version {version}")
+        raise _invalid_token_error(f": server does not recognize this encoded version {version}")
     if not revision:
-        raise _bad_token(": incorrect encoded start resourceVersion (version meta.k8s.io/v1)")
+        raise _invalid_token_error(": incorrect encoded start resourceVersion (version meta.k8s.io/v1)")
     if not start:
-        raise _bad_token(": encoded start key empty (version meta.k8s.io/v1)")
+        raise _invalid_token_error(": encoded start key empty (version meta.k8s.io/v1)")
     key = start.removeprefix("/") or "/"
     if key[0] == "/" or posixpath.normpath(f"/{key}") != f"/{key}" or key[-1] != "\0":
-        raise _bad_token(f": {start}")
+        raise _invalid_token_error(f": {start}")
     return revision, key[:-1]
 
 
-def _token_fields(token: str) -> JsonObject:
+def _parse_token(token: str) -> JsonObject:
     illegal = _NOT_BASE64.search(token)
     if illegal is not None or len(token) % 4 == 1:
         at = illegal.start() if illegal is not None else len(token) - 1
-        raise _bad_token(f": illegal base64 data at input byte {len(token[:at].encode())}")
+        raise _invalid_token_error(f": illegal base64 data at input byte {len(token[:at].encode())}")
     try:
         fields = jsontext.loads(base64.urlsafe_b64decode(token + "=" * (-len(token) % 4)))
     except jsontext.JsonError as error:
-        raise _bad_token(f": {error}") from None
+        raise _invalid_token_error(f": {error}") from None
     if not isinstance(fields, dict):
-        raise _bad_token(": json: cannot unmarshal into Go value of type storage.continueToken")
+        raise _invalid_token_error(": json: cannot unmarshal into Go value of type storage.continueToken")
     return fields
 
 
-def _bad_token(why: str) -> errors.ApiError:
-    return errors.bad_request(f"invalid continue token: continue key is not valid{why}")
+def _invalid_token_error(reason: str) -> errors.ApiError:
+    return errors.bad_request(f"invalid continue token: continue key is not valid{reason}")
 
 
-def _candidates(
-    store: Store, row: ResourceType, selection: Selection, revision: int, after: str | None
+def _find_candidates(
+    store: Store, resource_type: ResourceType, selection: Selection, revision: int, after: str | None
 ) -> Iterator[StoredObject]:
     """A superset of what is selected, in key order, found as narrowly as the present allows."""
     present = revision >= store.revision
     if present and selection.exact is not None:
-        found, prefix = store.by_field(row.storage, *selection.exact), selection.namespace and f"{selection.namespace}/"
+        found, prefix = (
+            store.by_field(resource_type.group_resource, *selection.exact),
+            selection.namespace and f"{selection.namespace}/",
+        )
         return (stored for stored in found if stored.key.startswith(prefix) and (after is None or stored.key > after))
-    if present and selection.name and (selection.namespace or not row.namespaced):
-        key = f"{selection.namespace}/{selection.name}" if row.namespaced else selection.name
-        one = store.get(row.storage, key)
+    if present and selection.name and (selection.namespace or not resource_type.namespaced):
+        key = f"{selection.namespace}/{selection.name}" if resource_type.namespaced else selection.name
+        one = store.get(resource_type.group_resource, key)
         return iter([one] if one is not None and (after is None or key > after) else [])
-    return store.page(row.storage, selection.namespace, revision, after)
+    return store.page(resource_type.group_resource, selection.namespace, revision, after)
 
 
-def _equality(selection: Selection) -> tuple[str, str] | None:
+def _exact_match_label(selection: Selection) -> tuple[str, str] | None:
     """A label and the one value of it that the selection asks for, if it does."""
     labels = selection.labels
     for requirement in labels.requirements if isinstance(labels, selectors.LabelSelector) else ():
@@ -138,37 +141,40 @@ def _equality(selection: Selection) -> tuple[str, str] | None:
     return None
 
 
-def _narrow(found: Iterator[StoredObject], selection: Selection) -> Iterator[StoredObject]:
+def _filter_by_selection(found: Iterator[StoredObject], selection: Selection) -> Iterator[StoredObject]:
     """What the selection matches.  Where it asks for one value of a label, most are turned down without a call."""
-    wanted = _equality(selection)
+    wanted = _exact_match_label(selection)
     if wanted is not None:
-        found = _labelled(found, *wanted)
+        found = _filter_by_label(found, *wanted)
     return (stored for stored in found if selection.matches(stored))
 
 
-def _labelled(found: Iterable[StoredObject], key: str, value: str) -> Iterator[StoredObject]:
+def _filter_by_label(found: Iterable[StoredObject], key: str, value: str) -> Iterator[StoredObject]:
     return (stored for stored in found if stored.labels.get(key) == value)
 
 
-def _few_of_all(store: Store, row: ResourceType, selection: Selection) -> list[StoredObject] | None:
+def _scan_by_label(store: Store, resource_type: ResourceType, selection: Selection) -> list[StoredObject] | None:
     """What is selected now, for a selector that asks for one value of a label and is likely to leave little.
 
     To look at everything as it lies in memory and sort what is left takes half the time of going in key order.
     None where that is no gain: another index knows better, or the namespace is a small part of all.
     """
-    wanted = _equality(selection)
+    wanted = _exact_match_label(selection)
     if wanted is None or selection.name or selection.exact is not None:
         return None
-    everywhere, here = store.count(row.storage), store.count_in(row.storage, selection.namespace)
+    everywhere, here = (
+        store.count(resource_type.group_resource),
+        store.count_in(resource_type.group_resource, selection.namespace),
+    )
     if 2 * here < everywhere:
         return None
-    found = _labelled(store.unordered(row.storage), *wanted)
+    found = _filter_by_label(store.list_unordered(resource_type.group_resource), *wanted)
     return sorted((stored for stored in found if selection.matches(stored)), key=lambda stored: stored.key)
 
 
 def list_page(
     store: Store,
-    row: ResourceType,
+    resource_type: ResourceType,
     selection: Selection,
     *,
     revision: int | None = None,
@@ -181,23 +187,23 @@ def list_page(
     if continue_token:
         at, after = decode_continue(continue_token)
         if selection.namespace and not after.startswith(f"{selection.namespace}/"):
-            raise _bad_token(": it is of another namespace's list")
+            raise _invalid_token_error(": it is of another namespace's list")
         if at > store.revision:
-            raise _bad_token(": it is of a revision that is still to come")
+            raise _invalid_token_error(": it is of a revision that is still to come")
         if at < 0:
             at = store.revision
     if limit <= 0 and after is None and at >= store.revision:
-        few = _few_of_all(store, row, selection)
+        few = _scan_by_label(store, resource_type, selection)
         if few is not None:
             return Page(few, at)
     try:
-        found = _candidates(store, row, selection, at, after)
+        found = _find_candidates(store, resource_type, selection, at, after)
     except CompactedError as error:
         if after is None:
             raise errors.expired(LIST_TOO_OLD) from error
         raise errors.expired(CONTINUE_TOO_OLD, encode_continue(-1, after)) from error
     narrowed = bool(selection.name or selection.labels or selection.fields or selection.exact)
-    matching = _narrow(found, selection) if narrowed else found
+    matching = _filter_by_selection(found, selection) if narrowed else found
     if limit <= 0:
         return Page(list(matching), at)
     items = list(islice(matching, limit))
@@ -209,7 +215,7 @@ def list_page(
     if narrowed:
         remaining = None
     elif at >= store.revision:
-        remaining = store.count_after(row.storage, selection.namespace, last)
+        remaining = store.count_after(resource_type.group_resource, selection.namespace, last)
     else:
         remaining = 1 + sum(1 for _ in found)
     return Page(items, at, encode_continue(at, last), remaining)

@@ -18,12 +18,12 @@ from kube32_sim.apis.sim.annotations import LOG
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 
-CONTAINERS = ("initContainers", "containers", "ephemeralContainers")
-STATUSES = ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses")
+CONTAINER_FIELDS = ("initContainers", "containers", "ephemeralContainers")
+STATUS_FIELDS = ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses")
 
 
 @dataclass(frozen=True, slots=True)
-class Run:
+class ContainerRun:
     """One run of a container of one pod."""
 
     uid: str
@@ -33,48 +33,48 @@ class Run:
 
 
 @dataclass(frozen=True, slots=True)
-class Log:
+class ContainerLog:
     """run: the run that may still write to it; None where it has ended, or nothing more is wanted of it."""
 
     body: bytes
-    run: Run | None
+    run: ContainerRun | None
 
 
-def read(registry: Registry, asked: WriteRequest, wanted: LogOptions) -> Log | None:
+def read(registry: Registry, request: WriteRequest, options: LogOptions) -> ContainerLog | None:
     """The log of one container; None for a pod without a node, which has no log to be asked for."""
-    pod = registry.get(asked).object()
-    container = container_named(pod, asked.name, wanted.container)
+    pod = registry.get(request).object()
+    container = resolve_container(pod, request.name, options.container)
     if not pod["spec"].get("nodeName"):
         return None
     check_node(registry, pod)
-    started = _started(pod, _state_shown(pod, asked.name, container, wanted.previous))
-    text = annotations_of(pod).get(LOG, "") if _is_recent(started, registry.clock.now(), wanted) else ""
-    body = _cut(text, started, wanted)
-    full = wanted.limit_bytes is not None and len(body) >= wanted.limit_bytes
-    return Log(body, None if full or wanted.previous else current_run(pod, container))
+    started = _get_start_time(pod, _select_state(pod, request.name, container, options.previous))
+    text = annotations_of(pod).get(LOG, "") if _is_recent(started, registry.clock.now(), options) else ""
+    body = _apply_log_options(text, started, options)
+    full = options.limit_bytes is not None and len(body) >= options.limit_bytes
+    return ContainerLog(body, None if full or options.previous else current_run(pod, container))
 
 
 def check_node(registry: Registry, pod: JsonObject) -> None:
     """Raises ApiError 404 where the node of a pod is not known: it would be asked for what runs on it."""
-    registry.get(WriteRequest(registry.table.by_storage(("", "nodes")), "", pod["spec"]["nodeName"]))
+    registry.get(WriteRequest(registry.table.by_group_resource(("", "nodes")), "", pod["spec"]["nodeName"]))
 
 
-def current_run(pod: JsonObject, container: str) -> Run | None:
+def current_run(pod: JsonObject, container: str) -> ContainerRun | None:
     """The run of a container that goes on; None where it does not run."""
-    status = _status_of(pod, container)
+    status = _get_container_status(pod, container)
     running = (status.get("state") or {}).get("running")
     if running is None:
         return None
-    return Run(pod["metadata"]["uid"], container, status.get("restartCount", 0), running.get("startedAt", ""))
+    return ContainerRun(pod["metadata"]["uid"], container, status.get("restartCount", 0), running.get("startedAt", ""))
 
 
-def container_named(pod: JsonObject, pod_name: str, wanted: str) -> str:
+def resolve_container(pod: JsonObject, pod_name: str, wanted: str) -> str:
     """The container that is meant: a pod's only one needs no name.  Raises ApiError 400.
 
     (Which of several is meant by default, clients read off an annotation of the pod.)
     """
     spec = pod["spec"]
-    names: list[str] = [container["name"] for key in CONTAINERS for container in spec.get(key) or ()]
+    names: list[str] = [container["name"] for key in CONTAINER_FIELDS for container in spec.get(key) or ()]
     if wanted:
         if wanted not in names:
             raise errors.bad_request(f"container {wanted} is not valid for pod {pod_name}")
@@ -85,18 +85,18 @@ def container_named(pod: JsonObject, pod_name: str, wanted: str) -> str:
     raise errors.bad_request(f"a container name must be specified for pod {pod_name}, choose one of: [{choice}]")
 
 
-def _status_of(pod: JsonObject, container: str) -> JsonObject:
+def _get_container_status(pod: JsonObject, container: str) -> JsonObject:
     status = pod.get("status") or {}
-    statuses = (one for key in STATUSES for one in status.get(key) or () if one.get("name") == container)
+    statuses = (one for key in STATUS_FIELDS for one in status.get(key) or () if one.get("name") == container)
     return next(statuses, {})
 
 
-def _state_shown(pod: JsonObject, pod_name: str, container: str, previous: bool) -> dict[str, Any]:
+def _select_state(pod: JsonObject, pod_name: str, container: str, previous: bool) -> dict[str, Any]:
     """The state, `running` or `terminated`, of the run whose log is meant.
 
     A container that waits to be restarted shows its latest run.
     """
-    status = _status_of(pod, container)
+    status = _get_container_status(pod, container)
     state: dict[str, Any] = status.get("state") or {}
     last: dict[str, Any] | None = (status.get("lastState") or {}).get("terminated")
     if previous:
@@ -110,23 +110,23 @@ def _state_shown(pod: JsonObject, pod_name: str, container: str, previous: bool)
     raise errors.bad_request(f'container "{container}" in pod "{pod_name}" is waiting to start: {reason}')
 
 
-def _started(pod: JsonObject, state: dict[str, Any]) -> float:
+def _get_start_time(pod: JsonObject, state: dict[str, Any]) -> float:
     """When a run began; a status that somebody wrote by hand may not say it."""
     return parse_time(state.get("startedAt") or pod["metadata"]["creationTimestamp"])
 
 
-def _is_recent(started: float, now: float, wanted: LogOptions) -> bool:
+def _is_recent(started: float, now: float, options: LogOptions) -> bool:
     """Whether the lines are of the time asked for; statuses know whole seconds only."""
-    since = wanted.since_time if wanted.since_seconds is None else now - wanted.since_seconds
+    since = options.since_time if options.since_seconds is None else now - options.since_seconds
     return since is None or started >= since // 1
 
 
-def _cut(text: str, started: float, wanted: LogOptions) -> bytes:
+def _apply_log_options(text: str, started: float, options: LogOptions) -> bytes:
     lines = text.removesuffix("\n").split("\n") if text else []
-    if wanted.tail_lines is not None:
-        lines = lines[max(0, len(lines) - wanted.tail_lines) :]
-    if wanted.timestamps:
+    if options.tail_lines is not None:
+        lines = lines[max(0, len(lines) - options.tail_lines) :]
+    if options.timestamps:
         stamp = rfc3339(started).replace("Z", ".000000000Z")
         lines = [f"{stamp} {line}" for line in lines]
     body = "".join(f"{line}\n" for line in lines).encode()
-    return body if wanted.limit_bytes is None else body[: wanted.limit_bytes]
+    return body if options.limit_bytes is None else body[: options.limit_bytes]

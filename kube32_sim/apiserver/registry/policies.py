@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
-from kube32_sim.apimachinery.types import JsonObject, Storage
-from kube32_sim.apiserver.admission.matching import Equivalents
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apiserver.admission.matching import EquivalentResourceMapper
 from kube32_sim.apiserver.admission.request import DELETE, AdmissionRequest
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 
 if TYPE_CHECKING:  # what is behind takes time, and most clusters have no policy
-    from kube32_sim.apiserver.admission.policy.compiled import Binding, Bound, Policy
+    from kube32_sim.apiserver.admission.policy.compiled import Binding, Policy, PolicyWithBindings
 
 
 import logging
@@ -30,86 +30,96 @@ from kube32_sim.apiserver.registry.registry import Registry
 _GROUP = "admissionregistration.k8s.io"
 _VALIDATING = ((_GROUP, "validatingadmissionpolicies"), (_GROUP, "validatingadmissionpolicybindings"))
 _MUTATING = ((_GROUP, "mutatingadmissionpolicies"), (_GROUP, "mutatingadmissionpolicybindings"))
-_NEVER = frozenset((*_VALIDATING, *_MUTATING))
+_EXEMPT_RESOURCES = frozenset((*_VALIDATING, *_MUTATING))
 """What policies are never asked about, or nobody could repair a wrong one; and types that store nothing."""
-_Asked = tuple[ResourceType, str, str]
+_RequestKey = tuple[ResourceType, str, str]
 
 
-class _Kind:
+class _PolicySource:
     """The policies of one kind with their bindings, by name.
 
     What a revision compiles to is kept until there is another; which policies could concern a type, until anything
     changes.  active: whether there are policies and bindings at all.
     """
 
-    def __init__(self, store: Store, storages: tuple[Storage, Storage], compile_policy: Callable[[JsonObject], Policy]):
+    def __init__(
+        self,
+        store: Store,
+        storages: tuple[GroupResource, GroupResource],
+        compile_policy: Callable[[JsonObject], Policy],
+    ):
         self._store = store
         self._policies, self._bindings = storages
         self._compile_policy = compile_policy
-        self._compiled: dict[tuple[Storage, str], tuple[int, Policy | Binding]] = {}
-        self._concerned: dict[_Asked, tuple[Bound, ...]] = {}
-        self._table_seen = -1
-        self._bound: tuple[Bound, ...] | None = None
-        self.active = self._any()
-        store.subscribe(self._forget, storages)
+        self._compiled: dict[tuple[GroupResource, str], tuple[int, Policy | Binding]] = {}
+        self._match_cache: dict[_RequestKey, tuple[PolicyWithBindings, ...]] = {}
+        self._table_version = -1
+        self._bound: tuple[PolicyWithBindings, ...] | None = None
+        self.active = self._has_policies()
+        store.subscribe(self._invalidate, storages)
 
-    def _any(self) -> bool:
+    def _has_policies(self) -> bool:
         return bool(self._store.count(self._bindings) and self._store.count(self._policies))
 
-    def _forget(self, event: Event) -> None:
+    def _invalidate(self, event: Event) -> None:
         """Something about them has changed."""
-        self.active = self._any()
+        self.active = self._has_policies()
         self._bound = None
-        self._concerned.clear()
+        self._match_cache.clear()
 
-    def concerned(
-        self, row: ResourceType, subresource: str, operation: str, table: ResourceTable, equivalents: Equivalents
-    ) -> tuple[Bound, ...]:
+    def find_matching(
+        self,
+        resource_type: ResourceType,
+        subresource: str,
+        operation: str,
+        table: ResourceTable,
+        equivalents: EquivalentResourceMapper,
+    ) -> tuple[PolicyWithBindings, ...]:
         """Those that could be for such requests."""
-        if self._table_seen != table.changed:
-            self._table_seen = table.changed
-            self._concerned.clear()
-        key = (row, subresource, operation)
-        found = self._concerned.get(key)
+        if self._table_version != table.changed:
+            self._table_version = table.changed
+            self._match_cache.clear()
+        key = (resource_type, subresource, operation)
+        found = self._match_cache.get(key)
         if found is None:
             found = tuple(
                 (policy, bindings)
                 for policy, bindings in self._all()
-                if policy.matching.possible(row, subresource, operation, equivalents)
+                if policy.matcher.could_match(resource_type, subresource, operation, equivalents)
             )
-            self._concerned[key] = found
+            self._match_cache[key] = found
         return found
 
-    def _all(self) -> tuple[Bound, ...]:
+    def _all(self) -> tuple[PolicyWithBindings, ...]:
         """Every policy that has bindings, with these."""
         if self._bound is None:
             self._bound = self._read()
         return self._bound
 
-    def _read(self) -> tuple[Bound, ...]:
+    def _read(self) -> tuple[PolicyWithBindings, ...]:
         from kube32_sim.apiserver.admission.policy.compiled import Binding, Policy, compile_binding
 
         kept, self._compiled = self._compiled, {}
         bindings: dict[str, list[Binding]] = {}
         for stored in self._store.list(self._bindings):
-            binding = self._ready(stored, compile_binding, kept)
+            binding = self._compile_cached(stored, compile_binding, kept)
             assert isinstance(binding, Binding)
             bindings.setdefault(binding.policy, []).append(binding)
-        found: list[Bound] = []
+        found: list[PolicyWithBindings] = []
         for stored in self._store.list(self._policies):
             if stored.name in bindings:
-                policy = self._ready(stored, self._compile_policy, kept)
+                policy = self._compile_cached(stored, self._compile_policy, kept)
                 assert isinstance(policy, Policy)
                 found.append((policy, bindings[stored.name]))
         return tuple(found)
 
-    def _ready(
+    def _compile_cached(
         self,
         stored: StoredObject,
         compiled: Callable[[JsonObject], Policy | Binding],
-        kept: dict[tuple[Storage, str], tuple[int, Policy | Binding]],
+        kept: dict[tuple[GroupResource, str], tuple[int, Policy | Binding]],
     ) -> Policy | Binding:
-        key = (stored.storage, stored.uid)
+        key = (stored.group_resource, stored.uid)
         revision, made = kept.get(key, (0, None))
         if made is None or revision != stored.revision:
             made = compiled(stored.object())
@@ -130,28 +140,28 @@ def _compile_mutating(obj: JsonObject) -> Policy:
 
 
 class AdmissionPolicies:
-    """All of both kinds (an `apiserver.admission.request.Policies`)."""
+    """All of both kinds (an `apiserver.admission.request.PolicyDispatcher`)."""
 
     def __init__(self, store: Store, table: ResourceTable, authorizer: Authorizer) -> None:
         self._table = table
         self._authorizer = authorizer
-        self._equivalents = Equivalents(table)
-        self._validating = _Kind(store, _VALIDATING, _compile_validating)
-        self._mutating = _Kind(store, _MUTATING, _compile_mutating)
+        self._equivalents = EquivalentResourceMapper(table)
+        self._validating = _PolicySource(store, _VALIDATING, _compile_validating)
+        self._mutating = _PolicySource(store, _MUTATING, _compile_mutating)
 
     @property
     def active(self) -> bool:
         return self._validating.active or self._mutating.active
 
-    def concerns(self, row: ResourceType, subresource: str, operation: str) -> bool:
-        if row.storage in _NEVER or not row.stored:
+    def handles(self, resource_type: ResourceType, subresource: str, operation: str) -> bool:
+        if resource_type.group_resource in _EXEMPT_RESOURCES or not resource_type.stored:
             return False
-        found = self._concerned(self._validating, row, subresource, operation)
-        return bool(found or self._concerned(self._mutating, row, subresource, operation))
+        found = self._find_matching(self._validating, resource_type, subresource, operation)
+        return bool(found or self._find_matching(self._mutating, resource_type, subresource, operation))
 
     def mutate(self, request: AdmissionRequest, *, again: bool) -> Sequence[str]:
         if request.operation != DELETE:
-            bound = self._of(self._mutating, request)
+            bound = self._find_for_request(self._mutating, request)
             if bound:
                 from kube32_sim.apiserver.admission.policy.mutating import mutate
 
@@ -159,31 +169,37 @@ class AdmissionPolicies:
         return ()
 
     def validate(self, request: AdmissionRequest) -> Sequence[str]:
-        bound = self._of(self._validating, request)
+        bound = self._find_for_request(self._validating, request)
         if not bound:
             return ()
         from kube32_sim.apiserver.admission.policy.validating import validate
 
         return validate(bound, request, self._equivalents, self._authorizer)
 
-    def _of(self, kind: _Kind, request: AdmissionRequest) -> tuple[Bound, ...]:
-        if request.row.storage in _NEVER or not request.row.stored:
+    def _find_for_request(self, kind: _PolicySource, request: AdmissionRequest) -> tuple[PolicyWithBindings, ...]:
+        if request.resource_type.group_resource in _EXEMPT_RESOURCES or not request.resource_type.stored:
             return ()
-        return self._concerned(kind, request.row, request.subresource, request.operation)
+        return self._find_matching(kind, request.resource_type, request.subresource, request.operation)
 
-    def _concerned(self, kind: _Kind, row: ResourceType, subresource: str, operation: str) -> tuple[Bound, ...]:
-        return kind.concerned(row, subresource, operation, self._table, self._equivalents) if kind.active else ()
+    def _find_matching(
+        self, kind: _PolicySource, resource_type: ResourceType, subresource: str, operation: str
+    ) -> tuple[PolicyWithBindings, ...]:
+        return (
+            kind.find_matching(resource_type, subresource, operation, self._table, self._equivalents)
+            if kind.active
+            else ()
+        )
 
 
 log = logging.getLogger(__name__)
 
-POLICIES: Storage = ("admissionregistration.k8s.io", "validatingadmissionpolicies")
+POLICIES: GroupResource = ("admissionregistration.k8s.io", "validatingadmissionpolicies")
 MANAGER = "validatingadmissionpolicy-status-controller"
 
 
-async def catch_up(registry: Registry) -> None:
+async def sync_all(registry: Registry) -> None:
     """Look at the policies that nobody has looked at: an earlier run ended before it could."""
-    follow = policy_status(registry)
+    follow = create_status_updater(registry)
     for stored in registry.store.list(POLICIES):
         try:
             await follow(stored)
@@ -191,7 +207,7 @@ async def catch_up(registry: Registry) -> None:
             log.warning("the policy %s is not looked at at the start: %s", stored.name, error.message)
 
 
-def policy_status(registry: Registry) -> Callable[[StoredObject], Awaitable[None]]:
+def create_status_updater(registry: Registry) -> Callable[[StoredObject], Awaitable[None]]:
     """What is to be called after every write of a policy."""
 
     async def follow(stored: StoredObject) -> None:
@@ -203,8 +219,8 @@ def policy_status(registry: Registry) -> Callable[[StoredObject], Awaitable[None
             return
         from kube32_sim.apiserver.admission.policy.typechecking import type_warnings  # with all that knows CEL
 
-        asked = WriteRequest(
-            registry.table.by_storage(POLICIES), "", stored.name, subresource="status", manager=MANAGER
+        request = WriteRequest(
+            registry.table.by_group_resource(POLICIES), "", stored.name, subresource="status", manager=MANAGER
         )
 
         warnings = type_warnings(current.object(), registry.table)
@@ -214,6 +230,6 @@ def policy_status(registry: Registry) -> Callable[[StoredObject], Awaitable[None
             seen = {"observedGeneration": generation, "typeChecking": checked}
             return {**obj, "metadata": dict(obj["metadata"]), "status": {**(obj.get("status") or {}), **seen}}
 
-        await registry.patch(asked, changed)
+        await registry.patch(request, changed)
 
     return follow

@@ -15,20 +15,20 @@ from kube32_sim.apimachinery.authorization import Attributes, Authorizer
 from kube32_sim.apimachinery.errors import FieldError, bad_request, invalid, invalid_value, method_not_allowed
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.users import ACCOUNT_PREFIX, User
+from kube32_sim.apimachinery.users import SERVICE_ACCOUNT_PREFIX, User
 from kube32_sim.apimachinery.util.clock import rfc3339
-from kube32_sim.apimachinery.util.ids import Ids
+from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis import authorization
-from kube32_sim.apis.core.service_account_tokens import AUDIENCE, ISSUER, OF_THIS_PROCESS, SigningKey, signed
+from kube32_sim.apis.core.service_account_tokens import AUDIENCE, ISSUER, PROCESS_SIGNING_KEY, SigningKey, sign_token
 
 _AUTHORIZATION = "authorization.k8s.io"
 _AUTHENTICATION = "authentication.k8s.io"
-_SHORTEST = 600
-_LONGEST = 1 << 32
+_MIN_EXPIRATION_SECONDS = 600
+_MAX_EXPIRATION_SECONDS = 1 << 32
 _HOUR = 3600
 
 
-class Known(NamedTuple):
+class AuthenticationResult(NamedTuple):
     """Whose a token is.
 
     user: None where it is nobody's; failure: why, "" where nothing can be told.  audiences: of those asked for, for
@@ -41,7 +41,7 @@ class Known(NamedTuple):
 
 
 class TokenAuthenticator(Protocol):
-    def known(self, token: str, audiences: Sequence[str] = ()) -> Known | None:
+    def known(self, token: str, audiences: Sequence[str] = ()) -> AuthenticationResult | None:
         """None for a token that nobody here has made.  audiences: for whom it has to be; none: for the API server."""
 
 
@@ -54,46 +54,46 @@ class ReviewContext(NamedTuple):
     tokens: TokenAuthenticator
 
 
-def review(row: ResourceType, obj: JsonObject, asking: ReviewContext) -> JsonObject:
+def review(resource_type: ResourceType, obj: JsonObject, context: ReviewContext) -> JsonObject:
     """A decoded review object with its status, apiVersion and kind; raises ApiError 400, 405 and 422."""
-    if row.kind not in _ANSWERS:
+    if resource_type.kind not in _HANDLERS:
         raise method_not_allowed()
     answered = {key: value for key, value in obj.items() if key not in ("kind", "apiVersion", "status")}
     answered.setdefault("metadata", {})
-    answered["status"] = _ANSWERS[row.kind](answered, asking)
-    return {"kind": row.kind, "apiVersion": row.api_version, **answered}
+    answered["status"] = _HANDLERS[resource_type.kind](answered, context)
+    return {"kind": resource_type.kind, "apiVersion": resource_type.api_version, **answered}
 
 
-def _self_subject_review(obj: JsonObject, asking: ReviewContext) -> JsonObject:
-    obj["metadata"] = {"creationTimestamp": asking.now}
-    return {"userInfo": asking.user.info()}
+def _review_self_subject(obj: JsonObject, context: ReviewContext) -> JsonObject:
+    obj["metadata"] = {"creationTimestamp": context.now}
+    return {"userInfo": context.user.info()}
 
 
-def _self_access(obj: JsonObject, asking: ReviewContext) -> JsonObject:
-    _refuse(authorization.self_access_errors(obj))
-    return _decision(obj["spec"], asking.user, asking)
+def _review_self_access(obj: JsonObject, context: ReviewContext) -> JsonObject:
+    _raise_if_invalid(authorization.validate_self_access(obj))
+    return _authorize(obj["spec"], context.user, context)
 
 
-def _subject_access(obj: JsonObject, asking: ReviewContext) -> JsonObject:
-    _refuse(authorization.subject_access_errors(obj))
-    return _decision(obj["spec"], _subject(obj["spec"]), asking)
+def _review_subject_access(obj: JsonObject, context: ReviewContext) -> JsonObject:
+    _raise_if_invalid(authorization.validate_subject_access(obj))
+    return _authorize(obj["spec"], _parse_user(obj["spec"]), context)
 
 
-def _local_access(obj: JsonObject, asking: ReviewContext) -> JsonObject:
-    _refuse(authorization.local_access_errors(obj))
-    return _decision(obj["spec"], _subject(obj["spec"]), asking)
+def _review_local_access(obj: JsonObject, context: ReviewContext) -> JsonObject:
+    _raise_if_invalid(authorization.validate_local_access(obj))
+    return _authorize(obj["spec"], _parse_user(obj["spec"]), context)
 
 
-def _refuse(errors: list[FieldError]) -> None:
+def _raise_if_invalid(errors: list[FieldError]) -> None:
     if errors:
         raise invalid(_AUTHORIZATION, "", "", errors)
 
 
-def _subject(spec: JsonObject) -> User:
+def _parse_user(spec: JsonObject) -> User:
     return User(spec.get("user", ""), spec.get("uid", ""), tuple(spec.get("groups") or ()), spec.get("extra") or {})
 
 
-def _attributes(spec: JsonObject) -> Attributes:
+def _parse_attributes(spec: JsonObject) -> Attributes:
     path = spec.get("nonResourceAttributes")
     if path is not None:
         return Attributes(path.get("verb", ""), path=path.get("path", ""))
@@ -102,19 +102,19 @@ def _attributes(spec: JsonObject) -> Attributes:
     return Attributes(**{name: asked.get(name, "") for name in names})
 
 
-def _decision(spec: JsonObject, user: User, asking: ReviewContext) -> JsonObject:
-    decision = asking.authorizer.decide(user, _attributes(spec))
+def _authorize(spec: JsonObject, user: User, context: ReviewContext) -> JsonObject:
+    decision = context.authorizer.decide(user, _parse_attributes(spec))
     status: JsonObject = {"allowed": decision.allowed}
     if decision.reason:
         status["reason"] = decision.reason
     return status
 
 
-def _self_rules(obj: JsonObject, asking: ReviewContext) -> JsonObject:
+def _review_self_rules(obj: JsonObject, context: ReviewContext) -> JsonObject:
     namespace = (obj.get("spec") or {}).get("namespace")
     if not namespace:
         raise bad_request("no namespace on request")
-    rules = asking.authorizer.rules(asking.user, namespace)
+    rules = context.authorizer.rules(context.user, namespace)
     status: JsonObject = {
         "resourceRules": list(rules.resource),
         "nonResourceRules": list(rules.path),
@@ -125,35 +125,35 @@ def _self_rules(obj: JsonObject, asking: ReviewContext) -> JsonObject:
     return status
 
 
-def _token_review(obj: JsonObject, asking: ReviewContext) -> JsonObject:
+def _review_token(obj: JsonObject, context: ReviewContext) -> JsonObject:
     spec = obj.get("spec") or {}
     token = spec.get("token", "")
     if not token:
         raise bad_request("token is required for TokenReview in authentication")
-    known = asking.tokens.known(token, spec.get("audiences") or ())
+    known = context.tokens.known(token, spec.get("audiences") or ())
     if known is None or known.user is None:
-        why = known.failure if known is not None else ""
-        return {"user": {}, "error": f"[invalid bearer token, {why}]" if why else "invalid bearer token"}
+        reason = known.failure if known is not None else ""
+        return {"user": {}, "error": f"[invalid bearer token, {reason}]" if reason else "invalid bearer token"}
     return {"authenticated": True, "user": known.user.info(), "audiences": list(known.audiences)}
 
 
-_ANSWERS: dict[str, Callable[[JsonObject, ReviewContext], JsonObject]] = {
-    "SelfSubjectReview": _self_subject_review,
-    "SelfSubjectAccessReview": _self_access,
-    "SubjectAccessReview": _subject_access,
-    "LocalSubjectAccessReview": _local_access,
-    "SelfSubjectRulesReview": _self_rules,
-    "TokenReview": _token_review,
+_HANDLERS: dict[str, Callable[[JsonObject, ReviewContext], JsonObject]] = {
+    "SelfSubjectReview": _review_self_subject,
+    "SelfSubjectAccessReview": _review_self_access,
+    "SubjectAccessReview": _review_subject_access,
+    "LocalSubjectAccessReview": _review_local_access,
+    "SelfSubjectRulesReview": _review_self_rules,
+    "TokenReview": _review_token,
 }
 
 
-def token_request(
+def issue_token(
     request: JsonObject,
     account: JsonObject,
     now: float,
-    ids: Ids,
+    ids: IdGenerator,
     binding: JsonObject,
-    key: SigningKey = OF_THIS_PROCESS,
+    key: SigningKey = PROCESS_SIGNING_KEY,
 ) -> JsonObject:
     """The answer to a checked TokenRequest for a stored ServiceAccount, with apiVersion and kind.
 
@@ -163,7 +163,7 @@ def token_request(
     spec["audiences"] = spec.get("audiences") or [AUDIENCE]
     seconds = spec.setdefault("expirationSeconds", _HOUR)
     source = account["metadata"]
-    token = signed(_claims(source, spec, int(now), ids, binding), key)
+    token = sign_token(_build_claims(source, spec, int(now), ids, binding), key)
     metadata = {key: source[key] for key in ("name", "namespace", "uid") if key in source}
     return {
         "kind": "TokenRequest",
@@ -177,17 +177,19 @@ def token_request(
 def check_token_request(request: JsonObject) -> None:
     """Raises ApiError 422 for a time that no token lasts."""
     seconds = (request.get("spec") or {}).get("expirationSeconds", _HOUR)
-    why = ""
-    if seconds < _SHORTEST:
-        why = "may not specify a duration less than 10 minutes"
-    elif seconds > _LONGEST:
-        why = "may not specify a duration larger than 2^32 seconds"
-    if why:
-        error = invalid_value("spec.expirationSeconds", seconds, why)
+    reason = ""
+    if seconds < _MIN_EXPIRATION_SECONDS:
+        reason = "may not specify a duration less than 10 minutes"
+    elif seconds > _MAX_EXPIRATION_SECONDS:
+        reason = "may not specify a duration larger than 2^32 seconds"
+    if reason:
+        error = invalid_value("spec.expirationSeconds", seconds, reason)
         raise invalid(_AUTHENTICATION, "TokenRequest", "", [error])
 
 
-def _claims(account: JsonObject, spec: JsonObject, started: int, ids: Ids, binding: JsonObject) -> JsonObject:
+def _build_claims(
+    account: JsonObject, spec: JsonObject, started: int, ids: IdGenerator, binding: JsonObject
+) -> JsonObject:
     namespace, name = account.get("namespace", ""), account.get("name", "")
     whose = {"namespace": namespace, "serviceaccount": {"name": name, "uid": account.get("uid", "")}}
     return {
@@ -198,10 +200,10 @@ def _claims(account: JsonObject, spec: JsonObject, started: int, ids: Ids, bindi
         "jti": ids.uid(),
         "kubernetes.io": {**whose, **binding},
         "nbf": started,
-        "sub": f"{ACCOUNT_PREFIX}{namespace}:{name}",
+        "sub": f"{SERVICE_ACCOUNT_PREFIX}{namespace}:{name}",
     }
 
 
-def base64_of(text: str) -> str:
+def encode_base64(text: str) -> str:
     """A text as a Secret's data keeps it."""
     return base64.b64encode(text.encode("utf-8", "surrogatepass")).decode()

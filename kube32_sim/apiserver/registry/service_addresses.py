@@ -10,7 +10,7 @@ from contextlib import suppress
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
-from kube32_sim.apimachinery.util.ids import Ids
+from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.ip_validation import is_ipv6, parse_ip
 from kube32_sim.storage.interface import (
     KeyExistsError,
@@ -21,30 +21,30 @@ from kube32_sim.storage.interface import (
 )
 from kube32_sim.storage.objects import StoredObject
 
-ADDRESSES, SERVICES = ("networking.k8s.io", "ipaddresses"), ("", "services")
+IP_ADDRESSES, SERVICES = ("networking.k8s.io", "ipaddresses"), ("", "services")
 _MANAGER_LABEL, MANAGER = "ipaddress.kubernetes.io/managed-by", "ipallocator.k8s.io"
 _FAMILY_LABEL = "ipaddress.kubernetes.io/ip-family"
 
 
-def held_by(service: JsonObject | None) -> frozenset[str]:
+def get_cluster_ips(service: JsonObject | None) -> frozenset[str]:
     """The cluster addresses of a Service, in their canonical form."""
     texts = () if service is None else service["spec"].get("clusterIPs") or ()
     return frozenset(str(address) for text in texts if (address := parse_ip(text)) is not None)
 
 
-def is_ours(obj: JsonObject) -> bool:
+def is_allocator_managed(obj: JsonObject) -> bool:
     """Whether the allocator made an IPAddress (and not somebody who wants an address kept free)."""
     return (obj["metadata"].get("labels") or {}).get(_MANAGER_LABEL) == MANAGER
 
 
-_SAID: JsonObject = {
+_MANAGED_FIELDS: JsonObject = {
     "f:metadata": {"f:labels": {".": {}, f"f:{_FAMILY_LABEL}": {}, f"f:{_MANAGER_LABEL}": {}}},
     "f:spec": {"f:parentRef": {".": {}, "f:name": {}, "f:namespace": {}, "f:resource": {}}},
 }
 """What the object of an address says, as managedFields have it: of all of them the same."""
 
 
-def address_object(name: str, service: JsonObject, uid: str, now: str) -> JsonObject:
+def build_ip_address(name: str, service: JsonObject, uid: str, now: str) -> JsonObject:
     labels = {_FAMILY_LABEL: "IPv6" if is_ipv6(name) else "IPv4", _MANAGER_LABEL: MANAGER}
     said = {
         "manager": "kube-apiserver",
@@ -52,7 +52,7 @@ def address_object(name: str, service: JsonObject, uid: str, now: str) -> JsonOb
         "apiVersion": "networking.k8s.io/v1",
         "time": now,
         "fieldsType": "FieldsV1",
-        "fieldsV1": _SAID,
+        "fieldsV1": _MANAGED_FIELDS,
     }
     return {
         "metadata": {
@@ -62,81 +62,81 @@ def address_object(name: str, service: JsonObject, uid: str, now: str) -> JsonOb
             "labels": labels,
             "managedFields": [said],
         },
-        "spec": _spec(service),
+        "spec": _build_spec(service),
     }
 
 
-def _spec(service: JsonObject) -> JsonObject:
+def _build_spec(service: JsonObject) -> JsonObject:
     metadata = service["metadata"]
     return {"parentRef": {"resource": "services", "namespace": metadata["namespace"], "name": metadata["name"]}}
 
 
-class Addresses:
+class IPAddressManager:
     """Keeps the objects in step with the Services of a store."""
 
-    def __init__(self, store: Store, ids: Ids, clock: Clock) -> None:
+    def __init__(self, store: Store, ids: IdGenerator, clock: Clock) -> None:
         self._store = store
         self._ids = ids
         self._clock = clock
 
     async def take(self, service: JsonObject, before: JsonObject | None, now: str) -> None:
         """Make the objects of the addresses that a Service is about to have."""
-        for name in sorted(held_by(service) - held_by(before)):
-            await self._take(name, service, now, is_new=before is None)
+        for name in sorted(get_cluster_ips(service) - get_cluster_ips(before)):
+            await self._reserve(name, service, now, is_new=before is None)
 
-    async def _take(self, name: str, service: JsonObject, now: str, *, is_new: bool) -> None:
+    async def _reserve(self, name: str, service: JsonObject, now: str, *, is_new: bool) -> None:
         """One may be left over from a Service that had the address until this moment."""
-        spec = _spec(service)
+        spec = _build_spec(service)
 
         def handed_on(current: StoredObject) -> JsonObject | None:
-            if not is_ours(current.object()):
+            if not is_allocator_managed(current.object()):
                 return None
             if is_new and current.object()["spec"] != spec and self._in_use(current):
                 raise TransactionConflictError  # Another replica has since given the address to a Service.
             return {**current.copy(), "spec": spec}
 
         while True:
-            if self._store.get(ADDRESSES, name) is None:
+            if self._store.get(IP_ADDRESSES, name) is None:
                 with suppress(KeyExistsError):  # somebody else was quicker
-                    await self._store.create(ADDRESSES, name, address_object(name, service, self._ids.uid(), now))
+                    await self._store.create(IP_ADDRESSES, name, build_ip_address(name, service, self._ids.uid(), now))
                     return
             else:
                 with suppress(KeyNotFoundError):
-                    await self._store.update(ADDRESSES, name, handed_on)
+                    await self._store.update(IP_ADDRESSES, name, handed_on)
                     return
 
     async def repair(self, services: Iterable[JsonObject], now: str) -> None:
         """Make what is missing, and delete what is left over, where an earlier run ended between two writes."""
         for service in services:
-            for name in sorted(held_by(service)):
-                await self._take(name, service, now, is_new=False)
-        await self._dropped([stored.name for stored in self._store.list(ADDRESSES)])
+            for name in sorted(get_cluster_ips(service)):
+                await self._reserve(name, service, now, is_new=False)
+        await self._delete_orphans([stored.name for stored in self._store.list(IP_ADDRESSES)])
 
-    def give_back(self, names: Iterable[str]) -> None:
+    def release(self, names: Iterable[str]) -> None:
         """Delete objects once the write that gave their addresses back is done."""
-        self._clock.spawn(self._given_back(tuple(sorted(names))), "addresses given back")
+        self._clock.spawn(self._release(tuple(sorted(names))), "addresses given back")
 
-    async def _given_back(self, names: Iterable[str]) -> None:
+    async def _release(self, names: Iterable[str]) -> None:
         with suppress(StoreUnavailableError):  # whoever looks for objects without a Service finds them
-            async with self._store.deciding(SERVICES[1]):  # an address is there before its Service
-                await self._dropped(names)
+            async with self._store.guard(SERVICES[1]):  # an address is there before its Service
+                await self._delete_orphans(names)
 
-    async def _dropped(self, names: Iterable[str]) -> None:
+    async def _delete_orphans(self, names: Iterable[str]) -> None:
         for name in names:
-            stored = self._store.get(ADDRESSES, name)
-            if stored is not None and self._is_left_over(stored):
+            stored = self._store.get(IP_ADDRESSES, name)
+            if stored is not None and self._is_orphaned(stored):
                 with suppress(KeyNotFoundError):
-                    await self._store.delete(ADDRESSES, name, self._check_left_over)
+                    await self._store.delete(IP_ADDRESSES, name, self._check_orphaned)
 
-    def _check_left_over(self, stored: StoredObject) -> None:
-        if not self._is_left_over(stored):
+    def _check_orphaned(self, stored: StoredObject) -> None:
+        if not self._is_orphaned(stored):
             raise KeyNotFoundError(stored.key)
 
-    def _is_left_over(self, stored: StoredObject) -> bool:
-        return is_ours(stored.object()) and not self._in_use(stored)
+    def _is_orphaned(self, stored: StoredObject) -> bool:
+        return is_allocator_managed(stored.object()) and not self._in_use(stored)
 
     def _in_use(self, stored: StoredObject) -> bool:
         """Whether the Service is back already, with the same address."""
         parent = stored.object()["spec"]["parentRef"]
         service = self._store.get(SERVICES, f"{parent['namespace']}/{parent['name']}")
-        return service is not None and stored.name in held_by(service.object())
+        return service is not None and stored.name in get_cluster_ips(service.object())

@@ -17,76 +17,84 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.autoscaling import scale
 from kube32_sim.apiserver.admission.request import CREATE
-from kube32_sim.apiserver.endpoints.apply_configuration import Configuration
-from kube32_sim.apiserver.endpoints.bodies import Patcher, expected
+from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
+from kube32_sim.apiserver.endpoints.bodies import Patcher, build_body_type
 from kube32_sim.apiserver.registry.binding import SUCCESS, bind
 from kube32_sim.apiserver.registry.dynamic_admission import SubresourceView
 from kube32_sim.apiserver.registry.eviction import evict
-from kube32_sim.apiserver.registry.identity import fit_namespace
+from kube32_sim.apiserver.registry.identity import ensure_namespace_matches
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.apiserver.registry.steps import Change
-from kube32_sim.apiserver.registry.tokens import token
+from kube32_sim.apiserver.registry.steps import TransformFunc
+from kube32_sim.apiserver.registry.tokens import create_token
 
 
-async def create(registry: Registry, asked: WriteRequest, body: JsonObject) -> JsonObject:
+async def create(registry: Registry, request: WriteRequest, body: JsonObject) -> JsonObject:
     """POST to pods/binding, pods/eviction, serviceaccounts/token and the like: the answer, with apiVersion and kind."""
-    if not asked.row.stored:
-        return await registry.own.post(asked, body)
-    fit_namespace(asked, body.setdefault("metadata", {}))
-    body = await _admitted(registry, asked, body)
-    if asked.subresource == "binding":
-        return await bind(registry, asked, body)
-    if asked.subresource == "eviction":
-        await evict(registry, asked, body)
+    if not request.resource_type.stored:
+        return await registry.virtual.post(request, body)
+    ensure_namespace_matches(request, body.setdefault("metadata", {}))
+    body = await _admit(registry, request, body)
+    if request.subresource == "binding":
+        return await bind(registry, request, body)
+    if request.subresource == "eviction":
+        await evict(registry, request, body)
         return dict(SUCCESS)
-    if asked.subresource == "token":
-        return token(registry, asked, body)
+    if request.subresource == "token":
+        return create_token(registry, request, body)
     raise errors.method_not_allowed()
 
 
-async def _admitted(registry: Registry, asked: WriteRequest, body: JsonObject) -> JsonObject:
-    sub = asked.row.subresource(asked.subresource)
+async def _admit(registry: Registry, request: WriteRequest, body: JsonObject) -> JsonObject:
+    sub = request.resource_type.subresource(request.subresource)
     if sub is None:
         return body
-    kind = expected(sub.group or asked.row.group, sub.version or asked.row.version, sub.kind)
+    kind = build_body_type(
+        sub.group or request.resource_type.group, sub.version or request.resource_type.version, sub.kind
+    )
     plain = {name: value for name, value in body.items() if name not in ("apiVersion", "kind")}
-    return await registry.admit(asked, CREATE, plain, kind)
+    return await registry.admit(request, CREATE, plain, kind)
 
 
-async def update(registry: Registry, asked: WriteRequest, body: JsonObject) -> JsonObject:
+async def update(registry: Registry, request: WriteRequest, body: JsonObject) -> JsonObject:
     """PUT to a subresource that is not the object itself."""
-    if asked.subresource == "scale":
-        return await put_scale(registry, asked, lambda _: body)
-    if asked.subresource == "unbind":
-        return await unbind(registry, asked, body)
-    result = await registry.update(asked, body)
-    return {"kind": asked.row.kind, "apiVersion": asked.row.api_version, **result.object()}
+    if request.subresource == "scale":
+        return await put_scale(registry, request, lambda _: body)
+    if request.subresource == "unbind":
+        return await unbind(registry, request, body)
+    result = await registry.update(request, body)
+    return {"kind": request.resource_type.kind, "apiVersion": request.resource_type.api_version, **result.object()}
 
 
 # scale
 
 
-def get_scale(registry: Registry, asked: WriteRequest) -> JsonObject:
-    return scale.scale_of(asked.row, registry.get(asked).object())
+def get_scale(registry: Registry, request: WriteRequest) -> JsonObject:
+    return scale.to_scale(request.resource_type, registry.get(request).object())
 
 
-async def put_scale(registry: Registry, asked: WriteRequest, change: Callable[[JsonObject], JsonObject]) -> JsonObject:
+async def put_scale(
+    registry: Registry, request: WriteRequest, change: Callable[[JsonObject], JsonObject]
+) -> JsonObject:
     """`change` makes the wanted Scale of the current one; the object is updated as by an ordinary update."""
-    row, writer = asked.row, registry.writer(asked)
+    resource_type, writer = request.resource_type, registry.manager_info(request)
 
     def apply(shared: JsonObject) -> JsonObject:
         current: JsonObject = orjson.loads(orjson.dumps(shared))
-        before = scale.scale_of(row, current, scale.UNSET)
-        after = change(scale.scale_of(row, current, scale.UNSET))
-        registry.fields.scaled(writer, current, before, after)
-        return scale.apply_scale(row, current, after)
+        before = scale.to_scale(resource_type, current, scale.UNSET)
+        after = change(scale.to_scale(resource_type, current, scale.UNSET))
+        registry.fields.update_scale(writer, current, before, after)
+        return scale.apply_scale(resource_type, current, after)
 
-    return await _write_scale(registry, asked, apply)
+    return await _write_scale(registry, request, apply)
 
 
 async def patch_scale(
-    registry: Registry, asked: WriteRequest, patch: Patcher | Configuration, wanted: WriteOptions, warnings: list[str]
+    registry: Registry,
+    request: WriteRequest,
+    patch: Patcher | ApplyConfiguration,
+    wanted: WriteOptions,
+    warnings: list[str],
 ) -> JsonObject:
     """The Scale is patched, or a configuration of it applied; `warnings` gets the patch's."""
     if isinstance(patch, Patcher):
@@ -96,46 +104,53 @@ async def patch_scale(
             warnings.extend(found)
             return obj
 
-        return await put_scale(registry, asked, patched)
+        return await put_scale(registry, request, patched)
     warnings.extend(patch.warnings)
-    row, writer = asked.row, registry.writer(asked)
+    resource_type, writer = request.resource_type, registry.manager_info(request)
 
     def apply(shared: JsonObject) -> JsonObject:
         current: JsonObject = orjson.loads(orjson.dumps(shared))
-        before = scale.scale_of(row, current, scale.UNSET)
-        after = registry.fields.scale_applied(writer, current, before, patch.value, force=wanted.force)
+        before = scale.to_scale(resource_type, current, scale.UNSET)
+        after = registry.fields.apply_scale(writer, current, before, patch.value, force=wanted.force)
         after = {name: value for name, value in after.items() if name not in ("apiVersion", "kind")}
-        return scale.apply_scale(row, current, patch.decoded(after))
+        return scale.apply_scale(resource_type, current, patch.decoded(after))
 
-    return await _write_scale(registry, asked, apply)
+    return await _write_scale(registry, request, apply)
 
 
-async def _write_scale(registry: Registry, asked: WriteRequest, apply: Change) -> JsonObject:
+async def _write_scale(registry: Registry, request: WriteRequest, apply: TransformFunc) -> JsonObject:
     def back(obj: JsonObject, after: JsonObject) -> JsonObject:
-        return scale.apply_scale(asked.row, orjson.loads(orjson.dumps(obj)), after)
+        return scale.apply_scale(request.resource_type, orjson.loads(orjson.dumps(obj)), after)
 
-    through = SubresourceView(
-        "scale", expected("autoscaling", "v1", scale.KIND), partial(_plain_scale, asked.row), back
+    view = SubresourceView(
+        "scale",
+        build_body_type("autoscaling", "v1", scale.KIND),
+        partial(_scale_without_type_meta, request.resource_type),
+        back,
     )
-    result = await registry.patch(asked._replace(subresource=""), apply, managed=True, through=through)
-    return scale.scale_of(asked.row, result.object(), 0)
+    result = await registry.patch(request._replace(subresource=""), apply, managed=True, through=view)
+    return scale.to_scale(request.resource_type, result.object(), 0)
 
 
-def _plain_scale(row: ResourceType, obj: JsonObject) -> JsonObject:
-    return {name: value for name, value in scale.scale_of(row, obj, 0).items() if name not in ("apiVersion", "kind")}
+def _scale_without_type_meta(resource_type: ResourceType, obj: JsonObject) -> JsonObject:
+    return {
+        name: value
+        for name, value in scale.to_scale(resource_type, obj, 0).items()
+        if name not in ("apiVersion", "kind")
+    }
 
 
-async def unbind(registry: Registry, asked: WriteRequest, pod: JsonObject) -> JsonObject:
+async def unbind(registry: Registry, request: WriteRequest, pod: JsonObject) -> JsonObject:
     """Replace a pod by its evicted form, provided it is still the one that was looked at (else 409).
 
     Only in-process clients can call this: no resource type lists `unbind` as a subresource.
     """
-    row = asked.row
+    resource_type = request.resource_type
 
     def change(current: JsonObject) -> JsonObject:
         if current["metadata"]["resourceVersion"] != pod["metadata"]["resourceVersion"]:
-            raise errors.conflict(row.group, row.plural, asked.name, errors.MODIFIED)
+            raise errors.conflict(resource_type.group, resource_type.plural, request.name, errors.OPTIMISTIC_LOCK_MSG)
         return {**current, "spec": pod["spec"], "status": pod["status"]}
 
-    result = await registry.finish(asked, change)
-    return {"kind": row.kind, "apiVersion": row.api_version, **result.object()}
+    result = await registry.update_without_strategy(request, change)
+    return {"kind": resource_type.kind, "apiVersion": resource_type.api_version, **result.object()}

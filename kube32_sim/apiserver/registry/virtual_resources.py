@@ -15,7 +15,7 @@ from itertools import count
 from typing import Protocol, cast, runtime_checkable
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.authorization import Attributes, Authorizer, refusal_text
+from kube32_sim.apimachinery.authorization import Attributes, Authorizer, forbidden_message
 from kube32_sim.apimachinery.meta import object_key
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
@@ -26,10 +26,10 @@ from kube32_sim.apiserver.registry.identity import check_unversioned
 from kube32_sim.apiserver.registry.interfaces import WriteRequest, WriteResult
 from kube32_sim.apiserver.registry.lists import Page, decode_continue
 from kube32_sim.storage.interface import Store
-from kube32_sim.storage.objects import Decoded, StoredObject
+from kube32_sim.storage.objects import DecodeCache, StoredObject
 from kube32_sim.storage.watch import Selection
 
-_CHOSEN = ("labels", "annotations")
+_USER_METADATA_FIELDS = ("labels", "annotations")
 """What of the metadata of a new object, besides its name, is its maker's."""
 
 
@@ -39,7 +39,7 @@ class VirtualResource(Protocol):
     def objects(self) -> Iterable[JsonObject]:
         """As they are now, in order of their keys, without apiVersion and kind; the caller's to keep."""
 
-    async def post(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
+    async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         """The answer to a POST to a subresource of an object, with apiVersion and kind.  Raises ApiError."""
 
 
@@ -47,125 +47,125 @@ class VirtualResource(Protocol):
 class CreatableResource(Protocol):
     """What a type has besides whose row says `create` and `delete`.
 
-    Names, uids and preconditions are looked at by `VirtualResources`, as for stored types.  Both verbs raise ApiError.
+    Names, uids and preconditions are looked at by `VirtualRegistry`, as for stored types.  Both verbs raise ApiError.
     """
 
-    async def create(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
+    async def create(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         """The new object, without apiVersion and kind, or for a dry run what it would be.
 
         obj: as it was sent, with a name that can be one and that nothing has, and metadata of the sender's choice only.
         """
 
-    async def delete(self, asked: WriteRequest) -> None:
+    async def delete(self, request: WriteRequest) -> None:
         """Of an object that there is."""
 
-    def coming(self) -> Collection[str]:
+    def pending_names(self) -> Collection[str]:
         """Names of those that are being made: no generated name is one of them."""
 
 
 class UpdatableResource(VirtualResource, Protocol):
     """One whose objects can be written, where its row has the verbs."""
 
-    async def update(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
+    async def update(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         """The answer to a PUT, or a PATCH that comes to `obj`, with apiVersion and kind.  Raises ApiError."""
 
 
-Answering = Callable[[WriteRequest, JsonObject], Awaitable[JsonObject]]
+PostHandler = Callable[[WriteRequest, JsonObject], Awaitable[JsonObject]]
 """(what is asked, the body) -> the answer to a POST, with apiVersion and kind; raises ApiError."""
 
 
-def demand_reading(authorizer: Authorizer, asked: WriteRequest, wanted: Attributes, what: str) -> None:
+def authorize_read(authorizer: Authorizer, request: WriteRequest, wanted: Attributes, what: str) -> None:
     """Raise ApiError 403 where who asks may not read what an answer shows.  what: shows it, such as `a preview`."""
-    if not authorizer.decide(asked.user, wanted).allowed:
-        why = f"{refusal_text(asked.user, wanted)}, which {what} shows"
-        raise errors.forbidden(asked.row.group, asked.row.plural, "", why)
+    if not authorizer.decide(request.user, wanted).allowed:
+        reason = f"{forbidden_message(request.user, wanted)}, which {what} shows"
+        raise errors.forbidden(request.resource_type.group, request.resource_type.plural, "", reason)
 
 
-class VirtualResources:
+class VirtualRegistry:
     """The types by their group and plural.  Their objects are of the store's present revision, whatever that is."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
         self._types: dict[tuple[str, str], VirtualResource] = {}
-        self._answering: dict[tuple[str, str], Answering] = {}
-        self._cache = Decoded(limit=16)
+        self._post_handlers: dict[tuple[str, str], PostHandler] = {}
+        self._cache = DecodeCache(limit=16)
 
-    def serve(self, group: str, plural: str, served: VirtualResource) -> None:
+    def register(self, group: str, plural: str, served: VirtualResource) -> None:
         self._types[group, plural] = served
 
-    def answer(self, group: str, plural: str, answering: Answering) -> None:
+    def register_post_handler(self, group: str, plural: str, answering: PostHandler) -> None:
         """Of a type that is only posted to."""
-        self._answering[group, plural] = answering
+        self._post_handlers[group, plural] = answering
 
-    def answers(self, row: ResourceType) -> Answering | None:
-        return self._answering.get((row.group, row.plural))
+    def get_post_handler(self, resource_type: ResourceType) -> PostHandler | None:
+        return self._post_handlers.get((resource_type.group, resource_type.plural))
 
-    def get(self, asked: WriteRequest) -> StoredObject:
-        row = asked.row
-        found = next((one for one in self._objects(row) if one.key == asked.key), None)
+    def get(self, request: WriteRequest) -> StoredObject:
+        resource_type = request.resource_type
+        found = next((one for one in self._objects(resource_type) if one.key == request.key), None)
         if found is None:
-            raise errors.not_found(row.group, row.plural, asked.name)
+            raise errors.not_found(resource_type.group, resource_type.plural, request.name)
         return found
 
-    def page(self, row: ResourceType, selection: Selection, continue_token: str = "") -> Page:
+    def page(self, resource_type: ResourceType, selection: Selection, continue_token: str = "") -> Page:
         """All that is selected: there are few of these.  Hence nobody has got a token to go on from."""
         if continue_token:
             decode_continue(continue_token)
             return Page([], self._store.revision)
-        return Page([one for one in self._objects(row) if selection.matches(one)], self._store.revision)
+        return Page([one for one in self._objects(resource_type) if selection.matches(one)], self._store.revision)
 
-    async def create(self, asked: WriteRequest, obj: JsonObject) -> WriteResult:
+    async def create(self, request: WriteRequest, obj: JsonObject) -> WriteResult:
         """Raises ApiError: 405 where a type takes none, 422 for its name, 409 where there is one of the name."""
-        row = asked.row
-        made = self._makes(row, "create")
+        resource_type = request.resource_type
+        made = self._require_creatable(resource_type, "create")
         metadata = obj.setdefault("metadata", {})
-        check_unversioned(asked, metadata)
+        check_unversioned(request, metadata)
         name = metadata.get("name") or ""
         prefix = "" if name else metadata.get("generateName") or ""
-        problems = names.dns1123_subdomain(name or prefix, prefix=not name) if name or prefix else []
-        failures = [errors.invalid_value("metadata.name", name or prefix, why) for why in problems]
+        problems = names.validate_dns1123_subdomain(name or prefix, prefix=not name) if name or prefix else []
+        failures = [errors.invalid_value("metadata.name", name or prefix, reason) for reason in problems]
         if not name and not prefix:
             failures = [errors.required("metadata.name", "name or generateName is required")]
         if failures:
-            raise errors.invalid(row.group, row.kind, name, failures)
-        obj["metadata"] = {field: metadata[field] for field in _CHOSEN if metadata.get(field)}
-        asked = asked._replace(name=name or self._free_name(asked, prefix, made.coming()))
-        obj["metadata"]["name"] = asked.name
-        if any(one.key == asked.key for one in self._objects(row)):
-            raise errors.already_exists(row.group, row.plural, asked.name)
-        return WriteResult(None, await made.create(asked, obj), created=True)
+            raise errors.invalid(resource_type.group, resource_type.kind, name, failures)
+        obj["metadata"] = {field: metadata[field] for field in _USER_METADATA_FIELDS if metadata.get(field)}
+        request = request._replace(name=name or self._generate_name(request, prefix, made.pending_names()))
+        obj["metadata"]["name"] = request.name
+        if any(one.key == request.key for one in self._objects(resource_type)):
+            raise errors.already_exists(resource_type.group, resource_type.plural, request.name)
+        return WriteResult(None, await made.create(request, obj), created=True)
 
-    async def delete(self, asked: WriteRequest, options: DeleteOptions) -> WriteResult:
-        row = asked.row
-        made = self._makes(row, "delete")
-        last = self.get(asked)
-        check_preconditions(row, asked.name, last.object()["metadata"], options)
+    async def delete(self, request: WriteRequest, options: DeleteOptions) -> WriteResult:
+        resource_type = request.resource_type
+        made = self._require_creatable(resource_type, "delete")
+        last = self.get(request)
+        check_preconditions(resource_type, request.name, last.object()["metadata"], options)
         if not options.dry_run:
-            await made.delete(asked)
+            await made.delete(request)
         return WriteResult(None, last.copy(), removed=True)
 
-    def _makes(self, row: ResourceType, verb: str) -> CreatableResource:
-        served = self._types.get((row.group, row.plural))
+    def _require_creatable(self, resource_type: ResourceType, verb: str) -> CreatableResource:
+        served = self._types.get((resource_type.group, resource_type.plural))
         if not isinstance(served, CreatableResource):
-            raise errors.method_not_supported(row.group, row.plural, verb, "they cannot be written")
+            raise errors.method_not_supported(resource_type.group, resource_type.plural, verb, "they cannot be written")
         return served
 
-    def _free_name(self, asked: WriteRequest, prefix: str, coming: Collection[str]) -> str:
+    def _generate_name(self, request: WriteRequest, prefix: str, coming: Collection[str]) -> str:
         """The lowest number that makes a name nobody has or is about to get."""
-        there = {one.name for one in self._objects(asked.row)} | set(coming)
+        there = {one.name for one in self._objects(request.resource_type)} | set(coming)
         return next(name for number in count(1) if (name := f"{prefix}{number}") not in there)
 
-    async def post(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
-        self.get(asked)
-        return await self._types[asked.row.group, asked.row.plural].post(asked, obj)
+    async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
+        self.get(request)
+        return await self._types[request.resource_type.group, request.resource_type.plural].post(request, obj)
 
-    async def update(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
-        served = cast(UpdatableResource, self._types[asked.row.group, asked.row.plural])
-        return await served.update(asked, obj)
+    async def update(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
+        served = cast(UpdatableResource, self._types[request.resource_type.group, request.resource_type.plural])
+        return await served.update(request, obj)
 
-    def _objects(self, row: ResourceType) -> Iterable[StoredObject]:
-        served = self._types.get((row.group, row.plural))
+    def _objects(self, resource_type: ResourceType) -> Iterable[StoredObject]:
+        served = self._types.get((resource_type.group, resource_type.plural))
         for obj in served.objects() if served is not None else ():
             metadata = obj["metadata"]
-            key = object_key(row, metadata.get("namespace", ""), metadata["name"])
-            yield StoredObject(row.storage, key, obj, self._store.revision, (), (), self._cache)
+            key = object_key(resource_type, metadata.get("namespace", ""), metadata["name"])
+            yield StoredObject(resource_type.group_resource, key, obj, self._store.revision, (), (), self._cache)

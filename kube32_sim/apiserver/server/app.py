@@ -18,15 +18,15 @@ from typing import Any, Protocol
 from aiohttp import web
 
 from kube32_sim.apimachinery.util.clock import Clock
-from kube32_sim.apiserver.endpoints.watch import Streams
+from kube32_sim.apiserver.endpoints.watch import StreamTracker
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
-from kube32_sim.apiserver.filters.security_headers import harden
-from kube32_sim.apiserver.server.connections import MOST_HEADERS, Connection, Connections, probe
+from kube32_sim.apiserver.filters.security_headers import add_security_headers
+from kube32_sim.apiserver.server.connections import MAX_HEADERS, Connection, ConnectionTracker, configure_keepalive
 from kube32_sim.apiserver.server.tls_site import TlsSite
 from kube32_sim.options import DEFAULT_LIMITS, Limits
 
 SHUTDOWN_SECONDS = 1.0
-BACKLOG = 4096
+LISTEN_BACKLOG = 4096
 """Connections that the kernel keeps until they are accepted."""
 # What is no HTTP at all is answered with a 400; a traceback for each is no help.
 logging.getLogger("aiohttp.server").setLevel(logging.CRITICAL)
@@ -35,10 +35,10 @@ logging.getLogger("aiohttp.server").setLevel(logging.CRITICAL)
 class RequestHandler(Protocol):
     """Handles the requests that an `ApiServer` accepts."""
 
-    refusals: RejectionCounter
+    rejections: RejectionCounter
 
     @property
-    def streams(self) -> Streams | None:
+    def streams(self) -> StreamTracker | None:
         """The open watches and log streams, which the server closes when it stops."""
 
     async def __call__(self, request: web.BaseRequest) -> web.StreamResponse: ...
@@ -58,12 +58,12 @@ def request_factory(clock: Clock, largest: int) -> Callable[..., web.BaseRequest
     class Request(web.BaseRequest):
         async def _prepare_hook(self, response: web.StreamResponse) -> None:
             response.headers["Date"] = http_date(int(clock.now()))
-            harden(response.headers)
+            add_security_headers(response.headers)
 
     def make(message: Any, payload: Any, protocol: Any, writer: Any, task: asyncio.Task[None]) -> web.BaseRequest:
         protocol.payload = payload
-        if protocol.awaits_head:
-            protocol.head_is_there()
+        if protocol.awaiting_headers:
+            protocol.on_headers_received()
         loop = asyncio.get_running_loop()
         return Request(message, payload, protocol, writer, task, loop, client_max_size=largest)
 
@@ -79,7 +79,7 @@ class _Server(web.Server):
             request_factory=request_factory(clock, limits.max_request_body_bytes),
             handler_cancellation=True,
         )
-        self._bounds = Connections(limits, handler.refusals)
+        self._tracker = ConnectionTracker(limits, handler.rejections)
         url, headers = limits.max_url_bytes, limits.max_header_bytes
         self._settings: dict[str, Any] = {
             "access_log": None,
@@ -87,11 +87,11 @@ class _Server(web.Server):
             "auto_decompress": False,  # upstream reads bodies as they come, whatever Content-Encoding says
             "max_line_size": url,
             "max_field_size": headers + (url == headers),  # by which one of the two is told from the other
-            "max_headers": MOST_HEADERS,
+            "max_headers": MAX_HEADERS,
         }
 
     def __call__(self) -> Connection:
-        return Connection(self, self._bounds, loop=asyncio.get_running_loop(), **self._settings)
+        return Connection(self, self._tracker, loop=asyncio.get_running_loop(), **self._settings)
 
 
 class ApiServer:
@@ -109,11 +109,13 @@ class ApiServer:
         self._runner = web.ServerRunner(server, handle_signals=False, shutdown_timeout=SHUTDOWN_SECONDS)
         await self._runner.setup()
         if context is not None and sys.platform != "win32":  # whose event loop cannot look at sockets
-            site: web.TCPSite = TlsSite(self._runner, host, port, context, BACKLOG)
+            site: web.TCPSite = TlsSite(self._runner, host, port, context, LISTEN_BACKLOG)
         else:
-            site = web.TCPSite(self._runner, host, port, ssl_context=context, backlog=BACKLOG, reuse_address=True)
+            site = web.TCPSite(
+                self._runner, host, port, ssl_context=context, backlog=LISTEN_BACKLOG, reuse_address=True
+            )
         await site.start()
-        probe(getattr(site._server, "sockets", ()))
+        configure_keepalive(getattr(site._server, "sockets", ()))
         self.port = int(self._runner.addresses[0][1])
         self.addresses = [str(address[0]) for address in self._runner.addresses]
 

@@ -16,10 +16,10 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from kube32_sim.apimachinery.util.hosts import OWN_NAMES, address_of, spelled
+from kube32_sim.apimachinery.util.hosts import DEFAULT_HOSTNAMES, normalize_host, parse_address
 
-NAME = "kube32-sim-ca"
-OWN_DAYS, SERVER_DAYS = 3650, 365
+CA_COMMON_NAME = "kube32-sim-ca"
+CA_VALIDITY_DAYS, SERVER_VALIDITY_DAYS = 3650, 365
 """How long certificates are good: the authority's and a server's."""
 
 # Strict X.509 verification, the default since Python 3.13, rejects a CA certificate without this extension.
@@ -37,29 +37,29 @@ _CA_KEY_USAGE = x509.KeyUsage(
 
 
 @dataclass(frozen=True, slots=True)
-class Authority:
+class CertificateAuthority:
     """Who vouches for the server: its certificate and its private key, in PEM."""
 
     certificate: bytes
     key: bytes = field(repr=False)
 
 
-def made_up(now: float) -> Authority:
+def generate_ca(now: float) -> CertificateAuthority:
     """A new one."""
-    key = new_key()
-    return Authority(certificate_of(key, now), key)
+    key = generate_key()
+    return CertificateAuthority(create_ca_certificate(key, now), key)
 
 
-def new_key() -> bytes:
+def generate_key() -> bytes:
     """Of a new authority, in PEM."""
-    return _private_pem(ec.generate_private_key(ec.SECP256R1()))
+    return _encode_private_key(ec.generate_private_key(ec.SECP256R1()))
 
 
-def certificate_of(key: bytes, now: float) -> bytes:
+def create_ca_certificate(key: bytes, now: float) -> bytes:
     """What clients trust, in PEM, good for ten years: of the same key it is good for the same server certificates."""
-    own = _private_key(key)
+    own = _load_private_key(key)
     made = (
-        _certificate(NAME, own.public_key(), now, OWN_DAYS)
+        _create_builder(CA_COMMON_NAME, own.public_key(), now, CA_VALIDITY_DAYS)
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
         .add_extension(_CA_KEY_USAGE, critical=True)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(own.public_key()), critical=False)
@@ -68,10 +68,10 @@ def certificate_of(key: bytes, now: float) -> bytes:
     return made.public_bytes(serialization.Encoding.PEM)
 
 
-def outlasts_a_server(certificate: bytes, now: float) -> bool:
+def outlives_server_certificate(certificate: bytes, now: float) -> bool:
     """Whether an authority's certificate is good for as long as a server certificate that is made now."""
     end = x509.load_pem_x509_certificate(certificate).not_valid_after_utc
-    return end >= _moment(now) + datetime.timedelta(days=SERVER_DAYS)
+    return end >= _to_datetime(now) + datetime.timedelta(days=SERVER_VALIDITY_DAYS)
 
 
 def has_key_usage(certificate: bytes) -> bool:
@@ -80,61 +80,61 @@ def has_key_usage(certificate: bytes) -> bool:
     return any(isinstance(extension.value, x509.KeyUsage) for extension in extensions)
 
 
-def server_certificate(hosts: Sequence[str], now: float, authority: Authority) -> tuple[bytes, bytes]:
+def issue_server_certificate(hosts: Sequence[str], now: float, authority: CertificateAuthority) -> tuple[bytes, bytes]:
     """(certificate, its private key) of a server, in PEM, good for a year.
 
     hosts: names and addresses by which it is reached, besides those that every server has.
     """
-    own, key = _private_key(authority.key), ec.generate_private_key(ec.SECP256R1())
+    own, key = _load_private_key(authority.key), ec.generate_private_key(ec.SECP256R1())
     made = (
-        _certificate("kube32-sim", key.public_key(), now, SERVER_DAYS)
+        _create_builder("kube32-sim", key.public_key(), now, SERVER_VALIDITY_DAYS)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
-        .add_extension(x509.SubjectAlternativeName(_names(hosts)), critical=False)
+        .add_extension(x509.SubjectAlternativeName(_build_alt_names(hosts)), critical=False)
         .add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), critical=False)
         .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(own.public_key()), critical=False)
         .sign(own, hashes.SHA256())
     )
-    return made.public_bytes(serialization.Encoding.PEM), _private_pem(key)
+    return made.public_bytes(serialization.Encoding.PEM), _encode_private_key(key)
 
 
-def _certificate(name: str, key: ec.EllipticCurvePublicKey, now: float, days: int) -> x509.CertificateBuilder:
+def _create_builder(name: str, key: ec.EllipticCurvePublicKey, now: float, days: int) -> x509.CertificateBuilder:
     """What is said of everyone.  An hour back: clocks differ."""
-    start = _moment(now)
+    start = _to_datetime(now)
     return (
-        x509.CertificateBuilder(_name(NAME), _name(name), key)
+        x509.CertificateBuilder(_to_x509_name(CA_COMMON_NAME), _to_x509_name(name), key)
         .serial_number(x509.random_serial_number())
         .not_valid_before(start - datetime.timedelta(hours=1))
         .not_valid_after(start + datetime.timedelta(days=days))
     )
 
 
-def _name(text: str) -> x509.Name:
+def _to_x509_name(text: str) -> x509.Name:
     return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, text)])
 
 
-def _moment(now: float) -> datetime.datetime:
+def _to_datetime(now: float) -> datetime.datetime:
     return datetime.datetime.fromtimestamp(now, datetime.UTC)
 
 
-def _private_pem(key: ec.EllipticCurvePrivateKey) -> bytes:
+def _encode_private_key(key: ec.EllipticCurvePrivateKey) -> bytes:
     return key.private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )
 
 
-def _private_key(pem: bytes) -> ec.EllipticCurvePrivateKey:
+def _load_private_key(pem: bytes) -> ec.EllipticCurvePrivateKey:
     key = serialization.load_pem_private_key(pem, None)
     assert isinstance(key, ec.EllipticCurvePrivateKey)
     return key
 
 
-def _names(hosts: Sequence[str]) -> list[x509.GeneralName]:
-    names = dict.fromkeys(OWN_NAMES)
+def _build_alt_names(hosts: Sequence[str]) -> list[x509.GeneralName]:
+    names = dict.fromkeys(DEFAULT_HOSTNAMES)
     addresses = dict.fromkeys(map(ipaddress.ip_address, ("127.0.0.1", "::1")))
     for host in hosts:
-        address = address_of(host)
+        address = parse_address(host)
         if address is not None:
             addresses[address] = None
-        elif spelled(host):
-            names[spelled(host)] = None
+        elif normalize_host(host):
+            names[normalize_host(host)] = None
     return [*map(x509.DNSName, names), *map(x509.IPAddress, addresses)]

@@ -19,90 +19,90 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apiserver.endpoints.responses import status_body
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
-from kube32_sim.options import Limits, flag
+from kube32_sim.options import Limits, flag_name
 
-LOOK_EVERY = 1.0
+CHECK_INTERVAL = 1.0
 """Seconds between two looks for heads that do not come."""
-MOST_HEADERS = 256
-PROBES = (("TCP_KEEPIDLE", 15), ("TCP_KEEPINTVL", 15), ("TCP_KEEPCNT", 9))
+MAX_HEADERS = 256
+KEEPALIVE_OPTIONS = (("TCP_KEEPIDLE", 15), ("TCP_KEEPINTVL", 15), ("TCP_KEEPCNT", 9))
 """When the kernel asks whether a silent peer is still there (Go's figures)."""
 
 
-class Connections:
+class ConnectionTracker:
     """Of one server."""
 
-    def __init__(self, limits: Limits, refusals: RejectionCounter) -> None:
+    def __init__(self, limits: Limits, rejections: RejectionCounter) -> None:
         self.limits = limits
-        self.refusals = refusals
+        self.rejections = rejections
         self.count = 0
-        self.heads: dict[Connection, float] = {}
+        self.awaiting_headers: dict[Connection, float] = {}
         """Who waits for a head, since when (on the event loop's clock), the longest first."""
-        self._looking = False
+        self._check_scheduled = False
 
-    def expect_head(self, connection: Connection) -> None:
+    def expect_headers(self, connection: Connection) -> None:
         loop = asyncio.get_running_loop()
-        self.heads[connection] = loop.time()
-        if not self._looking:
-            self._look_later(loop)
+        self.awaiting_headers[connection] = loop.time()
+        if not self._check_scheduled:
+            self._schedule_check(loop)
 
-    def _look_later(self, loop: asyncio.AbstractEventLoop) -> None:
-        self._looking = True
-        loop.call_later(min(LOOK_EVERY, self.limits.read_header_timeout / 4), self._look)
+    def _schedule_check(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._check_scheduled = True
+        loop.call_later(min(CHECK_INTERVAL, self.limits.read_header_timeout / 4), self._check)
 
-    def _look(self) -> None:
-        self._looking = False
+    def _check(self) -> None:
+        self._check_scheduled = False
         loop = asyncio.get_running_loop()
         since = loop.time() - self.limits.read_header_timeout
-        for connection, begun in tuple(self.heads.items()):
+        for connection, begun in tuple(self.awaiting_headers.items()):
             if begun > since:
                 break
-            connection.head_is_late()
-        if self.heads:
-            self._look_later(loop)
+            connection.on_header_timeout()
+        if self.awaiting_headers:
+            self._schedule_check(loop)
 
 
 class Connection(web.RequestHandler):
-    """payload: the body of the last request.  awaits_head: whether `Connections` looks after it."""
+    """payload: the body of the last request.  awaits_head: whether `ConnectionTracker` looks after it."""
 
-    __slots__ = ("_connections", "_head_bytes", "_most", "awaits_head", "payload")
+    __slots__ = ("_connections", "_header_bytes", "_max_header_bytes", "awaiting_headers", "payload")
 
-    def __init__(self, manager: web.Server, connections: Connections, **settings: Any) -> None:
+    def __init__(self, manager: web.Server, connections: ConnectionTracker, **settings: Any) -> None:
         super().__init__(manager, **settings)
         self._connections = connections
-        self._most = connections.limits.max_header_bytes
-        self._head_bytes = 0
-        self.awaits_head = False
+        self._max_header_bytes = connections.limits.max_header_bytes
+        self._header_bytes = 0
+        self.awaiting_headers = False
         self.payload: StreamReader | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
         connections = self._connections
         connections.count += 1
-        self.awaits_head = True
-        connections.expect_head(self)
+        self.awaiting_headers = True
+        connections.expect_headers(self)
         if connections.count > connections.limits.max_connections:
-            most, option = connections.limits.max_connections, flag("max_connections")
-            why = f"too many connections: {most} are open ({option}); please try again later"
-            self.refuse(errors.too_many_requests(why, bound=option))
+            maximum, option = connections.limits.max_connections, flag_name("max_connections")
+            reason = f"too many connections: {maximum} are open ({option}); please try again later"
+            self.reject(errors.too_many_requests(reason, bound=option))
 
     def connection_lost(self, exc: BaseException | None) -> None:
         self._connections.count -= 1
-        self._connections.heads.pop(self, None)
+        self._connections.awaiting_headers.pop(self, None)
         super().connection_lost(exc)
 
     def data_received(self, data: bytes) -> None:
         """Nearly always one whole request, which must cost nothing more."""
-        if self._head_bytes + len(data) > self._most and self._between_requests():
+        if self._header_bytes + len(data) > self._max_header_bytes and self._between_requests():
             end = data.find(b"\r\n\r\n")
-            if end < 0 or self._head_bytes + end > self._most:
-                self.refuse(_too_large(431, "request headers", self._most, "max_header_bytes"))
+            if end < 0 or self._header_bytes + end > self._max_header_bytes:
+                self.reject(_too_large_error(431, "request headers", self._max_header_bytes, "max_header_bytes"))
                 return
         super().data_received(data)
         if self._current_request is None and not self._messages and data and self._between_requests():
-            self._head_bytes += len(data)
-            if not self.awaits_head:
-                self.awaits_head = True
-                self._connections.expect_head(self)
+            self._header_bytes += len(data)
+            if not self.awaiting_headers:
+                self.awaiting_headers = True
+                self._connections.expect_headers(self)
 
     def _between_requests(self) -> bool:
         """Whether what comes is a head, and not the rest of a body, be it one that nobody wants."""
@@ -110,29 +110,29 @@ class Connection(web.RequestHandler):
             return False
         return self.payload is None or self.payload.is_eof()
 
-    def head_is_there(self) -> None:
-        self.awaits_head = False
-        self._head_bytes = 0
-        self._connections.heads.pop(self, None)
+    def on_headers_received(self) -> None:
+        self.awaiting_headers = False
+        self._header_bytes = 0
+        self._connections.awaiting_headers.pop(self, None)
 
-    def head_is_late(self) -> None:
-        if self._head_bytes:
-            option = flag("read_header_timeout")
+    def on_header_timeout(self) -> None:
+        if self._header_bytes:
+            option = flag_name("read_header_timeout")
             late = ApiError(408, "Timeout", f"the head of the request did not arrive in time ({option})")
-            late.bound = option
-            self.refuse(late)
+            late.limit = option
+            self.reject(late)
             return
-        self._connections.heads.pop(self, None)
+        self._connections.awaiting_headers.pop(self, None)
         self.force_close()  # who has asked nothing expects no answer: he would take it for one to his first request
 
-    def refuse(self, error: ApiError) -> None:
+    def reject(self, error: ApiError) -> None:
         """Say why, and hang up."""
-        self._connections.refusals.note(error)
-        self._connections.heads.pop(self, None)
+        self._connections.rejections.record(error)
+        self._connections.awaiting_headers.pop(self, None)
         if self.transport is not None:
             body = status_body(error)
             headers = [("Content-Type", negotiation.JSON), ("Content-Length", str(len(body))), ("Connection", "close")]
-            lines = [f"HTTP/1.1 {error.code} {REASONS[error.code]}"]
+            lines = [f"HTTP/1.1 {error.code} {REASON_PHRASES[error.code]}"]
             lines += [f"{name}: {value}" for name, value in (*headers, *error.headers)]
             self.transport.write("\r\n".join((*lines, "", "")).encode() + body)
         self.force_close()
@@ -147,24 +147,24 @@ class Connection(web.RequestHandler):
         """What cannot be read as a request."""
         if request.writer.output_size > 0 or status >= 500:
             return super().handle_error(request, status, exc, message)
-        error = self._fault(exc, message)
-        self._connections.refusals.note(error)
+        error = self._to_api_error(exc, message)
+        self._connections.rejections.record(error)
         response = web.Response(status=error.code, body=status_body(error), content_type=negotiation.JSON)
         response.force_close()
         return response
 
-    def _fault(self, exc: BaseException | None, message: str | None) -> ApiError:
+    def _to_api_error(self, exc: BaseException | None, message: str | None) -> ApiError:
         limits = self._connections.limits
         if not isinstance(exc, LineTooLong):
             if "Too many headers" in (message or ""):
-                return _too_large(431, "number of request headers", MOST_HEADERS)
-            return errors.bad_request(f"the request is no HTTP: {_complaint(exc, message)}")
+                return _too_large_error(431, "number of request headers", MAX_HEADERS)
+            return errors.bad_request(f"the request is no HTTP: {_format_parse_error(exc, message)}")
         if exc.args[1] == limits.max_url_bytes:
-            return _too_large(414, "request URL", limits.max_url_bytes, "max_url_bytes")
-        return _too_large(431, "request headers", limits.max_header_bytes, "max_header_bytes")
+            return _too_large_error(414, "request URL", limits.max_url_bytes, "max_url_bytes")
+        return _too_large_error(431, "request headers", limits.max_header_bytes, "max_header_bytes")
 
 
-def _complaint(exc: BaseException | None, message: str | None) -> str:
+def _format_parse_error(exc: BaseException | None, message: str | None) -> str:
     """The parser's, on one line and without what it quotes: a header may be a token."""
     if isinstance(exc, InvalidHeader):
         return "a header with characters that may not be in it"
@@ -172,20 +172,20 @@ def _complaint(exc: BaseException | None, message: str | None) -> str:
     return " ".join(first.split()).rstrip(":")[:200]
 
 
-REASONS = {408: "Request Timeout", 429: "Too Many Requests", 431: "Request Header Fields Too Large"}
+REASON_PHRASES = {408: "Request Timeout", 429: "Too Many Requests", 431: "Request Header Fields Too Large"}
 
 
-def _too_large(code: int, what: str, most: int, bound: str = "") -> ApiError:
+def _too_large_error(code: int, what: str, maximum: int, bound: str = "") -> ApiError:
     """bound: the field of `Limits`, where it has an option."""
-    option = f" ({flag(bound)})" if bound else ""
-    error = ApiError(code, "RequestEntityTooLarge", f"Request entity too large: the {what}: limit is {most}{option}")
-    error.bound = flag(bound) if bound else f"the bound on the {what}"
+    option = f" ({flag_name(bound)})" if bound else ""
+    error = ApiError(code, "RequestEntityTooLarge", f"Request entity too large: the {what}: limit is {maximum}{option}")
+    error.limit = flag_name(bound) if bound else f"the bound on the {what}"
     return error
 
 
-def probe(sockets: Iterable[socket.socket]) -> None:
+def configure_keepalive(sockets: Iterable[socket.socket]) -> None:
     """Have the kernel look after the connections of listening sockets, where it can be told how."""
     for listening in sockets:
-        for name, value in PROBES:
+        for name, value in KEEPALIVE_OPTIONS:
             if hasattr(socket, name):
                 listening.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)

@@ -30,7 +30,7 @@ def check_exposure(options: ServeOptions, addresses: Iterable[str]) -> None:
     log.warning("everybody who reaches %s is an administrator of this simulator", ", ".join(outside))
 
 
-def warn_of_readers(option: str, path: Path) -> None:
+def warn_if_world_readable(option: str, path: Path) -> None:
     """A file with secrets should be readable by its owner (and his group) only."""
     try:
         mode = path.stat().st_mode

@@ -9,18 +9,18 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from kube32_sim.apiserver.server.exposure import warn_of_readers
+from kube32_sim.apiserver.server.exposure import warn_if_world_readable
 from kube32_sim.options import OptionError
 
 if TYPE_CHECKING:
-    from kube32_sim.apiserver.server.certificate_authority import Authority
+    from kube32_sim.apiserver.server.certificate_authority import CertificateAuthority
 
 
 def context_from_files(cert: Path, key: Path) -> tuple[ssl.SSLContext, bytes]:
     """(server context, the certificates in PEM for the kubeconfig); OptionError where the files cannot be used."""
-    chain = _pem("--tls-cert", cert, b"CERTIFICATE-----", "certificate")
-    _pem("--tls-key", key, b"PRIVATE KEY-----", "private key")
-    warn_of_readers("--tls-key", key)
+    chain = _read_pem("--tls-cert", cert, b"CERTIFICATE-----", "certificate")
+    _read_pem("--tls-key", key, b"PRIVATE KEY-----", "private key")
+    warn_if_world_readable("--tls-key", key)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 
     def refuse_password() -> str:
@@ -30,12 +30,12 @@ def context_from_files(cert: Path, key: Path) -> tuple[ssl.SSLContext, bytes]:
         context.load_cert_chain(cert, key, refuse_password)
     except ssl.SSLError as error:
         other = error.reason == "KEY_VALUES_MISMATCH"
-        why = "the key is of another certificate" if other else "they are damaged"
-        raise OptionError(f"--tls-cert {cert}, --tls-key {key}: {why}") from error
+        reason = "the key is of another certificate" if other else "they are damaged"
+        raise OptionError(f"--tls-cert {cert}, --tls-key {key}: {reason}") from error
     return context, chain
 
 
-def _pem(option: str, path: Path, marker: bytes, what: str) -> bytes:
+def _read_pem(option: str, path: Path, marker: bytes, what: str) -> bytes:
     """The content of a file that must hold something in PEM."""
     try:
         content = path.read_bytes()
@@ -47,16 +47,16 @@ def _pem(option: str, path: Path, marker: bytes, what: str) -> bytes:
 
 
 def self_signed_context(
-    hosts: Sequence[str], now: float, authority: Authority | None = None
+    hosts: Sequence[str], now: float, authority: CertificateAuthority | None = None
 ) -> tuple[ssl.SSLContext, bytes]:
     """(server context, the authority's certificate in PEM), good for a year; the authority is made up unless given.
 
     hosts: names and addresses for which the server's certificate is good besides the usual ones.
     """
-    from kube32_sim.apiserver.server.certificate_authority import made_up, server_certificate
+    from kube32_sim.apiserver.server.certificate_authority import generate_ca, issue_server_certificate
 
-    authority = authority or made_up(now)
-    chain, key = server_certificate(hosts, now, authority)
+    authority = authority or generate_ca(now)
+    chain, key = issue_server_certificate(hosts, now, authority)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     handle, path = tempfile.mkstemp(suffix=".pem")
     try:

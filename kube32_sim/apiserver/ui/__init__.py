@@ -18,14 +18,14 @@ from kube32_sim.apimachinery.errors import method_not_allowed
 from kube32_sim.apiserver.endpoints.responses import plain_not_found
 
 ROOT = "/ui"
-FOLDER = Path(__file__).parent
-_TYPES = {
+STATIC_DIR = Path(__file__).parent
+_CONTENT_TYPES = {
     ".html": "text/html; charset=utf-8",
     ".css": "text/css; charset=utf-8",
     ".js": "text/javascript; charset=utf-8",
     ".svg": "image/svg+xml",
 }
-POLICY = (
+CONTENT_SECURITY_POLICY = (
     "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' data:; "
     "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
     "require-trusted-types-for 'script'; trusted-types 'none'"
@@ -34,41 +34,41 @@ POLICY = (
 
 
 @dataclass(frozen=True, slots=True)
-class _File:
+class _StaticFile:
     content: bytes
     content_type: str
     etag: str
 
 
 @cache
-def files() -> dict[str, _File]:
+def load_files() -> dict[str, _StaticFile]:
     """All files by their paths."""
     found = {}
-    for path in sorted(FOLDER.iterdir()):
-        if path.suffix in _TYPES:
+    for path in sorted(STATIC_DIR.iterdir()):
+        if path.suffix in _CONTENT_TYPES:
             content = path.read_bytes()
             etag = f'"{hashlib.sha256(content).hexdigest()[:32]}"'
             name = "" if path.name == "index.html" else path.name
-            found[f"{ROOT}/{name}"] = _File(content, _TYPES[path.suffix], etag)
+            found[f"{ROOT}/{name}"] = _StaticFile(content, _CONTENT_TYPES[path.suffix], etag)
     return found
 
 
-def is_page(path: str) -> bool:
+def is_ui_path(path: str) -> bool:
     return path.startswith(ROOT) and path[len(ROOT) : len(ROOT) + 1] in ("", "/")
 
 
-def page(request: web.BaseRequest, path: str) -> web.Response:
+def serve_file(request: web.BaseRequest, path: str) -> web.Response:
     """The answer to a request for a path below /ui; raises ApiError 405 for methods that do not read."""
     if request.method not in ("GET", "HEAD"):
         raise method_not_allowed()
     if path == ROOT:
         return web.Response(status=308, headers={"Location": "ui/"})  # relative: a proxy may have it elsewhere
-    file = files().get(path)
+    file = load_files().get(path)
     if file is None:
         return plain_not_found()
     headers = {
         "Content-Type": file.content_type,
-        "Content-Security-Policy": POLICY,
+        "Content-Security-Policy": CONTENT_SECURITY_POLICY,
         "Referrer-Policy": "no-referrer",
         "Cross-Origin-Opener-Policy": "same-origin",
         "Cache-Control": "no-cache",  # kept, and asked for anew: another version may serve here tomorrow

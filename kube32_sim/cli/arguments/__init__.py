@@ -24,10 +24,10 @@ from kube32_sim.cli.arguments import (
     top,
     why,
 )
-from kube32_sim.cli.arguments.parser import PROGRAM, Commands, Parser, parser_settings
+from kube32_sim.cli.arguments.parser import PROGRAM_ENV_VAR, Commands, Parser, parser_settings
 from kube32_sim.version import VERSION
 
-__all__ = ["COMMANDS", "PROGRAM", "Parser", "build_parser"]
+__all__ = ["COMMANDS", "PROGRAM_ENV_VAR", "Parser", "build_parser"]
 
 COMMANDS: Mapping[str, Callable[[Commands], None]] = {
     "serve": serve.add,
@@ -51,7 +51,7 @@ COMMANDS: Mapping[str, Callable[[Commands], None]] = {
 def build_parser() -> Parser:
     """Build the parser for all commands."""
     parser = Parser(
-        prog=os.environ.get(PROGRAM) or "kube32-sim",
+        prog=os.environ.get(PROGRAM_ENV_VAR) or "kube32-sim",
         **parser_settings(
             "Simulate a Kubernetes control plane and its nodes, without running containers",
             details=[],

@@ -8,7 +8,7 @@ from kube32_sim.cli.arguments.parser import duration
 from kube32_sim.options import BOARDS, DEFAULT_BOARD, LINUX
 
 
-def add_board(group: argparse._ActionsContainer) -> None:
+def add_board_option(group: argparse._ActionsContainer) -> None:
     boards = ", ".join(board for board in BOARDS if board != LINUX)
     group.add_argument(
         "--board",

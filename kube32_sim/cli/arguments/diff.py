@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube32_sim.cli.arguments.parser import SERVER_LOOKUP, Commands, add_command, add_server
+from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_server
 
 
 def add(commands: Commands) -> None:
@@ -14,7 +14,7 @@ def add(commands: Commands) -> None:
         details=[
             "A and B can each be `.` for the running simulator, the name of one of its forks, a server URL, a "
             "kubeconfig, or a file written by `snapshot save`.",
-            SERVER_LOOKUP,
+            SERVER_LOOKUP_HELP,
             "Exit status: 0 if there are no differences, 1 if there are differences, 2 on error.",
         ],
         examples={

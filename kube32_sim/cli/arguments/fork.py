@@ -7,7 +7,7 @@ import argparse
 from kube32_sim.cli.arguments.parser import Commands, add_command, add_context, add_output
 
 
-def port(text: str) -> int:
+def parse_port(text: str) -> int:
     if not text.isascii() or not text.isdecimal() or len(text) > 5 or int(text) > 65535:
         raise argparse.ArgumentTypeError("must be an integer between 0 and 65535")
     return int(text)
@@ -40,7 +40,7 @@ def add(commands: Commands) -> None:
         "--delete", default="", metavar="NAME", help="Delete a fork, and its kubeconfig if that is at the default path."
     )
     parser.add_argument(
-        "--port", type=port, default=0, metavar="N", help="Port for the fork to listen on. (default: a free port)"
+        "--port", type=parse_port, default=0, metavar="N", help="Port for the fork to listen on. (default: a free port)"
     )
     parser.add_argument("--server", default="", metavar="URL", help="URL of the original simulator.")
     parser.add_argument(

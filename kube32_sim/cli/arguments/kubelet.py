@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from kube32_sim.cli.arguments.boards import add_board, add_heartbeat_options
-from kube32_sim.cli.arguments.parser import SERVER_LOOKUP, Commands, add_command, add_servers
+from kube32_sim.cli.arguments.boards import add_board_option, add_heartbeat_options
+from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_servers
 
 
 def add(commands: Commands) -> None:
@@ -12,7 +12,7 @@ def add(commands: Commands) -> None:
         "kubelet",
         "Run simulated nodes in a separate process",
         usage="--name NAME [OPTION]...",
-        details=["The nodes communicate with the API server only through its HTTP API.", SERVER_LOOKUP],
+        details=["The nodes communicate with the API server only through its HTTP API.", SERVER_LOOKUP_HELP],
         examples={
             "Add one ESP32-C6 node": "--name bench --board esp32-c6",
             "Add the nodes board-0 to board-999": "--server http://127.0.0.1:6443 --name board --count 1000",
@@ -28,5 +28,5 @@ def add(commands: Commands) -> None:
         metavar="N",
         help="Number of nodes. Multiple nodes are named NAME-0, NAME-1 and so on. (default: %(default)s)",
     )
-    add_board(parser)
+    add_board_option(parser)
     add_heartbeat_options(parser)

@@ -12,13 +12,13 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias
 
 from kube32_sim.apimachinery.util.durations import parse_duration
-from kube32_sim.apimachinery.util.terminal import printable
+from kube32_sim.apimachinery.util.terminal import escape_unprintable
 from kube32_sim.options import invalid_value, one_of
 
-PROGRAM = "KUBE32_SIM_PROGRAM"
+PROGRAM_ENV_VAR = "KUBE32_SIM_PROGRAM"
 """Environment variable that overrides the program name in help and usage messages. `run.py` sets it."""
 
-ONLY_RUN_PY = ("test",)
+RUN_PY_COMMANDS = ("test",)
 """Commands that only `run.py` provides."""
 _SYNONYMS = {"run": "serve", "start": "serve", "status": "show", "get": "show", "step": "advance"}
 """Command names from other tools, mapped to the command to suggest."""
@@ -50,7 +50,7 @@ class Parser(argparse.ArgumentParser):
             message += ' (use OPTION=VALUE if the value starts with "-")'
         elif message.endswith("required: ACTION"):
             message += f" ({', '.join(self._subcommands())})"
-        super().error(printable(message))
+        super().error(escape_unprintable(message))
 
     def _get_value(self, action: argparse.Action, arg_string: str) -> Any:
         try:
@@ -63,8 +63,8 @@ class Parser(argparse.ArgumentParser):
         if action.choices is None or value in action.choices:
             return
         choices = list(action.choices)
-        if action.metavar == "COMMAND" and os.environ.get(PROGRAM):
-            choices += ONLY_RUN_PY
+        if action.metavar == "COMMAND" and os.environ.get(PROGRAM_ENV_VAR):
+            choices += RUN_PY_COMMANDS
         (closest,) = difflib.get_close_matches(value, choices, 1) or [_SYNONYMS.get(value)]
         suggestion = f'; did you mean "{closest}"?' if closest in choices else ""
         self.error(invalid_value(_argument_name(action), value, one_of(choices) + suggestion))
@@ -84,7 +84,7 @@ if TYPE_CHECKING:
 else:
     Commands = argparse._SubParsersAction  # The class is not subscriptable at run time.
 
-SERVER_LOOKUP = (
+SERVER_LOOKUP_HELP = (
     "The server is taken from --server or --kubeconfig, then from $KUBECONFIG, then from the kubeconfig that `serve` "
     "writes by default."
 )
@@ -137,7 +137,7 @@ def add_actions(parser: Parser) -> Commands:
 
 def add_action(actions: Commands, name: str, summary: str, *, usage: str, examples: Mapping[str, str]) -> Parser:
     """Add a subcommand that connects to a server."""
-    settings = parser_settings(summary, [SERVER_LOOKUP], examples)
+    settings = parser_settings(summary, [SERVER_LOOKUP_HELP], examples)
     parser = actions.add_parser(name, help=summary, usage=f"%(prog)s {usage}", **settings)
     parser.set_defaults(action=name, error=parser.error)
     add_server(parser)

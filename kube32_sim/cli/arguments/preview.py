@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 
-from kube32_sim.cli.arguments.parser import SERVER_LOOKUP, Commands, add_command, add_server
+from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_server
 
 
 def add(commands: Commands) -> None:
@@ -15,7 +15,7 @@ def add(commands: Commands) -> None:
         usage="(-f FILE... | --explain POD | --operations FILE) [OPTION]...",
         details=[
             "Supports Pods, Deployments, ReplicaSets, ReplicationControllers, StatefulSets, DaemonSets and Jobs.",
-            SERVER_LOOKUP,
+            SERVER_LOOKUP_HELP,
             "To work offline, pass --nodes a file with the output of this command:",
             "`kubectl get nodes,pods,limitranges,priorityclasses -A -o yaml`",
         ],
@@ -85,7 +85,7 @@ def _add_scheduling_options(parser: argparse.ArgumentParser) -> None:
         help="Check the result against kube32-sim's own scheduler by creating the pods in a private simulator. "
         "Exit with 1 if they differ.",
     )
-    add_questions(parser)
+    add_analysis_options(parser)
     parser.add_argument(
         "--operations",
         default="",
@@ -94,7 +94,7 @@ def _add_scheduling_options(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def add_questions(parser: argparse.ArgumentParser) -> None:
+def add_analysis_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--explain",
         default=None,
@@ -110,7 +110,7 @@ def add_questions(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--count",
-        type=_count,
+        type=_parse_count,
         action="append",
         default=[],
         metavar="NAME=N",
@@ -125,7 +125,7 @@ def add_questions(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def _count(text: str) -> tuple[str, int]:
+def _parse_count(text: str) -> tuple[str, int]:
     name, _, number = text.rpartition("=")
     if not name or not (number.isascii() and number.isdigit()) or len(number) > 5:
         raise argparse.ArgumentTypeError("must be NAME=N, such as web=50, with N between 0 and 50000")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube32_sim.cli.arguments.parser import SERVER_LOOKUP, Commands, add_command, add_server, duration
+from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_server, duration
 
 
 def add(commands: Commands) -> None:
@@ -11,7 +11,7 @@ def add(commands: Commands) -> None:
         "record",
         "Record client writes and pod placements in a running simulator",
         usage="FILE [OPTION]...",
-        details=["Press Ctrl-C to stop. Use the `replay` command to replay the file.", SERVER_LOOKUP],
+        details=["Press Ctrl-C to stop. Use the `replay` command to replay the file.", SERVER_LOOKUP_HELP],
         examples={
             "Record to a compressed file": "incident.jsonl.gz",
             "Record for 30 minutes": "incident.jsonl --for 30m",

@@ -32,7 +32,7 @@ def add(commands: Commands) -> None:
     )
     parser.add_argument(
         "--speed",
-        type=_speed,
+        type=_parse_speed,
         default=0.0,
         metavar="N",
         help="Replay speed as a multiple of the recorded speed, or max. (default: max)",
@@ -89,7 +89,7 @@ def _add_overrides(group: argparse._ArgumentGroup) -> None:
     )
 
 
-def _speed(text: str) -> float:
+def _parse_speed(text: str) -> float:
     """Parse a speed factor. Return 0 for `max`."""
     if text == "max":
         return 0.0

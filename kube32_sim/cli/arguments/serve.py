@@ -6,9 +6,17 @@ import argparse
 import dataclasses
 from pathlib import Path
 
-from kube32_sim.cli.arguments.boards import add_board, add_heartbeat_options
+from kube32_sim.cli.arguments.boards import add_board_option, add_heartbeat_options
 from kube32_sim.cli.arguments.parser import Commands, add_command, duration
-from kube32_sim.options import KUBECONFIG, LOOPS, SCHEDULER_PROFILES, Limits, add_election, add_etcd_access, flag
+from kube32_sim.options import (
+    CONTROLLER_NAMES,
+    KUBECONFIG,
+    SCHEDULER_PROFILES,
+    Limits,
+    add_election_flags,
+    add_etcd_flags,
+    flag_name,
+)
 
 
 def add(commands: Commands) -> None:
@@ -35,7 +43,7 @@ def add(commands: Commands) -> None:
     _add_services(parser.add_argument_group("service networking"))
     _add_access(parser.add_argument_group("TLS, authentication and authorization"))
     _add_storage(parser.add_argument_group("storage"))
-    add_election(parser.add_argument_group("leader election"), duration)
+    add_election_flags(parser.add_argument_group("leader election"), duration)
     _add_limits(parser.add_argument_group("request and watch limits"))
 
 
@@ -112,7 +120,7 @@ def _add_nodes(group: argparse._ArgumentGroup) -> None:
         metavar="N",
         help="Number of nodes, or counts by type such as esp32-s3=20,esp32-c3=5. (default: %(default)s)",
     )
-    add_board(group)
+    add_board_option(group)
     add_heartbeat_options(group)
 
 
@@ -122,7 +130,7 @@ def _add_controllers(group: argparse._ArgumentGroup) -> None:
         default="*",
         metavar="LIST",
         help="Comma-separated list of controllers to run. `*` enables all, `NAME` enables one, `-NAME` disables "
-        f"one, and `none` disables all. Controllers: {', '.join(LOOPS)}. (default: %(default)s)",
+        f"one, and `none` disables all. Controllers: {', '.join(CONTROLLER_NAMES)}. (default: %(default)s)",
     )
     group.add_argument(
         "--scheduler-profile",
@@ -194,7 +202,7 @@ def _add_storage(group: argparse._ArgumentGroup) -> None:
         metavar="URL",
         help="Storage backend: memory, sqlite:PATH or etcd://HOST:PORT[,HOST:PORT...][/PREFIX]. (default: %(default)s)",
     )
-    add_etcd_access(group)
+    add_etcd_flags(group)
 
 
 def _add_simulation(group: argparse._ArgumentGroup) -> None:
@@ -220,7 +228,7 @@ def _add_limits(group: argparse._ArgumentGroup) -> None:
     for limit in dataclasses.fields(Limits):
         is_duration = isinstance(limit.default, float)
         group.add_argument(
-            flag(limit.name),
+            flag_name(limit.name),
             type=duration if is_duration else int,
             default=f"{limit.default:g}s" if is_duration else limit.default,
             metavar="DURATION" if is_duration else "N",

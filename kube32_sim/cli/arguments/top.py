@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube32_sim.cli.arguments.parser import SERVER_LOOKUP, Commands, add_command, add_output, add_server
+from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_output, add_server
 
 
 def add(commands: Commands) -> None:
@@ -13,7 +13,7 @@ def add(commands: Commands) -> None:
         usage="[OPTION]...",
         details=[
             "Press s to sort by the next column, the arrow and page keys to scroll, and q or Ctrl-C to quit.",
-            SERVER_LOOKUP,
+            SERVER_LOOKUP_HELP,
         ],
         examples={
             "Watch all nodes": "",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube32_sim.cli.arguments.parser import SERVER_LOOKUP, Commands, add_command, add_output, add_server
+from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_output, add_server
 
 
 def add(commands: Commands) -> None:
@@ -11,7 +11,7 @@ def add(commands: Commands) -> None:
         "why",
         "Explain why a pod is on its node, is pending, or was deleted",
         usage="pod/NAME [OPTION]...",
-        details=[SERVER_LOOKUP],
+        details=[SERVER_LOOKUP_HELP],
         examples={
             "Explain the pod blinky": "pod/blinky",
             "Explain a pod in the namespace lab, as YAML": "blinky-5ffcfbb848-cv6x9 -n lab -o yaml",

@@ -13,14 +13,21 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_table
 from kube32_sim.apis.sim import API_VERSION
-from kube32_sim.cli.arguments import PROGRAM
-from kube32_sim.cli.commands.output import as_document, say
-from kube32_sim.cli.commands.requests import ask
+from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
+from kube32_sim.cli.commands.output import format_document, write_stdout
+from kube32_sim.cli.commands.requests import call_server
 from kube32_sim.client import FORKS, Client
-from kube32_sim.client.kubeconfig import Access, KubeconfigError, find_access, full_path, server_of, write_kubeconfig
+from kube32_sim.client.kubeconfig import (
+    Access,
+    KubeconfigError,
+    absolute_path,
+    find_access,
+    read_server_url,
+    write_kubeconfig,
+)
 from kube32_sim.options import KUBECONFIG, CommandError
 
-Work = Callable[[Client], Coroutine[None, None, JsonObject]]
+ClientCall = Callable[[Client], Coroutine[None, None, JsonObject]]
 
 
 def run(parsed: argparse.Namespace) -> int:
@@ -30,47 +37,47 @@ def run(parsed: argparse.Namespace) -> int:
         parsed.error(f"NAME {parsed.name!r}: not together with {'--list' if parsed.list else '--delete'}")
     access = find_access(parsed.server, "" if making or parsed.server else parsed.kubeconfig, context=parsed.context)
     if parsed.list:
-        forks = _ask(access, _list)
-        _say(forks, parsed.output, _table(forks))
+        forks = _request(access, _list)
+        _print_result(forks, parsed.output, _format_forks(forks))
     elif parsed.delete:
-        fork = _ask(access, _deleting(parsed.delete))
+        fork = _request(access, _delete_call(parsed.delete))
         _remove_kubeconfig(parsed.delete, access, fork)
-        _say(fork, parsed.output, f"fork {fork['metadata']['name']} deleted")
+        _print_result(fork, parsed.output, f"fork {fork['metadata']['name']} deleted")
     else:
-        _make(parsed, access)
+        _create_fork(parsed, access)
     return 0
 
 
-def _make(parsed: argparse.Namespace, access: Access) -> None:
+def _create_fork(parsed: argparse.Namespace, access: Access) -> None:
     if parsed.kubeconfig:
-        _check_free(Path(parsed.kubeconfig), access)
-    made = _ask(access, _making(parsed.name, parsed.port))
-    own = access_of(access, made)
+        _check_kubeconfig_path(Path(parsed.kubeconfig), access)
+    made = _request(access, _create_call(parsed.name, parsed.port))
+    own = fork_access(access, made)
     path = Path(parsed.kubeconfig) if parsed.kubeconfig else default_kubeconfig(made["metadata"]["name"])
     try:
         path = write_kubeconfig(path, own)
     except KubeconfigError:
-        _ask(access, _deleting(made["metadata"]["name"]))  # nothing half done
+        _request(access, _delete_call(made["metadata"]["name"]))  # nothing half done
         raise
-    _say(made, parsed.output, _greeting(made, access, own, path))
+    _print_result(made, parsed.output, _format_banner(made, access, own, path))
 
 
 def default_kubeconfig(name: str) -> Path:
     return KUBECONFIG.with_name(f"{KUBECONFIG.name}-{name}").expanduser()
 
 
-def access_of(access: Access, fork: JsonObject) -> Access:
+def fork_access(access: Access, fork: JsonObject) -> Access:
     """How a fork is called by who calls its original so: at the same host, at the port of its own."""
     there, told = urlsplit(access.server), urlsplit(fork["status"]["server"])
     host = f"[{there.hostname}]" if ":" in (there.hostname or "") else there.hostname
     return replace(access, server=f"{told.scheme}://{host}:{told.port}")
 
 
-def _check_free(path: Path, access: Access) -> None:
+def _check_kubeconfig_path(path: Path, access: Access) -> None:
     """Before anything is forked: whoever uses the original goes on using that."""
-    if server_of(path) == access.server:
+    if read_server_url(path) == access.server:
         raise CommandError(
-            f"--kubeconfig: {full_path(path)} is the one of the simulator that is to be forked; name another file"
+            f"--kubeconfig: {absolute_path(path)} is the one of the simulator that is to be forked; name another file"
         )
 
 
@@ -78,23 +85,23 @@ def _remove_kubeconfig(name: str, access: Access, fork: JsonObject) -> None:
     """The one that was made for it, unless it has become another's."""
     path = default_kubeconfig(name)
     try:
-        if server_of(path) == access_of(access, fork).server:
+        if read_server_url(path) == fork_access(access, fork).server:
             path.unlink()
     except (KubeconfigError, OSError):
         pass  # then it is none of ours
 
 
-def _ask(access: Access, work: Work) -> JsonObject:
-    return ask(access, work, lambda error: _refusal(access.server, error), timeout=None)
+def _request(access: Access, work: ClientCall) -> JsonObject:
+    return call_server(access, work, lambda error: _explain_error(access.server, error), timeout=None)
 
 
-def _refusal(server: str, error: ApiError) -> str:
+def _explain_error(server: str, error: ApiError) -> str:
     if error.code == 404 and not (error.details or {}).get("name"):
         return f"{server} cannot be forked: it is no simulator, or one of an older version"
     return ""
 
 
-def _making(name: str, port: int) -> Work:
+def _create_call(name: str, port: int) -> ClientCall:
     async def work(client: Client) -> JsonObject:
         metadata = {"name": name} if name else {"generateName": "fork-"}
         body = {"apiVersion": API_VERSION, "kind": "Fork", "metadata": metadata, "spec": {"port": port}}
@@ -103,7 +110,7 @@ def _making(name: str, port: int) -> Work:
     return work
 
 
-def _deleting(name: str) -> Work:
+def _delete_call(name: str) -> ClientCall:
     async def work(client: Client) -> JsonObject:
         there = await client.get(FORKS, "", name)
         await client.delete(FORKS, "", name)
@@ -118,8 +125,8 @@ async def _list(client: Client) -> JsonObject:
     return {"apiVersion": API_VERSION, "kind": "ForkList", "metadata": metadata, "items": found.items}
 
 
-def _greeting(fork: JsonObject, access: Access, own: Access, path: Path) -> str:
-    program = os.environ.get(PROGRAM) or "kube32-sim"
+def _format_banner(fork: JsonObject, access: Access, own: Access, path: Path) -> str:
+    program = os.environ.get(PROGRAM_ENV_VAR) or "kube32-sim"
     name, status = fork["metadata"]["name"], fork["status"]
     return "\n".join(
         [
@@ -130,7 +137,7 @@ def _greeting(fork: JsonObject, access: Access, own: Access, path: Path) -> str:
     )
 
 
-def _table(forks: JsonObject) -> str:
+def _format_forks(forks: JsonObject) -> str:
     rows = [("NAME", "SERVER", "REVISION", "FORKED")]
     for fork in forks["items"]:
         status = fork["status"]
@@ -138,5 +145,5 @@ def _table(forks: JsonObject) -> str:
     return "\n".join(format_table(rows)) if len(rows) > 1 else "there are no forks"
 
 
-def _say(obj: JsonObject, output: str, text: str) -> None:
-    say(as_document(obj, output) if output else f"{text}\n")
+def _print_result(obj: JsonObject, output: str, text: str) -> None:
+    write_stdout(format_document(obj, output) if output else f"{text}\n")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 
 from kube32_sim.apimachinery.types import Work
-from kube32_sim.options import BOARDS, DEFAULT_BOARD, OptionError, check_pace, invalid_value, one_of
+from kube32_sim.options import BOARDS, DEFAULT_BOARD, OptionError, check_heartbeat_intervals, invalid_value, one_of
 
 
 def run(parsed: argparse.Namespace) -> int:
@@ -28,16 +28,16 @@ def _prepare(parsed: argparse.Namespace) -> Work:
     if not all(_is_node_name(name) for name in names):
         raise OptionError(invalid_value("--name", parsed.name, "must be a lowercase RFC 1123 subdomain such as node-1"))
     lease, report = parsed.node_lease_duration_seconds, parsed.node_status_update_frequency
-    check_pace(lease, report)
+    check_heartbeat_intervals(lease, report)
     from kube32_sim.client.kubeconfig import find_servers
 
     servers = find_servers(parsed.server, parsed.kubeconfig, context=parsed.context)
 
     async def work() -> None:
         from kube32_sim.kubelet.kubelet import HeartbeatConfig
-        from kube32_sim.kubelet.process import run_boards
+        from kube32_sim.kubelet.process import run_kubelets
 
-        await run_boards(servers, names, board, HeartbeatConfig(lease, report))
+        await run_kubelets(servers, names, board, HeartbeatConfig(lease, report))
 
     return work
 

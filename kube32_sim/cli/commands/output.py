@@ -9,13 +9,13 @@ from typing import Any
 from kube32_sim.options import CommandError
 
 
-def check_output() -> None:
+def require_stdout() -> None:
     """CommandError where nobody can read an answer, before anything is done for it."""
     if sys.stdout is None:
         raise CommandError("standard output is closed: there is nowhere to answer to")
 
 
-def as_document(value: Any, output: str) -> str:
+def format_document(value: Any, output: str) -> str:
     """output: json or yaml, as `-o` has them.  Ends with a newline."""
     if output == "json":
         return json.dumps(value, indent=4) + "\n"
@@ -24,8 +24,8 @@ def as_document(value: Any, output: str) -> str:
     return str(yaml.safe_dump(value, sort_keys=False))
 
 
-def say(text: str) -> None:
+def write_stdout(text: str) -> None:
     """Write it at once.  Raises BrokenPipeError where nobody reads."""
-    check_output()
+    require_stdout()
     sys.stdout.write(text)
     sys.stdout.flush()

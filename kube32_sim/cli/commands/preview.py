@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import tell
+from kube32_sim.apimachinery.util.terminal import print_stderr
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, Placement, PreviewError
 from kube32_sim.options import OptionError
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
 
-MOST_DIGITS = 100_000
+MAX_INT_DIGITS = 100_000
 """Of a number in a file of operations: to read one takes time that grows with the square."""
 DEFAULT_NAMESPACE = "default"
 
@@ -29,11 +29,11 @@ def run(parsed: argparse.Namespace) -> int:
 
     Raises ManifestError, PreviewError or KubeconfigError for unusable input, and OptionError for conflicting options.
     """
-    if has_question(parsed):
-        check_question_options(parsed)
-        return run_question(parsed)
+    if is_analysis(parsed):
+        check_analysis_options(parsed)
+        return run_analysis(parsed)
     check_options(parsed)
-    return replay(parsed) if parsed.operations else place(parsed)
+    return run_operations(parsed) if parsed.operations else run_preview(parsed)
 
 
 def check_options(parsed: argparse.Namespace) -> None:
@@ -51,7 +51,7 @@ def check_options(parsed: argparse.Namespace) -> None:
 
 def _check_replay(parsed: argparse.Namespace) -> None:
     empty = "a replay starts from an empty cluster"
-    for option, given, why in (
+    for option, given, reason in (
         ("-f", parsed.filename, "a replay says itself which pods there are"),
         ("-n", parsed.namespace, "Kestrel's pods are in no namespaces"),
         ("--server", parsed.server, empty),
@@ -63,12 +63,12 @@ def _check_replay(parsed: argparse.Namespace) -> None:
         ("--profile kube32", parsed.profile == "kube32", "operations are Kestrel's own"),
     ):
         if given:
-            raise OptionError(f"{option} does not go with --operations: {why}")
+            raise OptionError(f"{option} does not go with --operations: {reason}")
     if parsed.output in ("table", "wide"):
         raise OptionError(f"-o {parsed.output} does not go with --operations: results are json or yaml")
 
 
-def answer(text: str) -> None:
+def write_output(text: str) -> None:
     if sys.stdout is None:
         raise PreviewError("standard output is closed: there is nowhere to answer to")
     sys.stdout.write(text)
@@ -77,24 +77,24 @@ def answer(text: str) -> None:
 # --operations
 
 
-def replay(parsed: argparse.Namespace) -> int:
-    from kube32_sim.kestrel.operations import run, size
+def run_operations(parsed: argparse.Namespace) -> int:
+    from kube32_sim.kestrel.operations import count_steps, run
 
     operations = read_operations(parsed.operations)
-    with _progress(size(operations), "operations") as progress:
+    with _progress(count_steps(operations), "operations") as progress:
         results = run(operations, progress)
     if parsed.output == "yaml":
         import yaml
 
-        answer(yaml.safe_dump(results, sort_keys=False))
+        write_output(yaml.safe_dump(results, sort_keys=False))
     else:
-        answer(json.dumps(results) + "\n")
+        write_output(json.dumps(results) + "\n")
     return 0
 
 
 def read_operations(path: str) -> list[Any]:
     """A JSON list from a file, or from stdin for `-`."""
-    sys.set_int_max_str_digits(MOST_DIGITS)
+    sys.set_int_max_str_digits(MAX_INT_DIGITS)
     try:
         operations = json.loads(_read(path))
     except OSError as error:
@@ -107,7 +107,7 @@ def read_operations(path: str) -> list[Any]:
         where = f"line {error.lineno}, column {error.colno}"
         raise PreviewError(f"{path} is not JSON: {error.msg} ({where})") from None
     except ValueError:
-        raise PreviewError(f"{path}: a number has more than {MOST_DIGITS} digits") from None
+        raise PreviewError(f"{path}: a number has more than {MAX_INT_DIGITS} digits") from None
     if not isinstance(operations, list):
         raise PreviewError(f'{path}: not a list of operations, such as [["pending"]]')
     return operations
@@ -130,7 +130,7 @@ def _uses_upstream_controllers(profile: str) -> bool:
     return not PROFILES[profile].models_boards
 
 
-def place(parsed: argparse.Namespace) -> int:
+def run_preview(parsed: argparse.Namespace) -> int:
     from kube32_sim.client.manifests import read_manifests
     from kube32_sim.features.preview.placer import (
         MAX_NODE_RESULTS,
@@ -155,8 +155,8 @@ def place(parsed: argparse.Namespace) -> int:
     with _progress(len(wanted), "pods") as progress:
         placements = place_all(placer, wanted, details=output != "table", limit=parsed.limit, progress=progress)
     for warning in dict.fromkeys((*state.warnings, *missing_controller_warnings(wanted, profile), *placer.warnings)):
-        tell(f"Warning: {warning}")
-    answer(render(placements, placer.profile, output))
+        print_stderr(f"Warning: {warning}")
+    write_output(render(placements, placer.profile, output))
     return verify(placements, state, profile) if parsed.verify else 0
 
 
@@ -172,28 +172,28 @@ def read_state(parsed: argparse.Namespace) -> tuple[ClusterState, str]:
     from kube32_sim.features.preview.state import read_cluster
 
     access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
-    return _wait(read_cluster(access)), access.namespace or DEFAULT_NAMESPACE
+    return _run_async(read_cluster(access)), access.namespace or DEFAULT_NAMESPACE
 
 
 def verify(placements: Sequence[Placement], state: ClusterState, profile: str) -> int:
-    from kube32_sim.cli.commands.verify import differences
+    from kube32_sim.cli.commands.verify import find_mismatches
 
     if sys.stdout is not None:
         sys.stdout.flush()  # what has been answered need not wait for the trial
-    found = _wait(differences(placements, state, profile))
+    found = _run_async(find_mismatches(placements, state, profile))
     for line in found:
-        tell(f"differs: {line}")
+        print_stderr(f"differs: {line}")
     count = len(placements)
     reference = f"kube32-sim's own scheduler (profile {profile}), not a real cluster"
     if found:
-        tell(f"kube32-sim: {len(found)} of {count} pods differ from the preview; checked against {reference}")
+        print_stderr(f"kube32-sim: {len(found)} of {count} pods differ from the preview; checked against {reference}")
         return 1
     pods = "the pod matches" if count == 1 else f"all {count} pods match"
-    tell(f"verified against {reference}: {pods} the preview; no kubelets were run")
+    print_stderr(f"verified against {reference}: {pods} the preview; no kubelets were run")
     return 0
 
 
-def _wait(work: Coroutine[Any, Any, Any]) -> Any:
+def _run_async(work: Coroutine[Any, Any, Any]) -> Any:
     import asyncio  # takes a while, and a replay needs none
 
     return asyncio.run(work)
@@ -205,11 +205,11 @@ def _progress(total: int, what: str) -> AbstractContextManager[Callable[[int], N
     return progress_bar(total, what)
 
 
-def has_question(parsed: argparse.Namespace) -> bool:
+def is_analysis(parsed: argparse.Namespace) -> bool:
     return parsed.explain is not None or parsed.how_many or bool(parsed.count) or bool(parsed.survive)
 
 
-def check_question_options(parsed: argparse.Namespace) -> None:
+def check_analysis_options(parsed: argparse.Namespace) -> None:
     """Raises OptionError where options do not go together."""
     given = {
         "--explain": parsed.explain is not None,
@@ -239,18 +239,18 @@ def check_question_options(parsed: argparse.Namespace) -> None:
         raise OptionError("-f - and --nodes -: only one of them can be read from standard input")
 
 
-def run_question(parsed: argparse.Namespace) -> int:
+def run_analysis(parsed: argparse.Namespace) -> int:
     """The exit code: 0 answered, whatever the answer is.  PreviewError where there is none."""
     if parsed.explain is not None:
         return _explain(parsed)
-    return _how_many(parsed) if parsed.how_many else _survive(parsed)
+    return _analyze_capacity(parsed) if parsed.how_many else _analyze_node_failure(parsed)
 
 
-def _answer(text: str, warnings: Iterable[str]) -> int:
+def _print_result(text: str, warnings: Iterable[str]) -> int:
 
     for warning in dict.fromkeys(warnings):
-        tell(f"Warning: {warning}")
-    answer(text)
+        print_stderr(f"Warning: {warning}")
+    write_output(text)
     return 0
 
 
@@ -263,19 +263,19 @@ def _profile(parsed: argparse.Namespace) -> str:
 
 def _explain(parsed: argparse.Namespace) -> int:
     from kube32_sim.features.preview.changes_printer import render
-    from kube32_sim.features.preview.explain import explanation
+    from kube32_sim.features.preview.explain import build_explanation
 
     state, namespace = read_state(parsed)
     namespace = parsed.namespace or namespace
     if parsed.filename:
-        state, pod = _pod_of_manifests(parsed, state, namespace)
+        state, pod = _find_manifest_pod(parsed, state, namespace)
     else:
-        state, pod = _pending_pod(parsed.explain, state, namespace)
-    found = explanation(state, pod, _profile(parsed))
-    return _answer(render(found, parsed.output or "table"), (*state.warnings, *found.warnings))
+        state, pod = _find_pending_pod(parsed.explain, state, namespace)
+    found = build_explanation(state, pod, _profile(parsed))
+    return _print_result(render(found, parsed.output or "table"), (*state.warnings, *found.warnings))
 
 
-def _name(text: str, namespace: str) -> tuple[str, str]:
+def _parse_pod_name(text: str, namespace: str) -> tuple[str, str]:
     """(namespace, name) of `NAME`, `NAMESPACE/NAME` and, as kubectl writes it, `pod/NAME`."""
     words = text.split("/")
     if words[0] in ("pod", "pods", "po") and len(words) > 1:
@@ -285,7 +285,7 @@ def _name(text: str, namespace: str) -> tuple[str, str]:
     return (words[0], words[1]) if len(words) == 2 else (namespace, words[0])
 
 
-def _pod_of_manifests(
+def _find_manifest_pod(
     parsed: argparse.Namespace, state: ClusterState, namespace: str
 ) -> tuple[ClusterState, CandidatePod]:
     """(the state with the pods that are placed before, the pod)."""
@@ -297,14 +297,14 @@ def _pod_of_manifests(
     wanted, state = expand_manifests(
         read_manifests(parsed.filename, namespace), state, upstream=_uses_upstream_controllers(profile)
     )
-    place = _place_of(parsed.explain, wanted, namespace)
+    place = _find_pod_index(parsed.explain, wanted, namespace)
     return state_after_placing(state, wanted[:place], wanted[place], profile), wanted[place]
 
 
-def _place_of(text: str, wanted: Sequence[CandidatePod], namespace: str) -> int:
+def _find_pod_index(text: str, wanted: Sequence[CandidatePod], namespace: str) -> int:
     from kube32_sim.features.preview.placements import format_names
 
-    where, name = _name(text, namespace)
+    where, name = _parse_pod_name(text, namespace)
     named = "/" in text.removeprefix("pod/").removeprefix("pods/").removeprefix("po/")
     found = [place for place, pod in enumerate(wanted) if pod.name == name and (pod.namespace == where or not named)]
     if len(found) == 1:
@@ -316,23 +316,23 @@ def _place_of(text: str, wanted: Sequence[CandidatePod], namespace: str) -> int:
     raise PreviewError(f"--explain: no pod {text} among those of the manifests: {format_names(names)}")
 
 
-def _pending_pod(text: str, state: ClusterState, namespace: str) -> tuple[ClusterState, CandidatePod]:
+def _find_pending_pod(text: str, state: ClusterState, namespace: str) -> tuple[ClusterState, CandidatePod]:
     """(the state without the pod, the pod as it was created)."""
     from dataclasses import replace
 
-    from kube32_sim.apis.core.pod.state import finished
+    from kube32_sim.apis.core.pod.state import is_finished
     from kube32_sim.features.preview.placements import format_names
 
-    where, name = _name(text, namespace)
+    where, name = _parse_pod_name(text, namespace)
     pods = {(pod["metadata"].get("namespace", "default"), pod["metadata"]["name"]): pod for pod in state.pods}
     pod = pods.get((where, name))
     if pod is None:
-        waiting = [f"{of}/{called}" for (of, called), one in pods.items() if _waits(one)]
+        waiting = [f"{of}/{called}" for (of, called), one in pods.items() if _is_pending(one)]
         there = f"Pending are {format_names(waiting)}" if waiting else "no pod is Pending"
         raise PreviewError(f"--explain: no pod {where}/{name} in the cluster; {there}; -f explains one of manifests")
-    if finished(pod):
+    if is_finished(pod):
         raise PreviewError(f"--explain: pod {where}/{name} has finished")
-    if not _waits(pod):
+    if not _is_pending(pod):
         raise PreviewError(f"--explain: pod {where}/{name} has a node: {pod['spec']['nodeName']}")
     alone = {key: value for key, value in pod.items() if key != "status"}
     alone["metadata"] = {"namespace": where, **pod["metadata"]}
@@ -340,16 +340,16 @@ def _pending_pod(text: str, state: ClusterState, namespace: str) -> tuple[Cluste
     return left, CandidatePod(alone, source=f"pod {where}/{name}")
 
 
-def _waits(pod: JsonObject) -> bool:
-    from kube32_sim.apis.core.pod.state import finished
+def _is_pending(pod: JsonObject) -> bool:
+    from kube32_sim.apis.core.pod.state import is_finished
 
-    return not pod["spec"].get("nodeName") and not finished(pod)
+    return not pod["spec"].get("nodeName") and not is_finished(pod)
 
 
 # --how-many, --survive
 
 
-def _how_many(parsed: argparse.Namespace) -> int:
+def _analyze_capacity(parsed: argparse.Namespace) -> int:
     from dataclasses import replace
 
     from kube32_sim.cli.progress import progress_bar
@@ -368,16 +368,16 @@ def _how_many(parsed: argparse.Namespace) -> int:
     templates = group_templates(wanted, dict(parsed.count))
     with progress_bar(MAX_PODS, "pods") as progress:
         filling = CapacityPlanner(state, templates, profile, progress)
-        found = filling.answer(mix=len(templates) > 1 or bool(parsed.count))
+        found = filling.result(mix=len(templates) > 1 or bool(parsed.count))
     survival = None
     if parsed.survive:
         with progress_bar(len(filling.rounds) + 1, "numbers") as progress:
             survival = estimate_resilient_capacity(filling, parsed.survive, progress)
     warnings = (*state.warnings, *found.warnings, *(survival.warnings if survival is not None else ()))
-    return _answer(render(profile, found, survival, parsed.output or "table"), warnings)
+    return _print_result(render(profile, found, survival, parsed.output or "table"), warnings)
 
 
-def _survive(parsed: argparse.Namespace) -> int:
+def _analyze_node_failure(parsed: argparse.Namespace) -> int:
     from kube32_sim.client.manifests import read_manifests
     from kube32_sim.features.preview.capacity_printer import render
     from kube32_sim.features.preview.node_failure import analyze_failures
@@ -388,4 +388,4 @@ def _survive(parsed: argparse.Namespace) -> int:
     manifests = read_manifests(parsed.filename, parsed.namespace or namespace)
     wanted, state = expand_manifests(manifests, state, upstream=_uses_upstream_controllers(profile))
     found = analyze_failures(state, wanted, profile, parsed.survive)
-    return _answer(render(profile, None, found, parsed.output or "table"), (*state.warnings, *found.warnings))
+    return _print_result(render(profile, None, found, parsed.output or "table"), (*state.warnings, *found.warnings))

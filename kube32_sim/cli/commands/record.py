@@ -9,12 +9,12 @@ import sys
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.clock import RealClock
-from kube32_sim.apimachinery.util.ids import Ids
-from kube32_sim.apimachinery.util.terminal import tell
+from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apimachinery.util.terminal import print_stderr
 from kube32_sim.client import UnreachableError
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access, find_access
-from kube32_sim.features.replay.client import RecordingClient, Taken
+from kube32_sim.features.replay.client import RecordingClient, RecordingStats
 from kube32_sim.features.snapshot import files
 from kube32_sim.features.snapshot.save import RevisionExpiredError
 from kube32_sim.options import CommandError
@@ -33,14 +33,14 @@ def run(parsed: argparse.Namespace) -> int:
         if error.code == 404:
             raise CommandError(f"{access.server} cannot be recorded: it is no simulator, or an older one") from error
         raise CommandError(f"{access.server}: {error.message}") from error
-    where = "" if parsed.file == files.STANDARD else f" in {parsed.file}"
-    tell(f"{taken.requests} requests and {taken.steps} steps of pods recorded{where}")
+    where = "" if parsed.file == files.STDIO else f" in {parsed.file}"
+    print_stderr(f"{taken.requests} requests and {taken.steps} steps of pods recorded{where}")
     if taken.lost:
         raise CommandError(f"{taken.lost} lines were lost: more happened than could be read in time")
     return 0
 
 
-async def _record(access: Access, file: str, lasts: float | None) -> Taken:
+async def _record(access: Access, file: str, lasts: float | None) -> RecordingStats:
     loop, real, stopped = asyncio.get_running_loop(), RealClock(), asyncio.Event()
     if sys.platform != "win32":
         for number in (signal.SIGINT, signal.SIGTERM):
@@ -51,12 +51,12 @@ async def _record(access: Access, file: str, lasts: float | None) -> Taken:
         return stopped.is_set() or (lasts is not None and real.monotonic() - begun >= lasts)
 
     async with HttpClient(access, timeout=None) as client:
-        with files.writing(file) as writer:
-            taking = RecordingClient(client, f"record-{Ids().suffix(10)}", writer.write)
-            await taking.begin()
-            for warning in taking.taken.warnings:
-                tell(f"kube32-sim: {warning}")
-            tell(f"recording {access.server}, {taking.taken.objects} objects at the start; Ctrl-C ends it")
-            await taking.go_on(is_over)
-            await taking.end()
-    return taking.taken
+        with files.open_writer(file) as writer:
+            taking = RecordingClient(client, f"record-{IdGenerator().suffix(10)}", writer.write)
+            await taking.start()
+            for warning in taking.stats.warnings:
+                print_stderr(f"kube32-sim: {warning}")
+            print_stderr(f"recording {access.server}, {taking.stats.objects} objects at the start; Ctrl-C ends it")
+            await taking.poll_until(is_over)
+            await taking.finish()
+    return taking.stats

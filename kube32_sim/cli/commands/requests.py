@@ -13,25 +13,25 @@ from kube32_sim.client.kubeconfig import Access
 from kube32_sim.options import CommandError
 
 T = TypeVar("T")
-ANSWER_SECONDS = 60.0
+REQUEST_TIMEOUT = 60.0
 
 
-def ask(
+def call_server(
     access: Access,
     work: Callable[[Client], Coroutine[Any, Any, T]],
     in_words: Callable[[ApiError], str] = lambda error: "",
     *,
-    timeout: float | None = ANSWER_SECONDS,
+    timeout: float | None = REQUEST_TIMEOUT,
 ) -> T:
     """The answer of a work with a client.  Raises CommandError where there is none.
 
     in_words: what a refusal means to this command; "" where the server's own words tell it.  timeout: seconds that each
     answer may take; None for those that take as long as they like.
     """
-    return asyncio.run(_asked(access, work, in_words, timeout))
+    return asyncio.run(_call_server(access, work, in_words, timeout))
 
 
-async def _asked(
+async def _call_server(
     access: Access,
     work: Callable[[Client], Coroutine[Any, Any, T]],
     in_words: Callable[[ApiError], str],

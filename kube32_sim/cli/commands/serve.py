@@ -8,10 +8,18 @@ import os
 import socket
 
 from kube32_sim.apimachinery.types import Work
-from kube32_sim.options import CommandError, Election, EtcdAccess, Limits, OptionError, ServeOptions, taken
+from kube32_sim.options import (
+    CommandError,
+    EtcdTlsOptions,
+    LeaderElectionOptions,
+    Limits,
+    OptionError,
+    ServeOptions,
+    pop_dataclass,
+)
 
-NO_LISTENING = (errno.EADDRINUSE, errno.EADDRNOTAVAIL, errno.EACCES, errno.EPERM)
-OTHER_PORTS = "; name another with --port N, or take a free one with --port 0"
+BIND_ERRNOS = (errno.EADDRINUSE, errno.EADDRNOTAVAIL, errno.EACCES, errno.EPERM)
+PORT_HINT = "; name another with --port N, or take a free one with --port 0"
 
 
 def run(parsed: argparse.Namespace) -> int:
@@ -24,10 +32,14 @@ def run(parsed: argparse.Namespace) -> int:
 
 
 def _prepare(parsed: argparse.Namespace) -> Work:
-    _check_name(parsed.host)
+    _check_host_resolves(parsed.host)
     values = {key: value for key, value in vars(parsed).items() if key not in ("command", "error")}
     try:
-        limits, election, etcd = taken(Limits, values), taken(Election, values), taken(EtcdAccess, values)
+        limits, election, etcd = (
+            pop_dataclass(Limits, values),
+            pop_dataclass(LeaderElectionOptions, values),
+            pop_dataclass(EtcdTlsOptions, values),
+        )
     except ValueError as error:
         raise OptionError(str(error)) from None
     options = ServeOptions(**values, limits=limits, election=election, etcd=etcd)
@@ -41,19 +53,19 @@ def _prepare(parsed: argparse.Namespace) -> Work:
         except (StoreError, StoreUnavailableError) as error:
             raise CommandError(str(error)) from error
         except OSError as error:
-            if error.errno not in NO_LISTENING and not isinstance(error, socket.gaierror):
+            if error.errno not in BIND_ERRNOS and not isinstance(error, socket.gaierror):
                 raise
-            why = error.strerror if isinstance(error, socket.gaierror) else os.strerror(error.errno or 0)
-            instead = OTHER_PORTS if error.errno == errno.EADDRINUSE else ""
-            raise OSError(f"cannot listen on {options.host}:{options.port}: {why}{instead}") from error
+            reason = error.strerror if isinstance(error, socket.gaierror) else os.strerror(error.errno or 0)
+            instead = PORT_HINT if error.errno == errno.EADDRINUSE else ""
+            raise OSError(f"cannot listen on {options.host}:{options.port}: {reason}{instead}") from error
 
     return work
 
 
-def _check_name(host: str) -> None:
+def _check_host_resolves(host: str) -> None:
     """A name that means nothing here is told as that, before anything else is said of the address."""
     try:
         socket.getaddrinfo(host, None)
     except (OSError, UnicodeError) as error:
-        why = error.strerror if isinstance(error, OSError) else "it is no name of a machine"
-        raise OptionError(f"--host: the name {host!r} is not known: {why}") from None
+        reason = error.strerror if isinstance(error, OSError) else "it is no name of a machine"
+        raise OptionError(f"--host: the name {host!r} is not known: {reason}") from None

@@ -10,16 +10,23 @@ import asyncio
 import sys
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.util.ids import Ids
-from kube32_sim.apimachinery.util.terminal import printable, tell
+from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apimachinery.util.terminal import escape_unprintable, print_stderr
 from kube32_sim.cli.progress import progress_bar
 from kube32_sim.client import UnreachableError
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access, find_access
 from kube32_sim.features.snapshot import files
-from kube32_sim.features.snapshot.load import Loaded, Options, load
-from kube32_sim.features.snapshot.reader import Objects, read
-from kube32_sim.features.snapshot.save import ATTEMPTS, SECRETS, RevisionExpiredError, Saved, SnapshotSaver, save
+from kube32_sim.features.snapshot.load import LoadOptions, LoadResult, load
+from kube32_sim.features.snapshot.reader import SnapshotContents, read_snapshot
+from kube32_sim.features.snapshot.save import (
+    MAX_ATTEMPTS,
+    SECRETS,
+    RevisionExpiredError,
+    SaveResult,
+    SnapshotSaver,
+    save,
+)
 from kube32_sim.options import CommandError
 
 
@@ -31,19 +38,19 @@ def run(parsed: argparse.Namespace) -> int:
             without = frozenset((SECRETS,)) if parsed.without_secrets else frozenset()
             _report_saved(asyncio.run(_save(access, parsed.file, SnapshotSaver, without)), parsed.file)
         else:
-            objects = read(parsed.files)
-            options = Options(parsed.on_conflict.capitalize(), parsed.strict, parsed.leave_nodes, parsed.dry_run)
+            objects = read_snapshot(parsed.files)
+            options = LoadOptions(parsed.on_conflict.capitalize(), parsed.strict, parsed.leave_nodes, parsed.dry_run)
             loaded = asyncio.run(_load(access, objects, options))
             _report_loaded(loaded, options)
-            _check_any(loaded, objects, options)
+            _require_loaded_objects(loaded, objects, options)
     except UnreachableError as error:
         raise CommandError(f"cannot reach the server: {error}") from error
     except ApiError as error:
-        raise CommandError(_refusal(access.server, parsed.action, error)) from error
+        raise CommandError(_explain_error(access.server, parsed.action, error)) from error
     return 0
 
 
-def _refusal(server: str, action: str, error: ApiError) -> str:
+def _explain_error(server: str, action: str, error: ApiError) -> str:
     if error.code == 404 and action == "load":
         return f"{server} takes no snapshots: it is no simulator, or one of an older version"
     if error.code == 413:
@@ -51,19 +58,19 @@ def _refusal(server: str, action: str, error: ApiError) -> str:
     return f"{server}: {error.message}"
 
 
-async def _save(access: Access, file: str, reading: type[SnapshotSaver], without: frozenset) -> Saved:  # type: ignore[type-arg]
+async def _save(access: Access, file: str, reading: type[SnapshotSaver], without: frozenset) -> SaveResult:  # type: ignore[type-arg]
     async with HttpClient(access, timeout=None) as client:
-        for _ in range(ATTEMPTS):
+        for _ in range(MAX_ATTEMPTS):
             try:
-                return await _saved(reading(client, without), file)
+                return await _save_once(reading(client, without), file)
             except RevisionExpiredError:
                 if files.is_stream(file):
                     break
         raise CommandError(f"{access.server} forgets what it was faster than it can be read; try again when it is calm")
 
 
-async def _saved(saving: SnapshotSaver, file: str) -> Saved:
-    with files.writing(file) as writer, progress_bar(100, "percent of all types") as progress:
+async def _save_once(saver: SnapshotSaver, file: str) -> SaveResult:
+    with files.open_writer(file) as writer, progress_bar(100, "percent of all types") as progress:
         shown = 0
 
         def show(types: int, done: int) -> None:
@@ -72,35 +79,35 @@ async def _saved(saving: SnapshotSaver, file: str) -> Saved:
             progress(percent - shown)
             shown = percent
 
-        return await save(saving, writer.write, show)
+        return await save(saver, writer.write, show)
 
 
-async def _load(access: Access, objects: Objects, options: Options) -> Loaded:
+async def _load(access: Access, objects: SnapshotContents, options: LoadOptions) -> LoadResult:
     for warning in objects.warnings:
-        tell(f"kube32-sim: {warning}")
-    name = f"load-{Ids().suffix(10)}"
+        print_stderr(f"kube32-sim: {warning}")
+    name = f"load-{IdGenerator().suffix(10)}"
     async with HttpClient(access, timeout=None) as client:
         with progress_bar(len(objects.lines), "objects") as progress:
             return await load(client, name, objects, options, progress)
 
 
-def _report_saved(saved: Saved, file: str) -> None:
+def _report_saved(saved: SaveResult, file: str) -> None:
     for warning in saved.warnings:
-        tell(f"kube32-sim: {warning}")
-    where = "" if file == files.STANDARD else f" in {file}"
-    tell(f"{saved.objects} objects as of {saved.header['spec']['time']} saved{where}")
+        print_stderr(f"kube32-sim: {warning}")
+    where = "" if file == files.STDIO else f" in {file}"
+    print_stderr(f"{saved.objects} objects as of {saved.header['spec']['time']} saved{where}")
 
 
-def _report_loaded(loaded: Loaded, options: Options) -> None:
+def _report_loaded(loaded: LoadResult, options: LoadOptions) -> None:
     for note in loaded.notes:
-        tell(f"kube32-sim: {note}")
+        print_stderr(f"kube32-sim: {note}")
     done = "would be loaded" if options.dry_run else "loaded"
     instead = f", {loaded.replaced} of them in the place of others" if loaded.replaced else ""
     if sys.stdout is not None:
-        print(printable(f"{loaded.loaded} objects {done}{instead}"))
+        print(escape_unprintable(f"{loaded.loaded} objects {done}{instead}"))
 
 
-def _check_any(loaded: Loaded, objects: Objects, options: Options) -> None:
+def _require_loaded_objects(loaded: LoadResult, objects: SnapshotContents, options: LoadOptions) -> None:
     """A load of which nothing is left is none; but where what is there is to be kept, all may be there."""
     if objects.lines and not loaded.loaded and options.on_conflict != "Skip":
         raise CommandError(f"none of the {len(objects.lines)} objects can be loaded: nothing was loaded")

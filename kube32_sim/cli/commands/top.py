@@ -8,7 +8,7 @@ import sys
 from typing import TYPE_CHECKING, Any
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.cli.commands.output import as_document, check_output, say
+from kube32_sim.cli.commands.output import format_document, require_stdout, write_stdout
 from kube32_sim.cli.top.cache import ClusterCache
 from kube32_sim.cli.top.watch import ClusterWatcher
 from kube32_sim.client import UnreachableError
@@ -22,19 +22,19 @@ if TYPE_CHECKING:
 
 def run(parsed: argparse.Namespace) -> int:
     """The exit code; CommandError where there is no answer."""
-    check_output()
+    require_stdout()
     access = find_access(parsed.server, parsed.kubeconfig, context=parsed.context)
-    asyncio.run(_work(access, parsed))
+    asyncio.run(_run_top(access, parsed))
     return 0
 
 
-async def _work(access: Access, parsed: argparse.Namespace) -> None:
-    console = None if parsed.once or parsed.output else _terminal()
+async def _run_top(access: Access, parsed: argparse.Namespace) -> None:
+    console = None if parsed.once or parsed.output else _interactive_console()
     async with HttpClient(access) as client:
-        picture = ClusterCache(parsed.namespace)
-        following = ClusterWatcher(client, picture)
+        cache = ClusterCache(parsed.namespace)
+        watcher = ClusterWatcher(client, cache)
         try:
-            await following.begin()
+            await watcher.initial_sync()
         except UnreachableError as error:
             raise CommandError(f"cannot reach the simulator: {error}") from error
         except ApiError as error:
@@ -42,12 +42,12 @@ async def _work(access: Access, parsed: argparse.Namespace) -> None:
         if console is not None:
             from kube32_sim.cli.top.screen import show
 
-            await show(picture, following, console, parsed.sort)
+            await show(cache, watcher, console, parsed.sort)
             return
-    say(_rendered(picture, following, parsed.sort, parsed.output))
+    write_stdout(_render(cache, watcher, parsed.sort, parsed.output))
 
 
-def _terminal() -> Console | None:
+def _interactive_console() -> Console | None:
     """Where something can be drawn again and again; None where it cannot."""
     if not sys.stdout.isatty():
         return None
@@ -57,15 +57,15 @@ def _terminal() -> Console | None:
     return None if console.is_dumb_terminal else console
 
 
-def _rendered(picture: ClusterCache, following: ClusterWatcher, sort: str, output: str) -> str:
+def _render(cache: ClusterCache, watcher: ClusterWatcher, sort: str, output: str) -> str:
     if not output:
-        from kube32_sim.cli.top.render import plain
+        from kube32_sim.cli.top.render import render_plain
 
-        return plain(picture, sort)
-    return as_document(_document(picture, following, sort), output)
+        return render_plain(cache, sort)
+    return format_document(_to_json(cache, watcher, sort), output)
 
 
-def _document(picture: ClusterCache, following: ClusterWatcher, sort: str) -> dict[str, Any]:
+def _to_json(cache: ClusterCache, watcher: ClusterWatcher, sort: str) -> dict[str, Any]:
     """Amounts are bytes, or pieces of what is counted."""
     boards = [
         {
@@ -77,7 +77,7 @@ def _document(picture: ClusterCache, following: ClusterWatcher, sort: str) -> di
             "pods": board.pods,
             "running": board.running,
         }
-        for board in picture.boards(sort)
+        for board in cache.node_rows(sort)
     ]
-    pending = [{"pod": one.pod, "message": one.message} for one in picture.pending()]
-    return {"now": following.now(), "boards": boards, "pending": pending}
+    pending = [{"pod": one.pod, "message": one.message} for one in cache.pending()]
+    return {"now": watcher.now(), "boards": boards, "pending": pending}

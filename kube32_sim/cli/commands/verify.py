@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.prepare import unmerge_label_keys
-from kube32_sim.apis.core.pod.state import finished, terminating
+from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.client import NAMESPACES, PODS
 from kube32_sim.features.preview.boards import release_pods, revision_of
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, Placement
@@ -27,21 +27,21 @@ if TYPE_CHECKING:
     from kube32_sim.cluster.cluster import Cluster
 
 
-STORAGES = {
+GROUP_RESOURCES = {
     "nodes": ("", "nodes"),
     "pods": ("", "pods"),
     "priority_classes": ("scheduling.k8s.io", "priorityclasses"),
     "limit_ranges": ("", "limitranges"),
 }
 
-STORAGE = ("", "pods")
-PARKED = [{"name": "sim.kube32.io/evicted"}]
+POD_RESOURCE = ("", "pods")
+EVICTED_GATES = [{"name": "sim.kube32.io/evicted"}]
 """The scheduling gates of an evicted pod whose turn has not come."""
-PASS = "1s"
+SCHEDULING_INTERVAL = "1s"
 """After so much time the scheduler has looked at everything again."""
 
 
-async def differences(
+async def find_mismatches(
     placements: Sequence[Placement], state: ClusterState, profile: str = DEFAULT_PROFILE
 ) -> list[str]:
     """One line for each pod that goes elsewhere than the preview says, or is refused in other words."""
@@ -52,29 +52,29 @@ async def differences(
     options = ServeOptions(port=0, nodes=0, controllers="scheduler", clock="virtual", scheduler_profile=profile)
     state = release_pods(state, state.replaced)  # what runs is in the nodes' reports still, by either profile
     async with Cluster(options) as cluster:
-        await _load(cluster, _by_revision(state) if PROFILES[profile].models_boards else _by_age(state))
+        await _load(cluster, _order_by_revision(state) if PROFILES[profile].models_boards else _order_by_age(state))
         wanted = {placement.pod.namespace for placement in placements}
-        await _make_namespaces(cluster, wanted if state.namespaces is None else wanted & {*state.namespaces})
+        await _create_namespaces(cluster, wanted if state.namespaces is None else wanted & {*state.namespaces})
         if PROFILES[profile].models_boards:
-            found = [await _difference(cluster, placement) for placement in placements]
+            found = [await _verify_placement(cluster, placement) for placement in placements]
         else:
-            found = await Trial(cluster, state).differences(placements)
+            found = await KestrelVerifier(cluster, state).differences(placements)
     return [line for line in found if line]
 
 
-Stored = tuple[tuple[str, str], JsonObject]
+StoreItem = tuple[tuple[str, str], JsonObject]
 
 
-def _by_revision(state: ClusterState) -> list[Stored]:
+def _order_by_revision(state: ClusterState) -> list[StoreItem]:
     """In the order in which everything was written, as the scheduler compares revisions.
 
     A pod that is not newer than its node is in the node's report, also where the two are of the same time.
     """
-    there = [(storage, obj) for name, storage in STORAGES.items() for obj in getattr(state, name)]
-    return sorted(there, key=lambda one: (revision_of(one[1]), one[0] == STORAGES["nodes"]))
+    there = [(group_resource, obj) for name, group_resource in GROUP_RESOURCES.items() for obj in getattr(state, name)]
+    return sorted(there, key=lambda one: (revision_of(one[1]), one[0] == GROUP_RESOURCES["nodes"]))
 
 
-def _by_age(state: ClusterState) -> list[Stored]:
+def _order_by_age(state: ClusterState) -> list[StoreItem]:
     """Pods as they came to their nodes, without those that wait for one; reports include all that run.
 
     To Kestrel a pod that is being deleted counts as any other, until it has gone.
@@ -82,46 +82,48 @@ def _by_age(state: ClusterState) -> list[Stored]:
     from kube32_sim.scheduler.cache import needs_scheduling
     from kube32_sim.scheduler.kestrel import binding_order
 
-    pods = sorted((_staying(pod) for pod in state.pods if not needs_scheduling(pod)), key=binding_order)
+    pods = sorted((_clear_deletion(pod) for pod in state.pods if not needs_scheduling(pod)), key=binding_order)
     others = [
-        (STORAGES[name], obj) for name in ("priority_classes", "limit_ranges", "nodes") for obj in getattr(state, name)
+        (GROUP_RESOURCES[name], obj)
+        for name in ("priority_classes", "limit_ranges", "nodes")
+        for obj in getattr(state, name)
     ]
-    return [*((STORAGES["pods"], pod) for pod in pods), *others]
+    return [*((GROUP_RESOURCES["pods"], pod) for pod in pods), *others]
 
 
-def _staying(pod: JsonObject) -> JsonObject:
+def _clear_deletion(pod: JsonObject) -> JsonObject:
     return {**pod, "metadata": {key: value for key, value in pod["metadata"].items() if not key.startswith("deletion")}}
 
 
-async def _load(cluster: Cluster, there: Iterable[Stored]) -> None:
+async def _load(cluster: Cluster, there: Iterable[StoreItem]) -> None:
     """Store everything as it is, in this order."""
-    for storage, obj in there:
+    for group_resource, obj in there:
         metadata = {key: value for key, value in obj["metadata"].items() if key != "resourceVersion"}
         key = "/".join(filter(None, (metadata.get("namespace"), metadata["name"])))
         plain = {name: value for name, value in obj.items() if name not in ("apiVersion", "kind")}
-        if cluster.store.get(storage, key) is None:
-            await cluster.store.create(storage, key, {**plain, "metadata": metadata})
+        if cluster.store.get(group_resource, key) is None:
+            await cluster.store.create(group_resource, key, {**plain, "metadata": metadata})
 
 
-async def _make_namespaces(cluster: Cluster, names: Iterable[str]) -> None:
+async def _create_namespaces(cluster: Cluster, names: Iterable[str]) -> None:
     there = {obj["metadata"]["name"] for obj in (await cluster.client.list(NAMESPACES)).items}
     for name in sorted(set(names) - there):
         await cluster.client.create(NAMESPACES, "", {"metadata": {"name": name}})
 
 
-async def _difference(cluster: Cluster, placement: Placement) -> str:
+async def _verify_placement(cluster: Cluster, placement: Placement) -> str:
     from kube32_sim.apimachinery.errors import ApiError
 
     pod = placement.pod
     try:
-        created = await create(cluster, pod)
+        created = await create_pod(cluster, pod)
     except ApiError as error:
         return f"{pod.namespace}/{pod.name}: refused: {error.message}"
     went = created["spec"].get("nodeName", "")
-    return elsewhere(placement, went) or ("" if went else otherwise(placement, created))
+    return node_mismatch(placement, went) or ("" if went else message_mismatch(placement, created))
 
 
-async def create(cluster: Cluster, pod: CandidatePod) -> JsonObject:
+async def create_pod(cluster: Cluster, pod: CandidatePod) -> JsonObject:
     """As a client would send it; under a name that is surely free."""
     metadata = {key: value for key, value in pod.obj["metadata"].items() if key != "name"}
     obj = {"metadata": {**metadata, "generateName": "preview-"}, "spec": deepcopy(pod.obj["spec"])}
@@ -129,7 +131,7 @@ async def create(cluster: Cluster, pod: CandidatePod) -> JsonObject:
     return await cluster.client.create(PODS, pod.namespace, obj)
 
 
-def elsewhere(placement: Placement, went: str) -> str:
+def node_mismatch(placement: Placement, went: str) -> str:
     """The line about a pod that went to another node than previewed, or ""."""
     if went == placement.node:
         return ""
@@ -137,7 +139,7 @@ def elsewhere(placement: Placement, went: str) -> str:
     return f"{pod.namespace}/{pod.name}: previewed on {placement.node or '<none>'}, went to {went or '<none>'}"
 
 
-def otherwise(placement: Placement, waiting: JsonObject) -> str:
+def message_mismatch(placement: Placement, waiting: JsonObject) -> str:
     """The line about a pod that fits nowhere, as previewed, and is told so in other words, or ""."""
     conditions = waiting.get("status", {}).get("conditions", ())
     message = next((one.get("message", "") for one in conditions if one["type"] == "PodScheduled"), "")
@@ -147,14 +149,14 @@ def otherwise(placement: Placement, waiting: JsonObject) -> str:
     return f"{pod.namespace}/{pod.name}: previewed with {placement.message!r}, refused with {message!r}"
 
 
-class Trial:
+class KestrelVerifier:
     """cluster: of that state, on a virtual clock, with nothing but the scheduler."""
 
     def __init__(self, cluster: Cluster, state: ClusterState) -> None:
         self._cluster = cluster
-        bound = (pod for pod in state.pods if pod["spec"].get("nodeName") and not finished(pod))
-        self._came = {namespaced_name(pod): number for number, pod in enumerate(sorted(bound, key=binding_order))}
-        self._previewed = {name: name for name in self._came}
+        bound = (pod for pod in state.pods if pod["spec"].get("nodeName") and not is_finished(pod))
+        self._bind_order = {namespaced_name(pod): number for number, pod in enumerate(sorted(bound, key=binding_order))}
+        self._previewed = {name: name for name in self._bind_order}
         """By the name in the cluster the name in the preview."""
 
     async def differences(self, placements: Sequence[Placement]) -> list[str]:
@@ -168,71 +170,80 @@ class Trial:
         for index, (name, placement) in enumerate(zip(names, placements, strict=True)):
             if not lines[index]:
                 pod = self._pod(name) if name else None
-                lines[index] = elsewhere(placement, pod["spec"].get("nodeName", "") if pod is not None else "")
+                lines[index] = node_mismatch(placement, pod["spec"].get("nodeName", "") if pod is not None else "")
         return lines
 
     async def _create(self, placement: Placement) -> tuple[str, str]:
         """(name in the cluster, "" where it is not there any more; a line about what was otherwise)."""
         wanted = placement.pod
         try:
-            created = await create(self._cluster, wanted)
+            created = await create_pod(self._cluster, wanted)
         except ApiError as error:
             return "", f"{wanted.namespace}/{wanted.name}: refused: {error.message}"
         name = namespaced_name(created)
         if not created["spec"].get("nodeName") and not created["status"].get("nominatedNodeName"):
-            line = otherwise(placement, created) if not placement.node and not placement.note else ""
+            line = message_mismatch(placement, created) if not placement.node and not placement.note else ""
             await self._cluster.client.delete(PODS, wanted.namespace, created["metadata"]["name"])
             return "", line
-        self._came[name] = len(self._came)
+        self._bind_order[name] = len(self._bind_order)
         self._previewed[name] = f"{wanted.namespace}/{wanted.name}"
-        victims = await self._make_way() if not created["spec"].get("nodeName") else {}
+        victims = await self._complete_preemption() if not created["spec"].get("nodeName") else {}
         previewed = {victim.pod: victim.node for victim in placement.victims}
         if victims == previewed:
             return name, ""
-        says, does = _shown(previewed), _shown(victims)
+        says, does = _format_victims(previewed), _format_victims(victims)
         return name, f"{wanted.namespace}/{wanted.name}: previewed evicting {says}, evicted {does}"
 
-    async def _make_way(self) -> dict[str, str]:
+    async def _complete_preemption(self) -> dict[str, str]:
         """Have the victims go, the pod come, and the victims look for a place; answers where each is now."""
-        await self._cluster.advance(PASS)
-        victims = [stored.object() for stored in self._cluster.store.list(STORAGE) if terminating(stored.object())]
-        order = sorted(victims, key=lambda pod: (-(pod["spec"].get("priority") or 0), self._came[namespaced_name(pod)]))
+        await self._cluster.advance(SCHEDULING_INTERVAL)
+        victims = [
+            stored.object() for stored in self._cluster.store.list(POD_RESOURCE) if is_terminating(stored.object())
+        ]
+        order = sorted(
+            victims, key=lambda pod: (-(pod["spec"].get("priority") or 0), self._bind_order[namespaced_name(pod)])
+        )
         for victim in order:
-            await self._change(victim, _evicted)
-        await self._cluster.advance(PASS)
+            await self._change(victim, _gate_victim)
+        await self._cluster.advance(SCHEDULING_INTERVAL)
         places = {}
         for victim in order:
-            await self._change(victim, _let_go)
-            await self._cluster.advance(PASS)
+            await self._change(victim, _ungate_victim)
+            await self._cluster.advance(SCHEDULING_INTERVAL)
             now = self._pod(namespaced_name(victim))
             places[self._previewed[namespaced_name(victim)]] = node = now["spec"].get("nodeName", "") if now else ""
             if not node:
-                await self._change(victim, _evicted)
+                await self._change(victim, _gate_victim)
         return places
 
     async def _change(self, pod: JsonObject, change: Any) -> None:
-        await self._cluster.store.update(STORAGE, namespaced_name(pod), lambda stored: change(stored.copy()))
+        await self._cluster.store.update(POD_RESOURCE, namespaced_name(pod), lambda stored: change(stored.copy()))
 
     def _pod(self, name: str) -> JsonObject | None:
-        stored = self._cluster.store.get(STORAGE, name)
+        stored = self._cluster.store.get(POD_RESOURCE, name)
         return None if stored is None else stored.object()
 
 
-def _evicted(pod: JsonObject) -> JsonObject:
+def _gate_victim(pod: JsonObject) -> JsonObject:
     metadata = {key: value for key, value in pod["metadata"].items() if not key.startswith("deletion")}
     metadata["generation"] = metadata.get("generation", 0) + 1
     spec = {key: value for key, value in pod["spec"].items() if key != "nodeName"}
-    return {**pod, "metadata": metadata, "spec": {**spec, "schedulingGates": PARKED}, "status": {"phase": "Pending"}}
+    return {
+        **pod,
+        "metadata": metadata,
+        "spec": {**spec, "schedulingGates": EVICTED_GATES},
+        "status": {"phase": "Pending"},
+    }
 
 
-def _let_go(pod: JsonObject) -> JsonObject:
+def _ungate_victim(pod: JsonObject) -> JsonObject:
     """A victim never preempts, whatever its spec says."""
     spec = {key: value for key, value in pod["spec"].items() if key != "schedulingGates"}
     metadata = {**pod["metadata"], "generation": pod["metadata"].get("generation", 0) + 1}
     return {**pod, "metadata": metadata, "spec": {**spec, "preemptionPolicy": "Never"}}
 
 
-def _shown(places: dict[str, str]) -> str:
+def _format_victims(places: dict[str, str]) -> str:
     def one(item: tuple[str, str]) -> str:
         return f"{item[0]} (then on {item[1] or '<none>'})"
 

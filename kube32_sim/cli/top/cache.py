@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.state import finished
+from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client import WatchEvent
 from kube32_sim.scheduler import kube32
@@ -18,14 +18,15 @@ from kube32_sim.scheduler.cache import SchedulerCache, pod_key
 from kube32_sim.scheduler.kube32 import amounts_by_name
 
 MEMORY, PSRAM, PINS = "memory", "esp32.io/psram", "esp32.io/gpio"
-SHOWN = (MEMORY, PSRAM, PINS)
-SORTS = ("name", "heap", "psram", "pins", "pods")
-_RESOURCE = {"heap": MEMORY, "psram": PSRAM, "pins": PINS}
+DISPLAYED_RESOURCES = (MEMORY, PSRAM, PINS)
+SORT_KEYS = ("name", "heap", "psram", "pins", "pods")
+_RESOURCE_BY_SORT_KEY = {"heap": MEMORY, "psram": PSRAM, "pins": PINS}
 
 
 @dataclass(frozen=True, slots=True)
-class Board:
-    """One row.  free, capacity: of each resource of SHOWN that it has, in bytes or pieces.  pods, running: how many."""
+class NodeRow:
+    """One row.  free, capacity: of each resource of DISPLAYED_RESOURCES that it has, in bytes or pieces.  pods,
+    running: how many."""
 
     name: str
     kind: str
@@ -46,7 +47,7 @@ class Board:
 
 
 @dataclass(frozen=True, slots=True)
-class Pending:
+class PendingPod:
     """A pod without a node, and why."""
 
     pod: str
@@ -54,16 +55,16 @@ class Pending:
 
 
 @dataclass(frozen=True, slots=True)
-class _Node:
+class _NodeSummary:
     kind: str
     status: str
 
 
 @dataclass(frozen=True, slots=True)
-class _Pod:
+class _PodSummary:
     node: str
     running: bool
-    pending: Pending | None
+    pending: PendingPod | None
     finished: bool
 
 
@@ -73,13 +74,13 @@ class ClusterCache:
     def __init__(self, namespace: str = "") -> None:
         self._namespace = namespace
         self._cache = SchedulerCache(kube32.PLUGINS.model)
-        self._nodes: dict[str, _Node] = {}
-        self._pods: dict[str, _Pod] = {}
+        self._nodes: dict[str, _NodeSummary] = {}
+        self._pods: dict[str, _PodSummary] = {}
         self.changes = 0
 
     # what is told
 
-    def list_nodes(self, items: Iterable[JsonObject]) -> None:
+    def replace_nodes(self, items: Iterable[JsonObject]) -> None:
         found = {item["metadata"]["name"]: item for item in items}
         for name in self._nodes.keys() - found.keys():
             self._drop_node(name)
@@ -87,7 +88,7 @@ class ClusterCache:
             self._put_node(item)
         self.changes += 1
 
-    def list_pods(self, items: Iterable[JsonObject]) -> None:
+    def replace_pods(self, items: Iterable[JsonObject]) -> None:
         found = {pod_key(item): item for item in items}
         for key in self._pods.keys() - found.keys():
             self._drop_pod(key)
@@ -95,23 +96,25 @@ class ClusterCache:
             self._put_pod(item)
         self.changes += 1
 
-    def hear_node(self, event: WatchEvent) -> None:
+    def on_node_event(self, event: WatchEvent) -> None:
         name = event.object["metadata"]["name"]
-        before = self._seen(name)
+        before = self._node_fingerprint(name)
         if event.type == "DELETED":
             self._drop_node(name)
         else:
             self._put_node(event.object)
-        self.changes += self._seen(name) != before  # a heartbeat is another revision, and nothing to be drawn
+        self.changes += (
+            self._node_fingerprint(name) != before
+        )  # a heartbeat is another revision, and nothing to be drawn
 
-    def hear_pod(self, event: WatchEvent) -> None:
+    def on_pod_event(self, event: WatchEvent) -> None:
         if event.type == "DELETED":
             self._drop_pod(pod_key(event.object))
         else:
             self._put_pod(event.object)
         self.changes += 1
 
-    def _seen(self, name: str) -> object:
+    def _node_fingerprint(self, name: str) -> object:
         node = self._cache.table.nodes.get(name)
         return self._nodes.get(name), node and (node.free, node.capacity)
 
@@ -119,7 +122,7 @@ class ClusterCache:
         metadata = node["metadata"]
         labels = metadata.get("labels") or {}
         kind = labels.get("esp32.io/board") or labels.get("node.kubernetes.io/instance-type") or ""
-        self._nodes[metadata["name"]] = _Node(kind, _status(node))
+        self._nodes[metadata["name"]] = _NodeSummary(kind, _format_node_status(node))
         self._cache.put_node(node, int(metadata.get("resourceVersion") or 0))
 
     def _drop_node(self, name: str) -> None:
@@ -127,7 +130,7 @@ class ClusterCache:
         self._cache.drop_node(name)
 
     def _put_pod(self, pod: JsonObject) -> None:
-        self._pods[pod_key(pod)] = _pod(pod)
+        self._pods[pod_key(pod)] = _summarize_pod(pod)
         self._cache.put_pod(pod, int(pod["metadata"].get("resourceVersion") or 0))
 
     def _drop_pod(self, key: str) -> None:
@@ -136,21 +139,21 @@ class ClusterCache:
 
     # what there is to see
 
-    def _counted(self) -> Iterable[_Pod]:
+    def _visible_pods(self) -> Iterable[_PodSummary]:
         start = f"{self._namespace}/" if self._namespace else ""
         return (pod for key, pod in self._pods.items() if key.startswith(start))
 
-    def boards(self, sort: str = "name") -> list[Board]:
+    def node_rows(self, sort: str = "name") -> list[NodeRow]:
         """By name, or what has least left first (of pods: most of them first)."""
-        pods = [pod for pod in self._counted() if not pod.finished]
+        pods = [pod for pod in self._visible_pods() if not pod.finished]
         count, running = Counter(pod.node for pod in pods), Counter(pod.node for pod in pods if pod.running)
         found = []
-        for name in sorted(self._nodes, key=_by_number):
+        for name in sorted(self._nodes, key=_natural_sort_key):
             node, figures = self._nodes[name], self._cache.table.nodes[name]
             capacity, free = amounts_by_name(figures.capacity), amounts_by_name(figures.free)
-            has = [resource for resource in SHOWN if capacity[resource]]
+            has = [resource for resource in DISPLAYED_RESOURCES if capacity[resource]]
             found.append(
-                Board(
+                NodeRow(
                     name,
                     node.kind,
                     node.status,
@@ -162,22 +165,22 @@ class ClusterCache:
             )
         if sort == "pods":
             found.sort(key=lambda board: -board.pods)
-        elif sort in _RESOURCE:
-            found.sort(key=lambda board: -board.used(_RESOURCE[sort]))
+        elif sort in _RESOURCE_BY_SORT_KEY:
+            found.sort(key=lambda board: -board.used(_RESOURCE_BY_SORT_KEY[sort]))
         return found
 
-    def pending(self) -> list[Pending]:
+    def pending(self) -> list[PendingPod]:
         """By name."""
-        found = [pod.pending for pod in self._counted() if pod.pending is not None]
-        return sorted(found, key=lambda one: _by_number(one.pod))
+        found = [pod.pending for pod in self._visible_pods() if pod.pending is not None]
+        return sorted(found, key=lambda one: _natural_sort_key(one.pod))
 
     def pods(self) -> tuple[int, int]:
         """(how many run and are ready, how many there are)."""
-        pods = [pod for pod in self._counted() if not pod.finished]
+        pods = [pod for pod in self._visible_pods() if not pod.finished]
         return sum(pod.running for pod in pods), len(pods)
 
 
-def _status(node: JsonObject) -> str:
+def _format_node_status(node: JsonObject) -> str:
     """As kubectl has it, and what is wrong with the board."""
     conditions = (node.get("status") or {}).get("conditions") or ()
     ready = next((one.get("status") for one in conditions if one.get("type") == "Ready"), "Unknown")
@@ -188,19 +191,19 @@ def _status(node: JsonObject) -> str:
     return ",".join([*parts, fault] if fault else parts)
 
 
-def _pod(pod: JsonObject) -> _Pod:
+def _summarize_pod(pod: JsonObject) -> _PodSummary:
     spec, status = pod.get("spec") or {}, pod.get("status") or {}
-    node, done = spec.get("nodeName") or "", finished(pod)
+    node, done = spec.get("nodeName") or "", is_finished(pod)
     conditions = {one.get("type"): one for one in status.get("conditions") or ()}
     ready = conditions.get("Ready", {}).get("status") == "True"
     message = conditions.get("PodScheduled", {}).get("message") or status.get("message") or ""
     waits = not node and not done
-    return _Pod(
-        node, ready and status.get("phase") == "Running", Pending(pod_key(pod), message) if waits else None, done
+    return _PodSummary(
+        node, ready and status.get("phase") == "Running", PendingPod(pod_key(pod), message) if waits else None, done
     )
 
 
-def _by_number(name: str) -> tuple[object, ...]:
+def _natural_sort_key(name: str) -> tuple[object, ...]:
     """`esp32-2` before `esp32-10`."""
     head = name.rstrip("0123456789")
     number = name[len(head) :]

@@ -12,24 +12,24 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from kube32_sim.apimachinery.util.terminal import format_table, printable
-from kube32_sim.cli.top.cache import MEMORY, PINS, PSRAM, SHOWN, Board, ClusterCache, Pending
+from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_table
+from kube32_sim.cli.top.cache import DISPLAYED_RESOURCES, MEMORY, PINS, PSRAM, ClusterCache, NodeRow, PendingPod
 
 TITLES = {MEMORY: "HEAP", PSRAM: "PSRAM", PINS: "PINS"}
-KEYS = "q quit   s sort   arrows, page keys scroll"
-WIDE, NARROW = 110, 56
+KEY_HELP = "q quit   s sort   arrows, page keys scroll"
+WIDE_LAYOUT_WIDTH, NARROW_LAYOUT_WIDTH = 110, 56
 """Columns from which kinds and all resources have room."""
-LONGEST, SHORTEST, FIGURE, GAP = 10, 3, 7, 2
+MAX_BAR_WIDTH, MIN_BAR_WIDTH, AMOUNT_WIDTH, COLUMN_GAP = 10, 3, 7, 2
 """Characters of a bar, of what is written beside it, and between two columns."""
-FULL, NEARLY = 0.9, 0.75
-MOST_PENDING = 5
+CRITICAL_USAGE, WARNING_USAGE = 0.9, 0.75
+MAX_PENDING = 5
 
 
 @dataclass(frozen=True, slots=True)
-class View:
+class Viewport:
     """How it is looked at.  offset: how many boards are above the first line.  ascii: no other characters.
 
-    clock: what time it is, in words.  trouble: what keeps the picture from being true; "" while nothing does.
+    clock: what time it is, in words.  error: what keeps the picture from being true; "" while nothing does.
     """
 
     width: int
@@ -37,11 +37,11 @@ class View:
     sort: str = "name"
     offset: int = 0
     clock: str = ""
-    trouble: str = ""
+    error: str = ""
     ascii: bool = False
 
 
-def amount(resource: str, value: int) -> str:
+def format_amount(resource: str, value: int) -> str:
     """`240Ki`, `8Mi`, `30`."""
     if resource == PINS:
         return str(value)
@@ -56,23 +56,23 @@ def amount(resource: str, value: int) -> str:
 # one table, for pipes and files
 
 
-def plain(picture: ClusterCache, sort: str) -> str:
+def render_plain(cache: ClusterCache, sort: str) -> str:
     """As kubectl prints tables: the boards, and below them the pods that wait."""
-    boards = picture.boards(sort)
+    boards = cache.node_rows(sort)
     head = ["BOARD", "STATUS", "HEAP-FREE", "HEAP%", "PSRAM-FREE", "PSRAM%", "PINS-FREE", "PINS%", "PODS"]
     lines = format_table([head, *map(_plain_row, boards)]) if boards else ["No boards."]
-    pending = picture.pending()
+    pending = cache.pending()
     if pending:
         rows = [["PENDING", "MESSAGE"], *([one.pod, one.message] for one in pending)]
         lines += ["", *format_table(rows)]
     return "".join(f"{line}\n" for line in lines)
 
 
-def _plain_row(board: Board) -> list[str]:
+def _plain_row(board: NodeRow) -> list[str]:
     cells = [board.name, board.status]
-    for resource in SHOWN:
+    for resource in DISPLAYED_RESOURCES:
         if resource in board.capacity:
-            cells += [amount(resource, board.free[resource]), f"{board.used(resource):.0%}"]
+            cells += [format_amount(resource, board.free[resource]), f"{board.used(resource):.0%}"]
         else:
             cells += ["-", "-"]
     return [*cells, f"{board.running}/{board.pods}"]
@@ -81,62 +81,64 @@ def _plain_row(board: Board) -> list[str]:
 # a screen
 
 
-def room(view: View, pending: int) -> int:
+def visible_rows(view: Viewport, pending: int) -> int:
     """How many boards there are lines for: beside the head, the pods that wait, and the foot."""
-    return max(1, view.height - 4 - _lines_below(view, pending))
+    return max(1, view.height - 4 - _pending_height(view, pending))
 
 
-def _lines_below(view: View, pending: int) -> int:
+def _pending_height(view: Viewport, pending: int) -> int:
     """Of the pods that wait, with their title: half of what there is at most, and none where that is too little."""
-    wanted = min(pending, MOST_PENDING) + (pending > 0) + (pending > MOST_PENDING)
+    wanted = min(pending, MAX_PENDING) + (pending > 0) + (pending > MAX_PENDING)
     lines = min(wanted, (view.height - 4) // 2)
     return lines if lines > 1 else 0
 
 
-def screen(picture: ClusterCache, view: View) -> RenderableType:
+def render_screen(cache: ClusterCache, view: Viewport) -> RenderableType:
     """All of a terminal, and no line more."""
-    boards, pending = picture.boards(view.sort), picture.pending()
-    lines = room(view, len(pending))
+    boards, pending = cache.node_rows(view.sort), cache.pending()
+    lines = visible_rows(view, len(pending))
     shown = boards[view.offset : view.offset + lines]
-    parts: list[RenderableType] = [_summary(boards, picture, view), _table(shown, view)]
+    parts: list[RenderableType] = [_render_summary(boards, cache, view), _render_table(shown, view)]
     parts += [Text("")] * (lines - len(shown))
-    parts += _waiting(pending, _lines_below(view, len(pending)))
+    parts += _render_pending(pending, _pending_height(view, len(pending)))
     hidden = f"{view.offset + 1}-{view.offset + len(shown)} of {len(boards)}   " if len(shown) < len(boards) else ""
-    parts.append(_line(f"{hidden}sorted by {view.sort}   {KEYS}", "dim"))
+    parts.append(_line(f"{hidden}sorted by {view.sort}   {KEY_HELP}", "dim"))
     return Group(*parts)
 
 
 def _line(text: str, style: str = "") -> Text:
-    return Text(printable(text), style=style, no_wrap=True, overflow="ellipsis")
+    return Text(escape_unprintable(text), style=style, no_wrap=True, overflow="ellipsis")
 
 
-def _summary(boards: Sequence[Board], picture: ClusterCache, view: View) -> Group:
+def _render_summary(boards: Sequence[NodeRow], cache: ClusterCache, view: Viewport) -> Group:
     ready = sum(board.status.startswith("Ready") for board in boards)
-    running, pods = picture.pods()
-    pending = len(picture.pending())
+    running, pods = cache.pods()
+    pending = len(cache.pending())
     line = Text(no_wrap=True, overflow="ellipsis")
     line.append("kube32-sim", style="bold").append("   boards ").append(
-        f"{ready}/{len(boards)}", _alarm(ready < len(boards))
+        f"{ready}/{len(boards)}", _alert_style(ready < len(boards))
     )
-    line.append("   pods ").append(f"{running}/{pods}").append("   pending ").append(str(pending), _alarm(pending > 0))
+    line.append("   pods ").append(f"{running}/{pods}").append("   pending ").append(
+        str(pending), _alert_style(pending > 0)
+    )
     if view.clock:
         line.append(f"   {view.clock}", style="dim")
-    return Group(line, _line(view.trouble, "bold red") if view.trouble else Text(""))
+    return Group(line, _line(view.error, "bold red") if view.error else Text(""))
 
 
-def _alarm(wrong: bool) -> str:
+def _alert_style(wrong: bool) -> str:
     return "bold red" if wrong else "bold"
 
 
-def _table(boards: Sequence[Board], view: View) -> Table:
-    table = Table(box=None, padding=(0, GAP, 0, 0), expand=False, header_style="bold", show_edge=False)
-    shown = SHOWN if view.width >= NARROW else (MEMORY,)
-    columns: list[tuple[str, Callable[[Board], Text]]] = [("BOARD", lambda board: _line(board.name))]
+def _render_table(boards: Sequence[NodeRow], view: Viewport) -> Table:
+    table = Table(box=None, padding=(0, COLUMN_GAP, 0, 0), expand=False, header_style="bold", show_edge=False)
+    shown = DISPLAYED_RESOURCES if view.width >= NARROW_LAYOUT_WIDTH else (MEMORY,)
+    columns: list[tuple[str, Callable[[NodeRow], Text]]] = [("BOARD", lambda board: _line(board.name))]
     columns.append(("STATUS", lambda board: _line(board.status, "" if board.ready else "yellow")))
-    length = _length_of_bars(boards, view, len(shown))
-    columns += [(TITLES[resource], _gauge(resource, length, view.ascii)) for resource in shown]
+    length = _bar_width(boards, view, len(shown))
+    columns += [(TITLES[resource], _gauge_renderer(resource, length, view.ascii)) for resource in shown]
     columns.append(("PODS", lambda board: Text(f"{board.running}/{board.pods}")))
-    if view.width >= WIDE:
+    if view.width >= WIDE_LAYOUT_WIDTH:
         columns.append(("KIND", lambda board: _line(board.kind, "dim")))
     for title, _ in columns:
         table.add_column(title, no_wrap=True, overflow="ellipsis", ratio=None)
@@ -145,41 +147,41 @@ def _table(boards: Sequence[Board], view: View) -> Table:
     return table
 
 
-def _length_of_bars(boards: Sequence[Board], view: View, count: int) -> int:
+def _bar_width(boards: Sequence[NodeRow], view: Viewport, count: int) -> int:
     """What all else leaves them; 0 where that is too little."""
-    columns: list[Callable[[Board], str]] = [lambda board: board.name, lambda board: board.status]
-    if view.width >= WIDE:
+    columns: list[Callable[[NodeRow], str]] = [lambda board: board.name, lambda board: board.status]
+    if view.width >= WIDE_LAYOUT_WIDTH:
         columns.append(lambda board: board.kind)
-    taken = sum(max((len(text(board)) for board in boards), default=0) + GAP for text in columns)
-    left = view.width - taken - len("10/10") - GAP - count * (FIGURE + GAP)
-    length = min(LONGEST, left // count)
-    return length if length >= SHORTEST else 0
+    taken = sum(max((len(text(board)) for board in boards), default=0) + COLUMN_GAP for text in columns)
+    left = view.width - taken - len("10/10") - COLUMN_GAP - count * (AMOUNT_WIDTH + COLUMN_GAP)
+    length = min(MAX_BAR_WIDTH, left // count)
+    return length if length >= MIN_BAR_WIDTH else 0
 
 
-def _gauge(resource: str, length: int, ascii_only: bool) -> Callable[[Board], Text]:
+def _gauge_renderer(resource: str, length: int, ascii_only: bool) -> Callable[[NodeRow], Text]:
     """A bar of what is used, where there is room, and what is free."""
     full, empty = ("#", ".") if ascii_only else ("■", "·")
 
-    def cell(board: Board) -> Text:
+    def cell(board: NodeRow) -> Text:
         if resource not in board.capacity:
             return Text("-", style="dim")
         used = board.used(resource)
-        style = "red" if used >= FULL else "yellow" if used >= NEARLY else "green"
+        style = "red" if used >= CRITICAL_USAGE else "yellow" if used >= WARNING_USAGE else "green"
         marks = min(length, round(used * length) or (used > 0))
         text = Text(full * marks, style=style).append(empty * (length - marks), style="dim")
-        return text.append((" " if length else "") + amount(resource, board.free[resource]), style="")
+        return text.append((" " if length else "") + format_amount(resource, board.free[resource]), style="")
 
     return cell
 
 
-def _waiting(pending: Sequence[Pending], lines: int) -> list[RenderableType]:
+def _render_pending(pending: Sequence[PendingPod], lines: int) -> list[RenderableType]:
     if not lines:
         return []
     shown = len(pending) if len(pending) < lines else lines - 1 - (lines > 2)
     parts: list[RenderableType] = [_line(f"PENDING {len(pending)}", "bold")]
     for one in pending[:shown]:
-        text = Text(no_wrap=True, overflow="ellipsis").append(printable(one.pod), style="yellow")
-        parts.append(text.append(f"  {printable(one.message)}"))
+        text = Text(no_wrap=True, overflow="ellipsis").append(escape_unprintable(one.pod), style="yellow")
+        parts.append(text.append(f"  {escape_unprintable(one.message)}"))
     if 2 < lines <= len(pending):
         parts.append(_line(f"and {len(pending) - shown} more", "dim"))
     return parts

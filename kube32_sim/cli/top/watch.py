@@ -12,7 +12,7 @@ from kube32_sim.cli.top.cache import ClusterCache
 from kube32_sim.client import CLOCKS, NODES, PODS, Client, Resource, UnreachableError, WatchEvent
 from kube32_sim.features.clock import NAME
 
-FIRST_PAUSE, LONGEST_PAUSE = 0.5, 10.0
+INITIAL_BACKOFF, MAX_BACKOFF = 0.5, 10.0
 
 
 class ClusterWatcher:
@@ -21,21 +21,21 @@ class ClusterWatcher:
     heard: set when there is something new to be seen.
     """
 
-    def __init__(self, client: Client, picture: ClusterCache) -> None:
+    def __init__(self, client: Client, cache: ClusterCache) -> None:
         self._client = client
-        self._picture = picture
+        self._cache = cache
         self._real = RealClock()
         self._revisions: dict[str, str] = {}
-        self._ahead: float | None = None
+        self._clock_offset: float | None = None
         """Of the real time, the cluster's clock, in seconds; None where it has none to look at."""
         self._virtual: float | None = None
-        self.trouble: dict[str, str] = {}
-        self.heard = asyncio.Event()
+        self.errors: dict[str, str] = {}
+        self.changed = asyncio.Event()
 
-    async def begin(self) -> None:
+    async def initial_sync(self) -> None:
         """Everything as it is now; raises ApiError and Unreachable."""
-        await self._list(NODES, self._picture.list_nodes)
-        await self._list(PODS, self._picture.list_pods)
+        await self._list(NODES, self._cache.replace_nodes)
+        await self._list(PODS, self._cache.replace_pods)
         await self.look()
 
     async def _list(self, resource: Resource, take: Callable[[Iterable[JsonObject]], None]) -> None:
@@ -51,51 +51,51 @@ class ClusterWatcher:
         except (ApiError, UnreachableError, KeyError, TypeError, ValueError):
             return
         self._virtual = now if status["mode"] == "Virtual" else None
-        self._ahead = now - self._real.now()
+        self._clock_offset = now - self._real.now()
 
     @property
-    def moves_by_itself(self) -> bool:
+    def has_real_clock(self) -> bool:
         return self._virtual is None
 
     def now(self) -> str:
         """What time it is in the cluster (RFC 3339); "" where that is not known."""
         if self._virtual is not None:
             return rfc3339(self._virtual)
-        return "" if self._ahead is None else rfc3339(self._real.now() + self._ahead)
+        return "" if self._clock_offset is None else rfc3339(self._real.now() + self._clock_offset)
 
     def clock(self) -> str:
         """The same in words."""
         return self.now() + (" (virtual)" if self._virtual is not None else "")
 
-    async def follow(self) -> None:
+    async def run(self) -> None:
         """For ever."""
-        picture = self._picture
+        cache = self._cache
         async with asyncio.TaskGroup() as group:
-            group.create_task(self._follow(NODES, picture.list_nodes, picture.hear_node))
-            group.create_task(self._follow(PODS, picture.list_pods, picture.hear_pod))
+            group.create_task(self._list_and_watch(NODES, cache.replace_nodes, cache.on_node_event))
+            group.create_task(self._list_and_watch(PODS, cache.replace_pods, cache.on_pod_event))
 
-    async def _follow(
+    async def _list_and_watch(
         self, resource: Resource, take: Callable[[Iterable[JsonObject]], None], hear: Callable[[WatchEvent], None]
     ) -> None:
-        pause = FIRST_PAUSE
+        pause = INITIAL_BACKOFF
         while True:
             started = self._real.now()
             try:
                 if not self._revisions.get(resource.plural):
                     await self._list(resource, take)
-                self._tell(resource, "")
+                self._set_error(resource, "")
                 await self._watch(resource, hear)
-                why = ""
+                reason = ""
             except (ApiError, UnreachableError) as error:
                 self._revisions[resource.plural] = ""
-                why = error.message if isinstance(error, ApiError) else str(error)
+                reason = error.message if isinstance(error, ApiError) else str(error)
                 if isinstance(error, ApiError) and error.code == 410:
                     continue
-            pause = FIRST_PAUSE if self._real.now() - started > 1.0 else min(LONGEST_PAUSE, 2 * pause)
-            if why:
-                self._tell(resource, f"{why}; trying again")
+            pause = INITIAL_BACKOFF if self._real.now() - started > 1.0 else min(MAX_BACKOFF, 2 * pause)
+            if reason:
+                self._set_error(resource, f"{reason}; trying again")
                 await self._real.sleep(pause)
-            elif pause > FIRST_PAUSE:
+            elif pause > INITIAL_BACKOFF:
                 await self._real.sleep(pause)
 
     async def _watch(self, resource: Resource, hear: Callable[[WatchEvent], None]) -> None:
@@ -106,13 +106,13 @@ class ClusterWatcher:
                     code, message = event.object.get("code"), str(event.object.get("message"))
                     raise ApiError(code if isinstance(code, int) else 410, "", message, None)
                 if event.type != "BOOKMARK":
-                    before = self._picture.changes
+                    before = self._cache.changes
                     hear(event)
-                    if self._picture.changes != before:
-                        self.heard.set()
+                    if self._cache.changes != before:
+                        self.changed.set()
                 self._revisions[plural] = event.object["metadata"]["resourceVersion"]
 
-    def _tell(self, resource: Resource, trouble: str) -> None:
-        if self.trouble.get(resource.plural, "") != trouble:
-            self.trouble[resource.plural] = trouble
-            self.heard.set()
+    def _set_error(self, resource: Resource, trouble: str) -> None:
+        if self.errors.get(resource.plural, "") != trouble:
+            self.errors[resource.plural] = trouble
+            self.changed.set()

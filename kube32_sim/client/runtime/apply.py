@@ -7,15 +7,15 @@ from dataclasses import replace
 from typing import Any, Protocol
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.util.causes import BECAUSE, because
+from kube32_sim.apimachinery.util.causes import CURRENT_CAUSE, caused_by
 from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.client import Client, Resource
 from kube32_sim.client.runtime.controller import Action, Create, Delete, Emit, Patch, Update
 
-Key = tuple[Resource, str, str]
+ActionKey = tuple[Resource, str, str]
 """(type, namespace, subresource) of what is created, or `delete`."""
 
-STRIDE = 8
+YIELD_EVERY = 8
 """Actions of one plan done before others get their turn: a client in this process answers without ever waiting."""
 
 
@@ -31,20 +31,20 @@ async def apply(actions: Iterable[Action], client: Client, recorder: Recorder) -
     fare alike, are left out.  So is a refused Delete that others do not count on.  Anything else that is refused ends
     the plan: what follows counts on it.
     """
-    with because(None):
+    with caused_by(None):
         return await _apply(actions, client, recorder)
 
 
 async def _apply(actions: Iterable[Action], client: Client, recorder: Recorder) -> bool:
     surprised = False
-    refusals: dict[Key, ApiError] = {}
+    refusals: dict[ActionKey, ApiError] = {}
     for number, action in enumerate(actions, 1):
-        if number % STRIDE == 0:
+        if number % YIELD_EVERY == 0:
             await yield_to_loop()
         if isinstance(action, Emit):
             recorder.record(action)
             continue
-        BECAUSE.set(action.cause)
+        CURRENT_CAUSE.set(action.cause)
         if isinstance(action, Create):
             key = (action.resource, action.namespace, action.subresource)
             if key not in refusals:
@@ -56,7 +56,7 @@ async def _apply(actions: Iterable[Action], client: Client, recorder: Recorder) 
             try:
                 surprised |= await _delete(action, client)
             except ApiError as error:
-                if not action.others_go_on:
+                if not action.continue_on_error:
                     raise
                 refusals.setdefault((action.resource, action.namespace, "delete"), error)
         elif isinstance(action, Update):
@@ -77,31 +77,31 @@ async def _create(action: Create, client: Client, recorder: Recorder) -> bool:
         if error.reason == "AlreadyExists":
             return True
         if action.refused is not None:
-            recorder.record(_filled(action.refused, action.obj["metadata"].get("name", ""), error.message))
+            recorder.record(_format_event(action.refused, action.obj["metadata"].get("name", ""), error.message))
         raise
     if action.succeeded is not None:
-        recorder.record(_filled(action.succeeded, created.get("metadata", {}).get("name", ""), ""))
+        recorder.record(_format_event(action.succeeded, created.get("metadata", {}).get("name", ""), ""))
     return False
 
 
 async def _patch(action: Patch, client: Client, refusal: ApiError | None) -> None:
     patch = action.patch
     if refusal is not None and action.if_refused is not None:
-        patch = _told(action.if_refused, refusal.message)
+        patch = _substitute_error(action.if_refused, refusal.message)
     if patch:
         await client.patch(action.resource, action.namespace, action.name, patch, subresource=action.subresource)
 
 
-def _told(value: Any, error: str) -> Any:
+def _substitute_error(value: Any, error: str) -> Any:
     """A JSON value with the error filled into its texts."""
     if isinstance(value, str):
         return value.replace("{error}", error)
     if isinstance(value, dict):
-        return {key: _told(one, error) for key, one in value.items()}
-    return [_told(one, error) for one in value] if isinstance(value, list) else value
+        return {key: _substitute_error(one, error) for key, one in value.items()}
+    return [_substitute_error(one, error) for one in value] if isinstance(value, list) else value
 
 
-def _filled(emit: Emit, name: str, error: str) -> Emit:
+def _format_event(emit: Emit, name: str, error: str) -> Emit:
     return replace(emit, message=emit.message.replace("{name}", name).replace("{error}", error))
 
 

@@ -43,7 +43,7 @@ class Create:
 class Delete:
     """Delete one object, only if it still has this uid.  Gone already is not an error.
 
-    others_go_on: what follows is done though this is refused.
+    continue_on_error: what follows is done though this is refused.
     """
 
     resource: Resource
@@ -52,7 +52,7 @@ class Delete:
     uid: str
     grace_period_seconds: int | None = None
     propagation: str = "Background"
-    others_go_on: bool = False
+    continue_on_error: bool = False
     cause: Cause | None = field(default=None, compare=False)
 
 
@@ -84,13 +84,17 @@ class Patch:
     cause: Cause | None = field(default=None, compare=False)
 
 
-_REFERRED = ("namespace", "name", "uid", "resourceVersion")
+_REFERENCE_FIELDS = ("namespace", "name", "uid", "resourceVersion")
 
 
-def reference(api_version: str, kind: str, obj: JsonObject, field_path: str = "") -> JsonObject:
+def object_reference(api_version: str, kind: str, obj: JsonObject, field_path: str = "") -> JsonObject:
     """The ObjectReference by which events name an object; field_path: of a part of it, such as a container."""
     metadata = obj["metadata"]
-    named = {"apiVersion": api_version, "kind": kind, **{key: metadata[key] for key in _REFERRED if key in metadata}}
+    named = {
+        "apiVersion": api_version,
+        "kind": kind,
+        **{key: metadata[key] for key in _REFERENCE_FIELDS if key in metadata},
+    }
     return named | {"fieldPath": field_path} if field_path else named
 
 
@@ -142,7 +146,7 @@ class Controller(Protocol):
     Attributes:
         name: Name of the loop in `--controllers`.
         watches: Resources whose changes trigger the loop.
-        heartbeats: Watched resources whose heartbeats are passed to `heeds`.
+        heartbeats: Watched resources whose heartbeats are passed to `handle_heartbeat`.
     """
 
     name: str
@@ -150,32 +154,32 @@ class Controller(Protocol):
     heartbeats: tuple[Resource, ...] = ()
 
     @abstractmethod
-    def keys(self, resource: Resource, obj: JsonObject, view: Lister) -> Iterable[str]:
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         """Return the keys to reconcile after a watched object is added, changed or deleted."""
 
     @abstractmethod
-    def reconcile(self, key: str, view: Lister, now: float) -> ReconcileResult:
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         """Return the actions that reconcile one key, without applying them."""
 
-    def owned_by(self, key: str, view: Lister) -> tuple[Resource, str] | None:
+    def owned_by(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
         """Return the arguments that `plan` will pass to `Lister.owned`, so that the runner can prefetch in batches."""
         return None
 
-    def heeds(self, event: Event) -> bool:
+    def handle_heartbeat(self, event: Event) -> bool:
         """Handle a heartbeat and return whether it requires reconciliation."""
         return False
 
-    def postponed(self, key: str, now: float) -> float | None:
+    def postpone_until(self, key: str, now: float) -> float | None:
         """Return a later time for a due key if a cheap check shows that it can wait, and None otherwise."""
         return None
 
 
-class SweepingLoop(Controller):
+class SweepingController(Controller):
     """A loop that tracks its own pending keys. Changes to watched resources only trigger a pass."""
 
-    def keys(self, resource: Resource, obj: JsonObject, view: Lister) -> Iterable[str]:
+    def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         return ()
 
     @abstractmethod
-    def sweep(self, view: Lister, now: float) -> Iterator[str | None]:
+    def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
         """Lazily yield the keys to reconcile in this pass, or None to let other tasks run."""

@@ -23,31 +23,31 @@ from typing import Any, Protocol, TypeVar
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, rfc3339_micro
-from kube32_sim.apimachinery.util.ids import Ids
+from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.client import LEASES, Client
 from kube32_sim.options import ELECTION_JITTER
-from kube32_sim.storage.fencing import leading, taking
+from kube32_sim.storage.fencing import acquire_term, fence_writes
 from kube32_sim.storage.interface import StoreUnavailableError
 
 log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
-BORROWS = "_borrows"
+BORROWER_SUFFIX = "_borrows"
 """The end of the identity of who has the lease for one piece of work."""
-_ATTEMPTS = 10
+_MAX_BORROW_ATTEMPTS = 10
 """To take it from a leader that renews it."""
-RELEASE_SECONDS = 2.0
+RELEASE_TIMEOUT = 2.0
 """Patience for letting go at the end; a lease that is not let go runs out."""
-MOST_FAILURES = 3
+MAX_START_FAILURES = 3
 """Terms in a row that could not begin, after which others have their turn."""
-_STEPS = 1000
+_JITTER_STEPS = 1000
 _EPSILON = 0.01
 """Seconds after which a lease that has run out is surely seen as such."""
 
 
 @dataclass(frozen=True, slots=True)
-class Rules:
+class LeaderElectionConfig:
     """The Lease, and client-go's three durations (seconds); `election` says what they must be to each other."""
 
     namespace: str = "kube-system"
@@ -58,20 +58,20 @@ class Rules:
 
 
 @dataclass(frozen=True, slots=True)
-class Record:
+class LeaderElectionRecord:
     """What a Lease says.  holder: "" where nobody has it.  version: the resourceVersion of the Lease."""
 
     holder: str
     duration: int
-    acquired: str
-    renewed: str
+    acquire_time: str
+    renew_time: str
     transitions: int
     version: str = ""
 
     @staticmethod
-    def of(lease: JsonObject) -> Record:
+    def from_lease(lease: JsonObject) -> LeaderElectionRecord:
         spec = lease.get("spec") or {}
-        return Record(
+        return LeaderElectionRecord(
             spec.get("holderIdentity") or "",
             spec.get("leaseDurationSeconds") or 0,
             spec.get("acquireTime") or "",
@@ -85,13 +85,13 @@ class Record:
         return {
             **held,
             "leaseDurationSeconds": self.duration,
-            "acquireTime": self.acquired,
-            "renewTime": self.renewed,
+            "acquireTime": self.acquire_time,
+            "renewTime": self.renew_time,
             "leaseTransitions": self.transitions,
         }
 
 
-NOBODY = Record("", 0, "", "", 0)
+EMPTY_RECORD = LeaderElectionRecord("", 0, "", "", 0)
 
 
 class LeaderCallbacks(Protocol):
@@ -109,8 +109,8 @@ class LeaderElector:
         self,
         client: Client,
         clock: Clock,
-        ids: Ids,
-        rules: Rules,
+        ids: IdGenerator,
+        rules: LeaderElectionConfig,
         identity: str,
         duties: Callable[[], Awaitable[LeaderCallbacks]],
         tell: Callable[[str], None] = log.info,
@@ -119,26 +119,26 @@ class LeaderElector:
         self._client = client
         self._clock = clock
         self._ids = ids
-        self._rules = rules
+        self._config = rules
         self.identity = identity
-        self._borrower = identity.endswith(BORROWS)
-        self._complained = False
-        self._make = duties
-        self._tell = tell
-        self._seen = NOBODY
-        self._seen_at = clock.monotonic()
-        self._told = ""
+        self._borrower = identity.endswith(BORROWER_SUFFIX)
+        self._error_logged = False
+        self._callbacks_factory = duties
+        self._report = tell
+        self._observed_record = EMPTY_RECORD
+        self._observed_time = clock.monotonic()
+        self._reported_leader = ""
         """Who was told of as the leader last."""
         self._signal = clock.signal()
         self._task: asyncio.Task[None] | None = None
         self._terms = 0
         self._failures = 0
         """Terms in a row that could not begin."""
-        self.leading = False
+        self.is_leader = False
 
     @property
     def leader(self) -> str:
-        return self._seen.holder
+        return self._observed_record.holder
 
     @property
     def _term(self) -> str:
@@ -146,8 +146,8 @@ class LeaderElector:
         return f"{self.identity} {self._terms}"
 
     def start(self) -> None:
-        log.info("%s is a candidate for the lease %s/%s", self.identity, self._rules.namespace, self._rules.name)
-        self._task = self._clock.spawn(self._run(), f"candidate for {self._rules.name}")
+        log.info("%s is a candidate for the lease %s/%s", self.identity, self._config.namespace, self._config.name)
+        self._task = self._clock.spawn(self._run(), f"candidate for {self._config.name}")
 
     async def stop(self) -> None:
         """Stop what the leader does, then let others have it at once."""
@@ -159,40 +159,43 @@ class LeaderElector:
         if self._terms:  # it may be ours though no answer has told so yet
             await self._release()
 
-    def heard(self, lease: JsonObject) -> None:
+    def handle_lease_update(self, lease: JsonObject) -> None:
         """The Lease has been written: let go, or taken from us, it is looked at now and not some time later.
 
         Another's lasts from this moment on.
         """
-        record = Record.of(lease)
-        if record.holder != self.identity and record != self._seen:
-            self._see(record)
-        if not record.holder or (self.leading and record.holder != self.identity):
+        record = LeaderElectionRecord.from_lease(lease)
+        if record.holder != self.identity and record != self._observed_record:
+            self._observe(record)
+        if not record.holder or (self.is_leader and record.holder != self.identity):
             self._signal.set()
 
     async def _run(self) -> None:
-        period = self._rules.retry_period
+        period = self._config.retry_period
         while True:
-            while not await self._try(self._rules.renew_deadline):
+            while not await self._try_acquire_or_renew(self._config.renew_deadline):
                 await self._pause(
-                    min(period * (1 + ELECTION_JITTER * self._ids.integer(_STEPS) / _STEPS), self._until_free())
+                    min(
+                        period * (1 + ELECTION_JITTER * self._ids.integer(_JITTER_STEPS) / _JITTER_STEPS),
+                        self._seconds_until_expiry(),
+                    )
                 )
             await self._lead()
-            if self._failures >= MOST_FAILURES:
-                await self._stand_back()
+            if self._failures >= MAX_START_FAILURES:
+                await self._back_off()
 
-    async def _stand_back(self) -> None:
+    async def _back_off(self) -> None:
         """Others may be able to do what we cannot."""
-        seconds = self._rules.lease_duration
-        log.warning("%d terms of %s could not begin: others may, for %d s", self._failures, self._rules.name, seconds)
+        seconds = self._config.lease_duration
+        log.warning("%d terms of %s could not begin: others may, for %d s", self._failures, self._config.name, seconds)
         self._failures = 0
         await self._release()
         await self._clock.sleep(seconds)
 
-    def _until_free(self) -> float:
+    def _seconds_until_expiry(self) -> float:
         """Seconds until the lease of whoever holds it runs out: it is not free for longer than it takes to ask."""
-        left = self._seen_at + self._seen.duration - self._clock.monotonic()
-        return left + _EPSILON if self._seen.holder and left > 0 else math.inf
+        left = self._observed_time + self._observed_record.duration - self._clock.monotonic()
+        return left + _EPSILON if self._observed_record.holder and left > 0 else math.inf
 
     async def _pause(self, seconds: float) -> None:
         cancel = self._clock.call_at(self._clock.now() + seconds, self._signal.set)
@@ -214,83 +217,83 @@ class LeaderElector:
         async def run() -> None:
             done.append(await work())
 
-        await self._clock.spawn(self._borrowed(run), f"borrowing the lease {self._rules.name}")
+        await self._clock.spawn(self._run_borrowed(run), f"borrowing the lease {self._config.name}")
         return done[0]
 
-    async def _borrowed(self, run: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        for _ in range(_ATTEMPTS):
-            if await self._try(self._rules.renew_deadline):
+    async def _run_borrowed(self, run: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        for _ in range(_MAX_BORROW_ATTEMPTS):
+            if await self._try_acquire_or_renew(self._config.renew_deadline):
                 break
         else:
             raise StoreUnavailableError(
-                f"the lease {self._rules.name} cannot be had now ({self.leader or 'nobody'} has it)"
+                f"the lease {self._config.name} cannot be had now ({self.leader or 'nobody'} has it)"
             )
-        self.leading = True
-        with leading(self._term):
-            task = self._clock.spawn(run(), f"what borrows the lease {self._rules.name}")
+        self.is_leader = True
+        with fence_writes(self._term):
+            task = self._clock.spawn(run(), f"what borrows the lease {self._config.name}")
         task.add_done_callback(lambda _: self._signal.set())
         try:
-            await self._keep(task)
+            await self._renew(task)
         finally:
-            self.leading = False
+            self.is_leader = False
             task.cancel()
             await asyncio.gather(task, return_exceptions=True)
             await self._release()
         if task.cancelled():
-            raise StoreUnavailableError(f"the lease {self._rules.name} was lost before all was done")
+            raise StoreUnavailableError(f"the lease {self._config.name} was lost before all was done")
         task.result()
 
     # leading
 
     async def _lead(self) -> None:
         """As long as the lease is ours: with the duties under way."""
-        self._tell(f"{self.identity} became leader")
-        self.leading = True
-        with leading(self._term):  # what is started now, and all that this starts, writes under it
-            term = self._clock.spawn(self._serve(), f"term of {self._rules.name}")
+        self._report(f"{self.identity} became leader")
+        self.is_leader = True
+        with fence_writes(self._term):  # what is started now, and all that this starts, writes under it
+            term = self._clock.spawn(self._run_callbacks(), f"term of {self._config.name}")
         try:
-            await self._keep(term)
+            await self._renew(term)
         finally:
-            self.leading = False
+            self.is_leader = False
             term.cancel()
             await asyncio.gather(term, return_exceptions=True)
-            self._tell(f"{self.identity} stopped leading")
+            self._report(f"{self.identity} stopped leading")
 
-    async def _serve(self) -> None:
+    async def _run_callbacks(self) -> None:
         """The duties, from their start until this is cancelled."""
         duties: LeaderCallbacks | None = None
         try:
-            duties = await self._make()
+            duties = await self._callbacks_factory()
             await duties.start()
             self._failures = 0
             await self._clock.signal().wait()
         except ApiError as error:
             self._failures += 1
-            log.warning("the term of %s cannot begin: %s", self._rules.name, error.message)
+            log.warning("the term of %s cannot begin: %s", self._config.name, error.message)
         except Exception:
             self._failures += 1
-            log.exception("the term of %s ended by accident", self._rules.name)
+            log.exception("the term of %s ended by accident", self._config.name)
         finally:
             if duties is not None:
-                await self._end(duties)
+                await self._stop_callbacks(duties)
 
-    async def _end(self, duties: LeaderCallbacks) -> None:
+    async def _stop_callbacks(self, duties: LeaderCallbacks) -> None:
         try:
             await duties.stop()
         except Exception:
-            log.exception("the end of a term of %s is not as it should be", self._rules.name)
+            log.exception("the end of a term of %s is not as it should be", self._config.name)
 
-    async def _keep(self, term: asyncio.Task[None]) -> None:
+    async def _renew(self, term: asyncio.Task[None]) -> None:
         """Renew the lease until that fails for too long, another has it, or the term has ended by itself."""
-        rules, renewed = self._rules, self._clock.monotonic()
+        rules, renewed = self._config, self._clock.monotonic()
         while not term.done():
             await self._pause(rules.retry_period)
             now = self._clock.monotonic()
             left = rules.renew_deadline - (now - renewed)
-            if await self._try(max(left, 0.0) or rules.retry_period):
+            if await self._try_acquire_or_renew(max(left, 0.0) or rules.retry_period):
                 renewed = now
-            elif self._seen.holder != self.identity:
-                log.warning("%s is the leader now: %s", self._seen.holder or "nobody", rules.name)
+            elif self._observed_record.holder != self.identity:
+                log.warning("%s is the leader now: %s", self._observed_record.holder or "nobody", rules.name)
                 return
             elif self._clock.monotonic() - renewed >= rules.renew_deadline:
                 log.warning("the lease %s could not be renewed within %g s", rules.name, rules.renew_deadline)
@@ -298,104 +301,106 @@ class LeaderElector:
 
     # the lease
 
-    async def _try(self, patience: float) -> bool:
-        """Take the lease or renew it; whether it is ours.  patience: seconds of real time."""
+    async def _try_acquire_or_renew(self, timeout: float) -> bool:
+        """Take the lease or renew it; whether it is ours.  timeout: seconds of real time."""
         try:
-            async with asyncio.timeout(patience):
+            async with asyncio.timeout(timeout):
                 ours = await self._acquire_or_renew()
         except TimeoutError:
-            self._complain(f"no answer within {patience:.1f} s")
+            self._log_error_once(f"no answer within {timeout:.1f} s")
         except ApiError as error:
             if error.reason in ("Conflict", "AlreadyExists"):  # another was quicker
-                log.debug("the lease %s: %s", self._rules.name, error.message)
+                log.debug("the lease %s: %s", self._config.name, error.message)
             else:
-                self._complain(error.message)
+                self._log_error_once(error.message)
         else:
-            self._complained = False
+            self._error_logged = False
             return ours
         return False
 
-    def _complain(self, why: str) -> None:
+    def _log_error_once(self, reason: str) -> None:
         """Once, until it is well again: it is tried every few seconds."""
-        level = logging.DEBUG if self._complained else logging.WARNING
-        log.log(level, "the lease %s: %s", self._rules.name, why)
-        self._complained = True
+        level = logging.DEBUG if self._error_logged else logging.WARNING
+        log.log(level, "the lease %s: %s", self._config.name, reason)
+        self._error_logged = True
 
     async def _acquire_or_renew(self) -> bool:
         now = rfc3339_micro(self._clock.now())
-        wanted = Record(self.identity, self._rules.lease_duration, now, now, 0)
+        wanted = LeaderElectionRecord(self.identity, self._config.lease_duration, now, now, 0)
         try:
-            lease = await self._client.get(LEASES, self._rules.namespace, self._rules.name)
+            lease = await self._client.get(LEASES, self._config.namespace, self._config.name)
         except ApiError as error:
             if error.code != 404:
                 raise
-            if self.leading:
-                self._see(NOBODY)
+            if self.is_leader:
+                self._observe(EMPTY_RECORD)
                 return False
-            lease = {"metadata": {"name": self._rules.name}, "spec": wanted.spec()}
-            with self._beginning():
-                made = await self._client.create(LEASES, self._rules.namespace, lease)
-            self._see(Record.of(made))
+            lease = {"metadata": {"name": self._config.name}, "spec": wanted.spec()}
+            with self._term_context():
+                made = await self._client.create(LEASES, self._config.namespace, lease)
+            self._observe(LeaderElectionRecord.from_lease(made))
             return True
-        old = Record.of(lease)
-        if old != self._seen:
-            self._see(old)
+        old = LeaderElectionRecord.from_lease(lease)
+        if old != self._observed_record:
+            self._observe(old)
         ours = old.holder == self.identity
-        if self.leading and not ours:
+        if self.is_leader and not ours:
             return False  # though nobody may have it: others may have led meanwhile, and our term is over
         if ours:
-            wanted = replace(wanted, acquired=old.acquired, transitions=old.transitions)
+            wanted = replace(wanted, acquire_time=old.acquire_time, transitions=old.transitions)
         elif self._is_held(old):
             return False
         else:
             wanted = replace(wanted, transitions=old.transitions + 1)
-        with self._beginning():
+        with self._term_context():
             await self._write(lease, wanted)
         return True
 
-    def _is_held(self, record: Record) -> bool:
+    def _is_held(self, record: LeaderElectionRecord) -> bool:
         """Whether somebody else has the lease, and we cannot take it from him."""
-        if not record.holder or (self._borrower and not self.leading and not record.holder.endswith(BORROWS)):
+        if not record.holder or (self._borrower and not self.is_leader and not record.holder.endswith(BORROWER_SUFFIX)):
             return False
-        return self._clock.monotonic() < self._seen_at + record.duration
+        return self._clock.monotonic() < self._observed_time + record.duration
 
-    def _beginning(self) -> AbstractContextManager[None]:
+    def _term_context(self) -> AbstractContextManager[None]:
         """Who does not lead yet begins a term with the write of the Lease."""
-        if self.leading:
+        if self.is_leader:
             return nullcontext()
         self._terms += 1
-        return taking(self._term)
+        return acquire_term(self._term)
 
-    async def _write(self, lease: JsonObject, record: Record) -> None:
+    async def _write(self, lease: JsonObject, record: LeaderElectionRecord) -> None:
         """In the place of what was read; a Conflict where that is not what is stored any more."""
-        made = await self._client.update(LEASES, self._rules.namespace, {**lease, "spec": record.spec()})
-        self._see(Record.of(made))
+        made = await self._client.update(LEASES, self._config.namespace, {**lease, "spec": record.spec()})
+        self._observe(LeaderElectionRecord.from_lease(made))
 
-    def _see(self, record: Record) -> None:
-        self._seen, self._seen_at = record, self._clock.monotonic()
-        news = record.holder not in ("", self._told, self.identity)  # that we lead is told when we begin
+    def _observe(self, record: LeaderElectionRecord) -> None:
+        self._observed_record, self._observed_time = record, self._clock.monotonic()
+        news = record.holder not in ("", self._reported_leader, self.identity)  # that we lead is told when we begin
         if news and not self._borrower:
             log.info("new leader elected: %s", record.holder)
-        self._told = record.holder
+        self._reported_leader = record.holder
 
     async def _release(self) -> None:
         try:
-            async with asyncio.timeout(RELEASE_SECONDS):
-                while not await self._let_go():
+            async with asyncio.timeout(RELEASE_TIMEOUT):
+                while not await self._try_release():
                     pass
         except TimeoutError:
-            log.warning("the lease %s is not let go, and runs out: no answer", self._rules.name)
+            log.warning("the lease %s is not let go, and runs out: no answer", self._config.name)
         except ApiError as error:
-            log.warning("the lease %s is not let go, and runs out: %s", self._rules.name, error.message)
+            log.warning("the lease %s is not let go, and runs out: %s", self._config.name, error.message)
 
-    async def _let_go(self) -> bool:
+    async def _try_release(self) -> bool:
         """Whether it is ours no more.  The renewal that was under way when we were stopped may have come between."""
         now = rfc3339_micro(self._clock.now())
-        lease = await self._client.get(LEASES, self._rules.namespace, self._rules.name)
-        if Record.of(lease).holder != self.identity:
+        lease = await self._client.get(LEASES, self._config.namespace, self._config.name)
+        if LeaderElectionRecord.from_lease(lease).holder != self.identity:
             return True
         try:
-            await self._write(lease, Record("", 1, now, now, Record.of(lease).transitions))
+            await self._write(
+                lease, LeaderElectionRecord("", 1, now, now, LeaderElectionRecord.from_lease(lease).transitions)
+            )
         except ApiError as error:
             if error.reason != "Conflict":
                 raise

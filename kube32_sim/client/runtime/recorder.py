@@ -25,22 +25,22 @@ log = logging.getLogger(__name__)
 
 TTL = 3600.0
 """Seconds after its last repeat that an event is kept."""
-REMEMBERED = 20_000
+MAX_CACHED_EVENTS = 20_000
 """Events of which the recorder knows that they are there: so many things can be told again and again as one event."""
-QUEUED = 20_000
+MAX_QUEUED_EVENTS = 20_000
 """Writes that may wait; what is recorded beyond them is dropped."""
-STRIDE = 16
+YIELD_EVERY = 16
 """Events written before others get their turn."""
-LONGEST_NAME = 253
+MAX_NAME_LENGTH = 253
 
-Key = tuple[str, ...]
+EventKey = tuple[str, ...]
 
 
 @dataclass(slots=True, eq=False)
 class _Entry:
     """One Event object.  first, last: seconds since 1970.  stored: it has been created."""
 
-    key: Key
+    key: EventKey
     emit: Emit
     name: str
     first: float
@@ -50,25 +50,25 @@ class _Entry:
     queued: bool = False
 
 
-def _key(emit: Emit) -> Key:
+def _event_key(emit: Emit) -> EventKey:
     """What makes two events the same: everything but when, and at which revision of the object."""
     about = emit.about
     parts = (str(about.get(name, "")) for name in ("kind", "namespace", "name", "uid", "fieldPath"))
     return (*parts, emit.type, emit.reason, emit.message, emit.component)
 
 
-def _namespace(emit: Emit) -> str:
+def _event_namespace(emit: Emit) -> str:
     """Events about cluster-scoped objects are kept in the namespace default."""
     return str(emit.about.get("namespace") or "default")
 
 
-def event_object(emit: Emit, name: str, first: float, last: float, count: int, host: str = "") -> JsonObject:
+def build_event(emit: Emit, name: str, first: float, last: float, count: int, host: str = "") -> JsonObject:
     """The core/v1 Event.  host: of the kubelet that tells it."""
     source = {"component": emit.component, "host": host} if host else {"component": emit.component}
     return {
         "apiVersion": "v1",
         "kind": "Event",
-        "metadata": {"name": name, "namespace": _namespace(emit)},
+        "metadata": {"name": name, "namespace": _event_namespace(emit)},
         "involvedObject": dict(emit.about),
         "reason": emit.reason,
         "message": emit.message,
@@ -82,7 +82,7 @@ def event_object(emit: Emit, name: str, first: float, last: float, count: int, h
     }
 
 
-class Recorder:
+class EventRecorder:
     """host: the node whose kubelet records, or "" for a control loop.
 
     others: components whose events another client writes, each with its client.
@@ -92,10 +92,10 @@ class Recorder:
         self, client: Client, clock: Clock, host: str = "", others: Mapping[str, Client] = MappingProxyType({})
     ) -> None:
         self._client = client
-        self._others = others
+        self._component_clients = others
         self._clock = clock
         self._host = host
-        self._entries: OrderedDict[Key, _Entry] = OrderedDict()
+        self._entries: OrderedDict[EventKey, _Entry] = OrderedDict()
         self._queue: deque[_Entry] = deque()
         self._signal = clock.signal()
         self._stamp = 0
@@ -116,33 +116,33 @@ class Recorder:
     def record(self, emit: Emit) -> None:
         """Take note of an event.  Never waits and never fails."""
         now = self._clock.now()
-        key = _key(emit)
+        key = _event_key(emit)
         entry = self._entries.get(key)
         if entry is not None and now < entry.last + TTL:
             entry.count += 1
             entry.last = now
         else:
-            entry = self._entries[key] = _Entry(key, emit, self._name(emit, now), now, now)
+            entry = self._entries[key] = _Entry(key, emit, self._generate_name(emit, now), now, now)
         self._entries.move_to_end(key)
-        self._forget_old(now)
+        self._evict_old(now)
         self._enqueue(entry)
 
-    def _forget_old(self, now: float) -> None:
+    def _evict_old(self, now: float) -> None:
         """The first is the one that has not been told again for longest."""
         entries = self._entries
-        while len(entries) > REMEMBERED or next(iter(entries.values())).last + TTL < now:
+        while len(entries) > MAX_CACHED_EVENTS or next(iter(entries.values())).last + TTL < now:
             entries.popitem(last=False)
 
-    def _name(self, emit: Emit, now: float) -> str:
+    def _generate_name(self, emit: Emit, now: float) -> str:
         """`<object>.<hex>`: the hex is the time in nanoseconds, one more where that is taken."""
         self._stamp = max(self._stamp + 1, int(now * 1e9))
         end = f".{self._stamp:x}"
-        return str(emit.about.get("name", ""))[: LONGEST_NAME - len(end)].rstrip(".-") + end
+        return str(emit.about.get("name", ""))[: MAX_NAME_LENGTH - len(end)].rstrip(".-") + end
 
     def _enqueue(self, entry: _Entry) -> None:
         if entry.queued:
             return
-        if len(self._queue) >= QUEUED:
+        if len(self._queue) >= MAX_QUEUED_EVENTS:
             self._dropped += 1
             if not entry.stored:
                 self._forget(entry)
@@ -164,7 +164,7 @@ class Recorder:
                 entry.queued = False
                 await self._write(entry)
                 written += 1
-                if written % STRIDE == 0:
+                if written % YIELD_EVERY == 0:
                     await yield_to_loop()
             if self._dropped:
                 log.warning("%d events were dropped: more were recorded than could be written", self._dropped)
@@ -173,11 +173,11 @@ class Recorder:
 
     async def _write(self, entry: _Entry) -> None:
         try:
-            if entry.stored and await self._repeat(entry):
+            if entry.stored and await self._increment_count(entry):
                 return
             await self._create(entry)
             entry.stored = True
-            self._tell_lost()
+            self._log_lost()
         except StoreUnavailableError as error:  # the store has told of that itself
             log.debug("event %s about %s is lost: %s", entry.emit.reason, entry.name, error.message)
             self._lost += 1
@@ -194,35 +194,35 @@ class Recorder:
             log.exception("event %s about %s is lost", entry.emit.reason, entry.name)
             self._forget(entry)
 
-    def _tell_lost(self) -> None:
+    def _log_lost(self) -> None:
         if self._lost:
             log.warning("%d events are lost: they could not be written while the store was away", self._lost)
             self._lost = 0
 
-    def _writer(self, entry: _Entry) -> Client:
-        return self._others.get(entry.emit.component, self._client)
+    def _client_for(self, entry: _Entry) -> Client:
+        return self._component_clients.get(entry.emit.component, self._client)
 
     async def _create(self, entry: _Entry) -> None:
         """Under another name where another recorder took this one, in the same nanosecond of a virtual clock."""
         while True:
-            obj = event_object(entry.emit, entry.name, entry.first, entry.last, entry.count, self._host)
+            obj = build_event(entry.emit, entry.name, entry.first, entry.last, entry.count, self._host)
             try:
-                await self._writer(entry).create(EVENTS, _namespace(entry.emit), obj)
+                await self._client_for(entry).create(EVENTS, _event_namespace(entry.emit), obj)
                 return
             except ApiError as error:
                 if error.reason != "AlreadyExists":
                     raise
-            entry.name = self._name(entry.emit, entry.last)
+            entry.name = self._generate_name(entry.emit, entry.last)
 
-    async def _repeat(self, entry: _Entry) -> bool:
+    async def _increment_count(self, entry: _Entry) -> bool:
         """Raise the count of the event that is there; False where it is not there any more."""
         patch = {"count": entry.count, "lastTimestamp": rfc3339(entry.last)}
         try:
-            await self._writer(entry).patch(EVENTS, _namespace(entry.emit), entry.name, patch)
+            await self._client_for(entry).patch(EVENTS, _event_namespace(entry.emit), entry.name, patch)
         except ApiError as error:
             if error.reason != "NotFound":
                 raise
-            entry.name = self._name(entry.emit, entry.last)
+            entry.name = self._generate_name(entry.emit, entry.last)
             entry.first, entry.count, entry.stored = entry.last, 1, False
             return False
         return True

@@ -16,30 +16,30 @@ from typing import Any, Protocol
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
-from kube32_sim.apimachinery.util.metrics import LoopMeter, stopwatch
+from kube32_sim.apimachinery.util.metrics import ControllerMetrics, stopwatch
 from kube32_sim.client import Client, Resource
 from kube32_sim.client.runtime.apply import Recorder, apply
-from kube32_sim.client.runtime.controller import Controller, Lister, ReconcileResult, SweepingLoop
-from kube32_sim.client.runtime.lister import Event, storage_of
+from kube32_sim.client.runtime.controller import Controller, Lister, ReconcileResult, SweepingController
+from kube32_sim.client.runtime.lister import Event, to_group_resource
 from kube32_sim.storage.interface import StoreUnavailableError
 
 log = logging.getLogger(__name__)
 
-UNSEEN_STRIDE = 64
+INITIAL_SYNC_YIELD_EVERY = 64
 """Objects that were there at the start looked at before others get their turn."""
-STRIDE = 16
+YIELD_EVERY = 16
 """Keys reconciled before others get their turn."""
-FIRST_DELAY, LONGEST_DELAY = 0.01, 60.0
+INITIAL_BACKOFF, MAX_BACKOFF = 0.01, 60.0
 """Back-off of a key that failed: doubled from the first to the longest (seconds)."""
-NAMED = re.compile('"[^"]*"')
+QUOTED_NAME = re.compile('"[^"]*"')
 """The name in the message of a refusal: a generated one is another at every try."""
-SET_BACK = 0.5
+CLOCK_JUMP_THRESHOLD = 0.5
 """A clock that goes back by more (seconds) was set: all due times were reckoned by another."""
-ROUNDING = 1e-5
+INTERVAL_EPSILON = 1e-5
 """Part of an interval by which times that mean the same may differ."""
 
 
-class Source(Lister, Protocol):
+class Informer(Lister, Protocol):
     """The view a runner hands to its loop, and where it hears of changes (`lister.StoreLister`)."""
 
     def stored(self, resource: Resource) -> Iterable[Any]: ...
@@ -53,28 +53,28 @@ class DelayingQueue:
     """When which key is due.  A key has one due time; setting it again replaces it."""
 
     def __init__(self) -> None:
-        self._when: dict[str, float] = {}
+        self._due_times: dict[str, float] = {}
         self._heap: list[tuple[float, str]] = []
 
     def set(self, key: str, when: float) -> None:
-        self._when[key] = when
+        self._due_times[key] = when
         heappush(self._heap, (when, key))
-        if len(self._heap) > 2 * len(self._when) + 64:
-            self._heap = [(when, key) for key, when in self._when.items()]
+        if len(self._heap) > 2 * len(self._due_times) + 64:
+            self._heap = [(when, key) for key, when in self._due_times.items()]
             heapify(self._heap)
 
-    def drop(self, key: str) -> None:
-        self._when.pop(key, None)
+    def discard(self, key: str) -> None:
+        self._due_times.pop(key, None)
 
     def first(self) -> float | None:
         heap = self._heap
-        while heap and self._when.get(heap[0][1]) != heap[0][0]:
+        while heap and self._due_times.get(heap[0][1]) != heap[0][0]:
             heappop(heap)
         return heap[0][0] if heap else None
 
-    def hurry(self, now: float) -> None:
+    def expedite_all(self, now: float) -> None:
         """Whatever is due later is due now."""
-        for key, when in tuple(self._when.items()):
+        for key, when in tuple(self._due_times.items()):
             if when > now:
                 self.set(key, now)
 
@@ -91,57 +91,59 @@ class DelayingQueue:
         """Keys due by now, the longest due first; each is taken off."""
         while (when := self.first()) is not None and when <= now:
             key = heappop(self._heap)[1]
-            del self._when[key]
+            del self._due_times[key]
             yield key
 
 
-class Runner:
+class ControllerRunner:
     """Runs one loop.  interval: seconds between passes, counted from the first; None: as soon as something changes."""
 
     def __init__(
         self,
-        loop: Controller,
-        view: Source,
+        controller: Controller,
+        view: Informer,
         client: Client,
         recorder: Recorder,
         clock: Clock,
         interval: float | None,
-        meter: LoopMeter | None = None,
+        meter: ControllerMetrics | None = None,
     ) -> None:
-        self._meter = meter or LoopMeter()
-        self._loop = loop
-        self._view = view
+        self._meter = meter or ControllerMetrics()
+        self._controller = controller
+        self._informer = view
         self._client = client
         self._recorder = recorder
         self._clock = clock
         self._interval = interval
-        self._sweep = loop.sweep if isinstance(loop, SweepingLoop) else None
-        self._resources = {storage_of(resource): resource for resource in loop.watches}
+        self._sweep = controller.sweep if isinstance(controller, SweepingController) else None
+        self._resources = {to_group_resource(resource): resource for resource in controller.watches}
         self._dirty: dict[str, None] = {}
-        self._unseen: list[tuple[Resource, Any]] = []
+        self._initial_objects: list[tuple[Resource, Any]] = []
         self._dirty_since: float | None = None
-        self._agenda = DelayingQueue()
+        self._queue = DelayingQueue()
         self._failures: dict[str, int] = {}
-        self._told: dict[str, str] = {}
+        self._logged_errors: dict[str, str] = {}
         self._signal = clock.signal()
         self._start = clock.now()
-        self._passed = -1
-        self._seen = self._start
+        self._last_pass = -1
+        self._last_time = self._start
         """The time as last looked at."""
-        self._done = 0
+        self._reconcile_count = 0
         self._task: asyncio.Task[None] | None = None
         self._unsubscribe: Callable[[], None] = lambda: None
-        self._unset: Callable[[], None] = lambda: None
+        self._cancel_timer: Callable[[], None] = lambda: None
         """Cancels the alarm that is set for the next pass."""
 
     def start(self) -> None:
         """Begin: the first pass, over everything there is, comes at once."""
-        self._unsubscribe = self._view.subscribe(self._loop.watches, self._observe, self._loop.heartbeats)
+        self._unsubscribe = self._informer.subscribe(
+            self._controller.watches, self._observe, self._controller.heartbeats
+        )
         if self._sweep is None:
-            for resource in self._loop.watches:
-                self._unseen += ((resource, stored) for stored in self._view.stored(resource))
+            for resource in self._controller.watches:
+                self._initial_objects += ((resource, stored) for stored in self._informer.stored(resource))
         self._start = self._dirty_since = self._clock.now()
-        self._task = self._clock.spawn(self._run(), f"loop {self._loop.name}")
+        self._task = self._clock.spawn(self._run(), f"loop {self._controller.name}")
 
     async def stop(self) -> None:
         self._unsubscribe()
@@ -158,10 +160,10 @@ class Runner:
 
         Before and after, since an object may have moved away.
         """
-        if event.heartbeat and not self._loop.heeds(event):
+        if event.heartbeat and not self._controller.handle_heartbeat(event):
             return
         if self._sweep is None:
-            resource = self._resources[event.stored.storage]
+            resource = self._resources[event.stored.group_resource]
             keys = self._keys_of(resource, event.previous) if event.previous is not None else ()
             if event.type != "DELETED":  # its last state is the one before
                 keys += self._keys_of(resource, event.stored)
@@ -175,18 +177,18 @@ class Runner:
 
     def _keys_of(self, resource: Resource, stored: Any) -> tuple[str, ...]:
         try:
-            return tuple(self._loop.keys(resource, stored.object(), self._view))
+            return tuple(self._controller.keys(resource, stored.object(), self._informer))
         except Exception:
-            name = self._loop.name
+            name = self._controller.name
             log.exception("%s: cannot tell what a change of %s %s concerns", name, resource.plural, stored.key)
             return ()
 
     async def _dirty_keys(self) -> Iterable[str]:
         """What the changes since the last pass concern; at the first pass, what there is."""
-        unseen, self._unseen = self._unseen, []
+        unseen, self._initial_objects = self._initial_objects, []
         for number, (resource, stored) in enumerate(unseen, 1):
             self._dirty.update(dict.fromkeys(self._keys_of(resource, stored)))
-            if number % UNSEEN_STRIDE == 0:
+            if number % INITIAL_SYNC_YIELD_EVERY == 0:
                 await yield_to_loop()
         keys, self._dirty = self._dirty, {}
         self._meter.depth = 0
@@ -196,52 +198,52 @@ class Runner:
 
     async def _run(self) -> None:
         while True:
-            await self._until_due()
-            await self._pass()
+            await self._wait_until_due()
+            await self._run_pass()
 
-    async def _until_due(self) -> None:
+    async def _wait_until_due(self) -> None:
         while (when := self._next_pass()) is None or when > self._clock.now():
             if when is not None:
-                self._unset = self._clock.call_at(when, self._alarm)
+                self._cancel_timer = self._clock.call_at(when, self._on_timer)
             try:
                 await self._signal.wait()
             finally:
-                self._unset()
+                self._cancel_timer()
 
-    def _alarm(self) -> None:
+    def _on_timer(self) -> None:
         """The time of the next pass has come, unless what is due can wait."""
         now = self._clock.now()
         if self._dirty_since is None:
-            self._agenda.postpone(now, self._loop.postponed)
+            self._queue.postpone(now, self._controller.postpone_until)
         when = self._next_pass()
         if when is None or when <= now:
             self._signal.set()
         else:
-            self._unset = self._clock.call_at(when, self._alarm)
+            self._cancel_timer = self._clock.call_at(when, self._on_timer)
 
     def _next_pass(self) -> float | None:
         """When the next pass is: None while nothing has changed and nothing is due."""
-        now = self._look_at_the_clock()
-        changed, due = self._dirty_since, self._agenda.first()
+        now = self._check_clock()
+        changed, due = self._dirty_since, self._queue.first()
         wanted = [when for when in (changed, due) if when is not None]
         if not wanted or self._interval is None:
             return min(wanted, default=None)
-        if now < self._start + (self._passed - 1) * self._interval:  # the clock was set back
-            self._start, self._passed = now, -1
+        if now < self._start + (self._last_pass - 1) * self._interval:  # the clock was set back
+            self._start, self._last_pass = now, -1
         places = []
         if changed is not None:  # the pass of this very moment, if any, is over
-            places.append(0 if self._passed < 0 else floor(self._intervals(changed) + ROUNDING) + 1)
+            places.append(0 if self._last_pass < 0 else floor(self._intervals(changed) + INTERVAL_EPSILON) + 1)
         if due is not None:
-            places.append(ceil(self._intervals(due) - ROUNDING))
-        return self._start + max(min(places), self._passed + 1) * self._interval
+            places.append(ceil(self._intervals(due) - INTERVAL_EPSILON))
+        return self._start + max(min(places), self._last_pass + 1) * self._interval
 
-    def _look_at_the_clock(self) -> float:
+    def _check_clock(self) -> float:
         now = self._clock.now()
-        if now < self._seen - SET_BACK:
-            self._agenda.hurry(now)
+        if now < self._last_time - CLOCK_JUMP_THRESHOLD:
+            self._queue.expedite_all(now)
             if self._dirty_since is not None:
                 self._dirty_since = now
-        self._seen = now
+        self._last_time = now
         return now
 
     def _intervals(self, when: float) -> float:
@@ -249,19 +251,19 @@ class Runner:
 
     # working
 
-    async def _pass(self) -> None:
+    async def _run_pass(self) -> None:
         now = self._clock.now()
         if self._interval is not None:
-            self._passed = floor(self._intervals(now) + ROUNDING)
+            self._last_pass = floor(self._intervals(now) + INTERVAL_EPSILON)
         self._dirty_since = None
         self._meter.passes += 1
         if self._sweep is not None:
-            await self._swept(self._sweep(self._view, now))
-        for keys in (await self._dirty_keys(), self._agenda.take(now)):
+            await self._run_sweep(self._sweep(self._informer, now))
+        for keys in (await self._dirty_keys(), self._queue.take(now)):
             for key in keys:
                 await self._reconcile(key)
 
-    async def _swept(self, keys: Iterator[str | None]) -> None:
+    async def _run_sweep(self, keys: Iterator[str | None]) -> None:
         try:
             for key in keys:
                 if key is None:
@@ -269,59 +271,61 @@ class Runner:
                 else:
                     await self._reconcile(key)
         except Exception:
-            log.exception("%s: cannot tell what needs a look", self._loop.name)
+            log.exception("%s: cannot tell what needs a look", self._controller.name)
 
     async def _reconcile(self, key: str) -> None:
-        self._done += 1
-        if self._done % STRIDE == 0:
+        self._reconcile_count += 1
+        if self._reconcile_count % YIELD_EVERY == 0:
             await yield_to_loop()
         now, begun = self._clock.now(), stopwatch()
         self._meter.adds += 1
         plan, done = ReconcileResult(), False
         try:
-            view = await self._read(key)
+            lister = await self._prefetch(key)
             now = self._clock.now()
-            plan = self._loop.reconcile(key, view, now)
-            del view  # it may hold very much
+            plan = self._controller.reconcile(key, lister, now)
+            del lister  # it may hold very much
             surprised = await apply(plan.actions, self._client, self._recorder)
             done = True
         except ApiError as error:
-            silent = _is_told_elsewhere(error) or not self._news(key, error.message)
-            log.log(logging.DEBUG if silent else logging.WARNING, "%s: %s: %s", self._loop.name, key, error.message)
-            self._again(key, now, plan.requeue_at)
+            silent = _is_expected_error(error) or not self._is_new_error(key, error.message)
+            log.log(
+                logging.DEBUG if silent else logging.WARNING, "%s: %s: %s", self._controller.name, key, error.message
+            )
+            self._requeue_with_backoff(key, now, plan.requeue_at)
         except Exception as error:
-            level = logging.ERROR if self._news(key, repr(error)) else logging.DEBUG
-            log.log(level, "%s: failed on %s", self._loop.name, key, exc_info=True)
-            self._again(key, now)
+            level = logging.ERROR if self._is_new_error(key, repr(error)) else logging.DEBUG
+            log.log(level, "%s: failed on %s", self._controller.name, key, exc_info=True)
+            self._requeue_with_backoff(key, now)
         else:
             self._failures.pop(key, None)
-            self._told.pop(key, None)
+            self._logged_errors.pop(key, None)
             due = now if surprised else plan.requeue_at
             if due is None:
-                self._agenda.drop(key)
+                self._queue.discard(key)
             else:
                 # Never at once again: a loop that is due all the time would leave no rest in which time can move.
-                self._agenda.set(key, max(due, now + FIRST_DELAY))
+                self._queue.set(key, max(due, now + INITIAL_BACKOFF))
         finally:
-            self._meter.note(plan.actions, stopwatch() - begun, done=done)
+            self._meter.record(plan.actions, stopwatch() - begun, done=done)
 
-    async def _read(self, key: str) -> Lister:
-        wanted = self._loop.owned_by(key, self._view)
-        return self._view if wanted is None else await self._view.read(*wanted)
+    async def _prefetch(self, key: str) -> Lister:
+        wanted = self._controller.owned_by(key, self._informer)
+        return self._informer if wanted is None else await self._informer.read(*wanted)
 
-    def _news(self, key: str, message: str) -> bool:
+    def _is_new_error(self, key: str, message: str) -> bool:
         """Whether a failure is another than the last one told of this key, which goes on until it succeeds."""
-        told, self._told[key] = self._told.get(key), NAMED.sub('""', message, count=1)
-        return told != self._told[key]
+        told, self._logged_errors[key] = self._logged_errors.get(key), QUOTED_NAME.sub('""', message, count=1)
+        return told != self._logged_errors[key]
 
-    def _again(self, key: str, now: float, due: float | None = None) -> None:
+    def _requeue_with_backoff(self, key: str, now: float, due: float | None = None) -> None:
         """After a failure: the longer it lasts, the later, but not after the moment the loop itself asked for."""
         failures = self._failures[key] = self._failures.get(key, 0) + 1
         self._meter.retries += 1
-        when = now + min(FIRST_DELAY * 2.0 ** min(failures - 1, 20), LONGEST_DELAY)
-        self._agenda.set(key, when if due is None else min(when, max(due, now + FIRST_DELAY)))
+        when = now + min(INITIAL_BACKOFF * 2.0 ** min(failures - 1, 20), MAX_BACKOFF)
+        self._queue.set(key, when if due is None else min(when, max(due, now + INITIAL_BACKOFF)))
 
 
-def _is_told_elsewhere(error: ApiError) -> bool:
+def _is_expected_error(error: ApiError) -> bool:
     """What happens all the time, and a store that is away, which says so itself, once for everybody."""
     return isinstance(error, StoreUnavailableError) or error.reason in ("Conflict", "NotFound")

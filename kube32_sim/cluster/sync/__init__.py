@@ -11,8 +11,8 @@ in an event loop of their own.
 
 from __future__ import annotations
 
-from kube32_sim.cluster.sync.event_loop import lease, release
-from kube32_sim.cluster.sync.handle import AsyncCluster, BlockingCluster, entered
+from kube32_sim.cluster.sync.event_loop import acquire_loop, release_loop
+from kube32_sim.cluster.sync.handle import AsyncCluster, BlockingCluster, start_blocking
 from kube32_sim.cluster.sync.matching import Matching, matching
 
-__all__ = ["AsyncCluster", "BlockingCluster", "Matching", "entered", "lease", "matching", "release"]
+__all__ = ["AsyncCluster", "BlockingCluster", "Matching", "acquire_loop", "matching", "release_loop", "start_blocking"]

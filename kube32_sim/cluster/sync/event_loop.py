@@ -13,9 +13,9 @@ from typing import Any, TypeVar
 
 T = TypeVar("T")
 
-NAME = "kube32-sim"
+THREAD_NAME = "kube32-sim"
 """Of the thread."""
-PATIENCE = 1.0
+SHUTDOWN_TIMEOUT = 1.0
 """Seconds that tasks which nobody has ended get at the end of the loop."""
 
 
@@ -31,9 +31,9 @@ class BackgroundLoop:
     """Runs from the moment it is made until `stop`."""
 
     def __init__(self) -> None:
-        self.process = os.getpid()
+        self.pid = os.getpid()
         self._loop = _new_loop()
-        self._thread = threading.Thread(target=self._loop.run_forever, name=NAME, daemon=True)
+        self._thread = threading.Thread(target=self._loop.run_forever, name=THREAD_NAME, daemon=True)
         self._thread.start()
 
     def submit(self, work: Coroutine[Any, Any, T]) -> Future[T]:
@@ -54,43 +54,43 @@ class BackgroundLoop:
     def stop(self) -> None:
         if self._loop.is_closed():
             return
-        self.run(self._end_tasks())
+        self.run(self._cancel_tasks())
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join()
         self._loop.close()
 
-    async def _end_tasks(self) -> None:
+    async def _cancel_tasks(self) -> None:
         left = asyncio.all_tasks() - {asyncio.current_task()}
         for task in left:
             task.cancel()
         if left:
-            await asyncio.wait(left, timeout=PATIENCE)  # some ask themselves whether to end
+            await asyncio.wait(left, timeout=SHUTDOWN_TIMEOUT)  # some ask themselves whether to end
         await self._loop.shutdown_asyncgens()
         await self._loop.shutdown_default_executor()
 
 
 _lock = threading.Lock()
-_shared: BackgroundLoop | None = None
-_users = 0
+_shared_loop: BackgroundLoop | None = None
+_ref_count = 0
 
 
-def lease() -> BackgroundLoop:
-    """The loop of this process, begun for the first who wants it; each `lease` needs its `release`."""
-    global _shared, _users  # noqa: PLW0603
+def acquire_loop() -> BackgroundLoop:
+    """The loop of this process, begun for the first who wants it; each `acquire_loop` needs its `release_loop`."""
+    global _shared_loop, _ref_count  # noqa: PLW0603
     with _lock:
-        if _shared is None or _shared.process != os.getpid():  # a fork has no threads but one
-            _shared, _users = BackgroundLoop(), 0
-            atexit.register(_shared.stop)
-        _users += 1
-        return _shared
+        if _shared_loop is None or _shared_loop.pid != os.getpid():  # a fork has no threads but one
+            _shared_loop, _ref_count = BackgroundLoop(), 0
+            atexit.register(_shared_loop.stop)
+        _ref_count += 1
+        return _shared_loop
 
 
-def release() -> None:
+def release_loop() -> None:
     """The last one ends the loop and its thread."""
-    global _shared, _users  # noqa: PLW0603
+    global _shared_loop, _ref_count  # noqa: PLW0603
     with _lock:
-        _users -= 1
-        if _users == 0 and _shared is not None:
-            atexit.unregister(_shared.stop)
-            _shared.stop()
-            _shared = None
+        _ref_count -= 1
+        if _ref_count == 0 and _shared_loop is not None:
+            atexit.unregister(_shared_loop.stop)
+            _shared_loop.stop()
+            _shared_loop = None

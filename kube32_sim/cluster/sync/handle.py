@@ -14,20 +14,20 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apiserver.loopback import LocalClient
-from kube32_sim.client.kubeconfig import full_path, write_kubeconfig
-from kube32_sim.cluster.sync.event_loop import BackgroundLoop, lease, release
+from kube32_sim.client.kubeconfig import absolute_path, write_kubeconfig
+from kube32_sim.cluster.sync.event_loop import BackgroundLoop, acquire_loop, release_loop
 from kube32_sim.cluster.sync.operations import ClusterOperations
-from kube32_sim.cluster.sync.wait import Running
+from kube32_sim.cluster.sync.wait import RunningCluster
 from kube32_sim.options import ServeOptions
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
-ANSWERS = (AssertionError, TimeoutError, ApiError, ValueError)
+EXPECTED_ERRORS = (AssertionError, TimeoutError, ApiError, ValueError)
 """What tells the caller something: where in here it was raised is of no interest."""
 
 
-def _blocking(
+def _blocking_method(
     act: Callable[Concatenate[ClusterOperations, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[BlockingCluster, P], T]:
     @wraps(act)
@@ -35,13 +35,13 @@ def _blocking(
         __tracebackhide__ = True
         try:
             return self.run(act(self.acts, *args, **kwargs))
-        except ANSWERS as error:
+        except EXPECTED_ERRORS as error:
             raise error.with_traceback(None) from None
 
     return method  # type: ignore[return-value]  # to mypy a named self is another signature
 
 
-def _elsewhere(
+def _async_method(
     act: Callable[Concatenate[ClusterOperations, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[AsyncCluster, P], Coroutine[Any, Any, T]]:
     @wraps(act)
@@ -49,13 +49,13 @@ def _elsewhere(
         __tracebackhide__ = True
         try:
             return await self.run(act(self.acts, *args, **kwargs))
-        except ANSWERS as error:
+        except EXPECTED_ERRORS as error:
             raise error.with_traceback(None) from None
 
     return method  # type: ignore[return-value]  # to mypy a named self is another signature
 
 
-def _in_process(
+def _client_method(
     call: Callable[Concatenate[LocalClient, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[BlockingClient, P], T]:
     @wraps(call)
@@ -63,7 +63,7 @@ def _in_process(
         __tracebackhide__ = True
         try:
             return self.cluster.run(call(self.cluster.cluster.client, *args, **kwargs))
-        except ANSWERS as error:
+        except EXPECTED_ERRORS as error:
             raise error.with_traceback(None) from None
 
     return method  # type: ignore[return-value]  # to mypy a named self is another signature
@@ -75,19 +75,19 @@ class BlockingClient:
     def __init__(self, cluster: BlockingCluster) -> None:
         self.cluster = cluster
 
-    get = _in_process(LocalClient.get)
-    list = _in_process(LocalClient.list)
-    create = _in_process(LocalClient.create)
-    update = _in_process(LocalClient.update)
-    patch = _in_process(LocalClient.patch)
-    delete = _in_process(LocalClient.delete)
+    get = _client_method(LocalClient.get)
+    list = _client_method(LocalClient.list)
+    create = _client_method(LocalClient.create)
+    update = _client_method(LocalClient.update)
+    patch = _client_method(LocalClient.patch)
+    delete = _client_method(LocalClient.delete)
 
 
 class AsyncCluster:
     """The methods of `BlockingCluster` for an event loop of asyncio that must go on meanwhile."""
 
-    def __init__(self, acts: ClusterOperations, loop: BackgroundLoop) -> None:
-        self.acts, self._loop = acts, loop
+    def __init__(self, operations: ClusterOperations, loop: BackgroundLoop) -> None:
+        self.acts, self._loop = operations, loop
 
     async def run(self, work: Coroutine[Any, Any, T]) -> T:
         """A coroutine in the cluster's own event loop, awaited from this one."""
@@ -98,20 +98,20 @@ class AsyncCluster:
             raise RuntimeError("this event loop is not asyncio's: use the methods without aio, in a thread") from None
         return await asyncio.wrap_future(self._loop.submit(work))
 
-    settle = _elsewhere(ClusterOperations.settle)
-    advance = _elsewhere(ClusterOperations.advance)
-    get = _elsewhere(ClusterOperations.get)
-    list = _elsewhere(ClusterOperations.list)
-    create = _elsewhere(ClusterOperations.create)
-    apply = _elsewhere(ClusterOperations.apply)
-    patch = _elsewhere(ClusterOperations.patch)
-    delete = _elsewhere(ClusterOperations.delete)
-    events = _elsewhere(ClusterOperations.events)
-    fault = _elsewhere(ClusterOperations.fault)
-    heal = _elsewhere(ClusterOperations.heal)
-    wait_for = _elsewhere(ClusterOperations.wait_for)
-    wait_for_watch = _elsewhere(ClusterOperations.wait_for_watch)
-    assert_object = _elsewhere(ClusterOperations.assert_object)
+    settle = _async_method(ClusterOperations.settle)
+    advance = _async_method(ClusterOperations.advance)
+    get = _async_method(ClusterOperations.get)
+    list = _async_method(ClusterOperations.list)
+    create = _async_method(ClusterOperations.create)
+    apply = _async_method(ClusterOperations.apply)
+    patch = _async_method(ClusterOperations.patch)
+    delete = _async_method(ClusterOperations.delete)
+    events = _async_method(ClusterOperations.events)
+    fault = _async_method(ClusterOperations.fault)
+    heal = _async_method(ClusterOperations.heal)
+    wait_for = _async_method(ClusterOperations.wait_for)
+    wait_for_watch = _async_method(ClusterOperations.wait_for_watch)
+    assert_object = _async_method(ClusterOperations.assert_object)
 
 
 class BlockingCluster:
@@ -122,17 +122,17 @@ class BlockingCluster:
     coroutines only `run` may run.
     """
 
-    def __init__(self, cluster: Running) -> None:
+    def __init__(self, cluster: RunningCluster) -> None:
         """Start it; raises what `Cluster.start` raises, and leaves nothing running."""
         self.cluster = cluster
         self.acts = ClusterOperations(cluster)
         self._folder: str | None = None
         self._closed = False
-        self._loop = lease()
+        self._loop = acquire_loop()
         try:
             self._loop.run(self._start())
         except BaseException:
-            release()
+            release_loop()
             raise
         atexit.register(self.close)  # of who forgets it, as notebooks do
         self.aio = AsyncCluster(self.acts, self._loop)
@@ -155,7 +155,7 @@ class BlockingCluster:
         try:
             self._loop.run(self.cluster.stop())
         finally:
-            release()
+            release_loop()
             if self._folder is not None:
                 shutil.rmtree(self._folder, ignore_errors=True)
 
@@ -188,29 +188,29 @@ class BlockingCluster:
     def kubeconfig(self) -> Path:
         """A file for clients: that of the options, or one that is written when it is asked for, and goes at the end."""
         if self.options.kubeconfig is not None:
-            return full_path(self.options.kubeconfig)
+            return absolute_path(self.options.kubeconfig)
         if self._folder is None:
             folder = tempfile.mkdtemp(prefix="kube32-sim-")
             self._folder = folder
             write_kubeconfig(Path(folder) / "kubeconfig", self.cluster.access)
         return Path(self._folder) / "kubeconfig"
 
-    settle = _blocking(ClusterOperations.settle)
-    advance = _blocking(ClusterOperations.advance)
-    get = _blocking(ClusterOperations.get)
-    list = _blocking(ClusterOperations.list)
-    create = _blocking(ClusterOperations.create)
-    apply = _blocking(ClusterOperations.apply)
-    patch = _blocking(ClusterOperations.patch)
-    delete = _blocking(ClusterOperations.delete)
-    events = _blocking(ClusterOperations.events)
-    fault = _blocking(ClusterOperations.fault)
-    heal = _blocking(ClusterOperations.heal)
-    wait_for = _blocking(ClusterOperations.wait_for)
-    wait_for_watch = _blocking(ClusterOperations.wait_for_watch)
-    assert_object = _blocking(ClusterOperations.assert_object)
+    settle = _blocking_method(ClusterOperations.settle)
+    advance = _blocking_method(ClusterOperations.advance)
+    get = _blocking_method(ClusterOperations.get)
+    list = _blocking_method(ClusterOperations.list)
+    create = _blocking_method(ClusterOperations.create)
+    apply = _blocking_method(ClusterOperations.apply)
+    patch = _blocking_method(ClusterOperations.patch)
+    delete = _blocking_method(ClusterOperations.delete)
+    events = _blocking_method(ClusterOperations.events)
+    fault = _blocking_method(ClusterOperations.fault)
+    heal = _blocking_method(ClusterOperations.heal)
+    wait_for = _blocking_method(ClusterOperations.wait_for)
+    wait_for_watch = _blocking_method(ClusterOperations.wait_for_watch)
+    assert_object = _blocking_method(ClusterOperations.assert_object)
 
 
-def entered(cluster: Running) -> BlockingCluster:
+def start_blocking(cluster: RunningCluster) -> BlockingCluster:
     """What `with Cluster(...) as cluster` answers."""
     return BlockingCluster(cluster)

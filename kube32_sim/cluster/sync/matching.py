@@ -15,11 +15,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 _ABSENT = object()
-KEYS = ("name", "type")
+LIST_KEYS = ("name", "type")
 """By which items of lists are known."""
-MOST = 20
+MAX_DIFFERENCES = 20
 """Differences that are told one by one."""
-WIDTH = 300
+MAX_VALUE_LENGTH = 300
 """Characters of a value that are shown."""
 
 
@@ -38,7 +38,7 @@ class Matching:
         self.expected = expected
 
     def __eq__(self, actual: object) -> bool:
-        return not any(differences(self.expected, actual))
+        return not any(find_differences(self.expected, actual))
 
     def __repr__(self) -> str:
         return f"matching({self.expected!r})"
@@ -49,66 +49,68 @@ def matching(expected: Any) -> Matching:
     return Matching(expected)
 
 
-def differences(expected: Any, actual: Any, path: str = "") -> Iterator[Difference]:
+def find_differences(expected: Any, actual: Any, path: str = "") -> Iterator[Difference]:
     """Where the actual value does not hold what is expected, in the order of what is expected."""
     if expected is ...:
         if actual is _ABSENT or actual is None:
-            yield Difference(path or ".", "anything", _shown(actual))
+            yield Difference(path or ".", "anything", _format_value(actual))
     elif expected is None:
         if actual is not _ABSENT and actual is not None:
-            yield Difference(path or ".", "nothing", _shown(actual))
+            yield Difference(path or ".", "nothing", _format_value(actual))
     elif isinstance(expected, Mapping) and isinstance(actual, Mapping):
         for name, value in expected.items():
-            yield from differences(value, actual.get(name, _ABSENT), f"{path}{_step(name)}")
+            yield from find_differences(value, actual.get(name, _ABSENT), f"{path}{_path_segment(name)}")
     elif _is_list(expected) and _is_list(actual):
-        yield from _of_lists(expected, actual, path)
+        yield from _diff_lists(expected, actual, path)
     elif isinstance(expected, Matching):
-        yield from differences(expected.expected, actual, path)
+        yield from find_differences(expected.expected, actual, path)
     elif expected != actual or isinstance(expected, bool) != isinstance(actual, bool):
-        yield Difference(path or ".", _shown(expected), _shown(actual))
+        yield Difference(path or ".", _format_value(expected), _format_value(actual))
 
 
 def _is_list(value: Any) -> bool:
     return isinstance(value, Sequence) and not isinstance(value, str | bytes)
 
 
-def _of_lists(expected: Sequence[Any], actual: Sequence[Any], path: str) -> Iterator[Difference]:
+def _diff_lists(expected: Sequence[Any], actual: Sequence[Any], path: str) -> Iterator[Difference]:
     key = next(
-        (key for key in KEYS if expected and all(isinstance(one, Mapping) and key in one for one in expected)), ""
+        (key for key in LIST_KEYS if expected and all(isinstance(one, Mapping) and key in one for one in expected)), ""
     )
     if key:
         found = {one[key]: one for one in actual if isinstance(one, Mapping) and isinstance(one.get(key), str)}
         for item in expected:
             place = f"{path}[{key}={item[key]}]"
             if item[key] in found:
-                yield from differences(item, found[item[key]], place)
+                yield from find_differences(item, found[item[key]], place)
             else:
-                yield Difference(place, _shown(item), f"not there; there are: {', '.join(found) or 'none'}")
+                yield Difference(place, _format_value(item), f"not there; there are: {', '.join(found) or 'none'}")
         return
     if len(expected) != len(actual):
-        yield Difference(path or ".", f"{len(expected)} items: {_shown(expected)}", f"{len(actual)}: {_shown(actual)}")
+        yield Difference(
+            path or ".", f"{len(expected)} items: {_format_value(expected)}", f"{len(actual)}: {_format_value(actual)}"
+        )
         return
     for number, (one, other) in enumerate(zip(expected, actual, strict=True)):
-        yield from differences(one, other, f"{path}[{number}]")
+        yield from find_differences(one, other, f"{path}[{number}]")
 
 
-def _step(name: object) -> str:
+def _path_segment(name: object) -> str:
     text = str(name)
     return f".{text}" if text.replace("-", "").replace("_", "").isalnum() else f"[{text!r}]"
 
 
-def _shown(value: Any) -> str:
+def _format_value(value: Any) -> str:
     if value is _ABSENT:
         return "not there"
     text = json.dumps(value, default=repr, ensure_ascii=False)
-    return text if len(text) <= WIDTH else f"{text[:WIDTH]}... ({len(text)} characters)"
+    return text if len(text) <= MAX_VALUE_LENGTH else f"{text[:MAX_VALUE_LENGTH]}... ({len(text)} characters)"
 
 
-def told(found: Sequence[Difference]) -> list[str]:
+def format_differences(found: Sequence[Difference]) -> list[str]:
     """Three lines for each difference."""
     lines = []
-    for one in found[:MOST]:
+    for one in found[:MAX_DIFFERENCES]:
         lines += [one.path, f"  expected: {one.expected}", f"  actual:   {one.actual}"]
-    if len(found) > MOST:
-        lines.append(f"and {len(found) - MOST} more differences")
+    if len(found) > MAX_DIFFERENCES:
+        lines.append(f"and {len(found) - MAX_DIFFERENCES} more differences")
     return lines

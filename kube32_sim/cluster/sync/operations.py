@@ -17,38 +17,51 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim.annotations import FAULT, FAULT_FORMS
-from kube32_sim.apis.sim.annotations import fault as read_fault
+from kube32_sim.apis.sim.annotations import FAULT, FAULT_SYNTAX
+from kube32_sim.apis.sim.annotations import parse_fault as read_fault
 from kube32_sim.apiserver.endpoints import bodies
-from kube32_sim.apiserver.endpoints.apply_configuration import Configuration
+from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import EVENTS, NODES
-from kube32_sim.client.manifests import Manifests, objects
-from kube32_sim.client.references import DEFAULT_NAMESPACE, Reference, find_type, read_named, read_reference
-from kube32_sim.cluster.sync.matching import differences, told
-from kube32_sim.cluster.sync.wait import Running, Wait, in_real_time, moment, of_event, section
+from kube32_sim.client.manifests import Manifests, load_objects
+from kube32_sim.client.references import (
+    DEFAULT_NAMESPACE,
+    Reference,
+    find_type,
+    parse_object_reference,
+    parse_reference,
+)
+from kube32_sim.cluster.sync.matching import find_differences, format_differences
+from kube32_sim.cluster.sync.wait import (
+    ConditionWaiter,
+    RunningCluster,
+    event_time,
+    format_event,
+    format_section,
+    poll_real_time,
+)
 
 Objects = list[JsonObject]
-MANAGER = "kube32-test"
+FIELD_MANAGER = "kube32-test"
 """The field manager of what is written here."""
 
 log = logging.getLogger("kube32_sim")
 
 
 class ClusterOperations:
-    def __init__(self, cluster: Running) -> None:
+    def __init__(self, cluster: RunningCluster) -> None:
         self.cluster = cluster
 
     @property
     def _client(self) -> LocalClient:
-        return self.cluster.client.of(MANAGER)
+        return self.cluster.client.with_identity(FIELD_MANAGER)
 
-    async def _rested(self) -> None:
+    async def _wait_until_idle(self) -> None:
         await self.cluster.clock.wait_until_idle()
 
-    def _named(self, reference: str, namespace: str) -> Reference:
-        return read_named(self.cluster.registry.table, reference, namespace)
+    def _parse_reference(self, reference: str, namespace: str) -> Reference:
+        return parse_object_reference(self.cluster.registry.table, reference, namespace)
 
     # time
 
@@ -64,8 +77,8 @@ class ClusterOperations:
 
     async def get(self, reference: str, namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
         """An object.  ApiError 404: there is none."""
-        found = self._named(reference, namespace)
-        await self._rested()
+        found = self._parse_reference(reference, namespace)
+        await self._wait_until_idle()
         return await self._client.get(found.resource, found.namespace, found.name)
 
     async def list(
@@ -75,22 +88,22 @@ class ClusterOperations:
 
         namespace: None for all.  labels, fields: selectors such as `app=web` and `spec.nodeName=esp32-0`.
         """
-        row = find_type(self.cluster.registry.table, kind)
-        place = namespace or "" if row.namespaced else ""
-        resource = Reference(row, place, "").resource
-        await self._rested()
+        resource_type = find_type(self.cluster.registry.table, kind)
+        place = namespace or "" if resource_type.namespaced else ""
+        resource = Reference(resource_type, place, "").resource
+        await self._wait_until_idle()
         found = await self._client.list(resource, place, label_selector=labels, field_selector=fields)
         return found.items
 
     async def create(self, obj: Mapping[str, Any], namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
         """As `kubectl create`: an unknown field is refused, and so is a name that is taken.  Answers what is stored."""
-        (one,) = objects(obj)
-        row, place = self._typed(one), self._place(one, namespace)
-        if row.schema:
-            bodies.decode_body(orjson.dumps(one), "application/json", row, field_validation.STRICT)
-        await self._rested()
-        resource = Reference(row, place, "").resource
-        return await self._client.create(resource, place if row.namespaced else "", one)
+        (one,) = load_objects(obj)
+        resource_type, place = self._resource_type(one), self._namespace_for(one, namespace)
+        if resource_type.schema:
+            bodies.decode_body(orjson.dumps(one), "application/json", resource_type, field_validation.STRICT)
+        await self._wait_until_idle()
+        resource = Reference(resource_type, place, "").resource
+        return await self._client.create(resource, place if resource_type.namespaced else "", one)
 
     async def apply(self, manifests: Manifests, namespace: str = DEFAULT_NAMESPACE) -> Objects:
         """As `kubectl apply --server-side --force-conflicts`, in order; answers what is stored.
@@ -98,40 +111,40 @@ class ClusterOperations:
         manifests: an object, YAML or JSON as text, the path of a file or of a directory, or several of these.
         namespace: of objects that do not say theirs.
         """
-        return [await self._apply(obj, namespace) for obj in tuple(objects(manifests))]
+        return [await self._apply(obj, namespace) for obj in tuple(load_objects(manifests))]
 
     async def _apply(self, obj: JsonObject, namespace: str) -> JsonObject:
-        row, name = self._typed(obj), (obj.get("metadata") or {}).get("name")
+        resource_type, name = self._resource_type(obj), (obj.get("metadata") or {}).get("name")
         if not isinstance(name, str):
-            raise ValueError(f"{row.kind}: metadata.name is missing; create makes names of generateName")
-        place = self._place(obj, namespace) if row.namespaced else ""
-        asked = WriteRequest(row, place, name, manager=MANAGER)
-        await self._rested()
-        configuration = Configuration(orjson.dumps(obj), row, field_validation.STRICT)
-        result = await self.cluster.registry.apply(asked, configuration, force=True)
+            raise ValueError(f"{resource_type.kind}: metadata.name is missing; create makes names of generateName")
+        place = self._namespace_for(obj, namespace) if resource_type.namespaced else ""
+        request = WriteRequest(resource_type, place, name, manager=FIELD_MANAGER)
+        await self._wait_until_idle()
+        configuration = ApplyConfiguration(orjson.dumps(obj), resource_type, field_validation.STRICT)
+        result = await self.cluster.registry.apply(request, configuration, force=True)
         for text in result.warnings:
-            log.warning("%s/%s: %s", row.singular, name, text)
-        return await self._client.get(Reference(row, place, name).resource, place, name)
+            log.warning("%s/%s: %s", resource_type.singular, name, text)
+        return await self._client.get(Reference(resource_type, place, name).resource, place, name)
 
-    def _typed(self, obj: Mapping[str, Any]) -> ResourceType:
+    def _resource_type(self, obj: Mapping[str, Any]) -> ResourceType:
         group, _, version = obj["apiVersion"].rpartition("/")
-        row = self.cluster.registry.table.by_kind(group, version, obj["kind"])
-        if row is None:
+        resource_type = self.cluster.registry.table.by_kind(group, version, obj["kind"])
+        if resource_type is None:
             raise ValueError(
                 f"no type {obj['kind']} of {obj['apiVersion']} in this cluster; apply its definition first"
             )
-        return row
+        return resource_type
 
     @staticmethod
-    def _place(obj: Mapping[str, Any], namespace: str) -> str:
+    def _namespace_for(obj: Mapping[str, Any], namespace: str) -> str:
         return (obj.get("metadata") or {}).get("namespace") or namespace
 
     async def patch(
         self, reference: str, patch: Mapping[str, Any], namespace: str = DEFAULT_NAMESPACE, *, subresource: str = ""
     ) -> JsonObject:
         """A merge patch; subresource: `status`, `scale`."""
-        found = self._named(reference, namespace)
-        await self._rested()
+        found = self._parse_reference(reference, namespace)
+        await self._wait_until_idle()
         resource, place = found.resource, found.namespace
         return await self._client.patch(resource, place, found.name, dict(patch), subresource=subresource)
 
@@ -139,24 +152,24 @@ class ClusterOperations:
         self, reference: str, namespace: str = DEFAULT_NAMESPACE, *, grace_period: int | None = None
     ) -> None:
         """Ask for it; `wait_for(reference, "delete")` waits until it has gone.  grace_period: seconds; 0: at once."""
-        found = self._named(reference, namespace)
-        await self._rested()
+        found = self._parse_reference(reference, namespace)
+        await self._wait_until_idle()
         options = {} if grace_period is None else {"gracePeriodSeconds": grace_period}
         await self._client.delete(found.resource, found.namespace, found.name, options=options)
 
     async def events(self, reference: str = "", namespace: str | None = DEFAULT_NAMESPACE) -> Objects:
         """Events, the oldest first: about one object, about all of a type, or (\"\") all of the namespace's."""
-        found = read_reference(self.cluster.registry.table, reference, namespace or "") if reference else None
-        await self._rested()
-        place = "" if found is not None and not found.row.namespaced else namespace or ""
+        found = parse_reference(self.cluster.registry.table, reference, namespace or "") if reference else None
+        await self._wait_until_idle()
+        place = "" if found is not None and not found.resource_type.namespaced else namespace or ""
         return await self._events(place, found)
 
     async def _events(self, namespace: str, about: Reference | None) -> Objects:
-        selector = f"involvedObject.kind={about.row.kind}" if about is not None else ""
+        selector = f"involvedObject.kind={about.resource_type.kind}" if about is not None else ""
         if about is not None and about.name:
             selector += f",involvedObject.name={about.name}"
         found = await self._client.list(EVENTS, namespace, field_selector=selector)
-        return sorted(found.items, key=moment)
+        return sorted(found.items, key=event_time)
 
     # boards
 
@@ -165,15 +178,15 @@ class ClusterOperations:
         again and again), `slow` (it is late); `slow:2s` and `brownout:30s` say by how much, and how often.
         """
         if read_fault(fault) is None:
-            raise ValueError(f"there is no fault {fault!r}; there are: {FAULT_FORMS}")
-        await self._steer(node, fault)
+            raise ValueError(f"there is no fault {fault!r}; there are: {FAULT_SYNTAX}")
+        await self._set_fault(node, fault)
 
     async def heal(self, node: str) -> None:
         """End the fault of a board."""
-        await self._steer(node, None)
+        await self._set_fault(node, None)
 
-    async def _steer(self, node: str, fault: str | None) -> None:
-        await self._rested()
+    async def _set_fault(self, node: str, fault: str | None) -> None:
+        await self._wait_until_idle()
         await self._client.patch(NODES, "", node.removeprefix("node/"), {"metadata": {"annotations": {FAULT: fault}}})
 
     # what is expected
@@ -196,17 +209,17 @@ class ClusterOperations:
         of real time while a program outside watches anything, so that it can keep up.
         TimeoutError tells what was seen last, and why.
         """
-        await self._rested()
-        found = read_reference(self.cluster.registry.table, reference, namespace)
-        return await Wait(self.cluster, found, condition, labels).done(timeout)
+        await self._wait_until_idle()
+        found = parse_reference(self.cluster.registry.table, reference, namespace)
+        return await ConditionWaiter(self.cluster, found, condition, labels).wait(timeout)
 
     async def wait_for_watch(self, kind: str, timeout: float = 10.0) -> None:
         """Wait, in real time, until a program outside watches a type: an operator that has just been started.
 
         timeout: seconds.  TimeoutError: nobody does.
         """
-        storage = find_type(self.cluster.registry.table, kind).storage
-        if not await in_real_time(lambda: self.cluster.watchers(storage), timeout):
+        group_resource = find_type(self.cluster.registry.table, kind).group_resource
+        if not await poll_real_time(lambda: self.cluster.watchers(group_resource), timeout):
             raise TimeoutError(f"nobody outside watches {kind} after {timeout:g} s")
 
     async def assert_object(self, reference: str, expected: Any, namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
@@ -214,16 +227,18 @@ class ClusterOperations:
 
         AssertionError tells where it differs, and the latest events about it.
         """
-        found = self._named(reference, namespace)
+        found = self._parse_reference(reference, namespace)
         try:
             obj = await self.get(reference, namespace)
         except ApiError as error:
             if error.code != 404:
                 raise
             raise AssertionError(f"{found.text} is not there; it should be {expected!r}") from None
-        differs = [*differences(expected, obj)]
+        differs = [*find_differences(expected, obj)]
         if differs:
-            lines = [f"{found.text} is not as expected", *(f"  {line}" for line in told(differs))]
+            lines = [f"{found.text} is not as expected", *(f"  {line}" for line in format_differences(differs))]
             events = await self._events(found.namespace, found)
-            raise AssertionError("\n".join([*lines, *section("events", [of_event(one) for one in events], last=True)]))
+            raise AssertionError(
+                "\n".join([*lines, *format_section("events", [format_event(one) for one in events], last=True)])
+            )
         return obj

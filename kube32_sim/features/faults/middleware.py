@@ -27,12 +27,12 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apis.sim import GROUP
-from kube32_sim.apiserver.endpoints.formats import Frames
-from kube32_sim.apiserver.endpoints.request_context import RequestContext, told
-from kube32_sim.apiserver.endpoints.watch import Stream
+from kube32_sim.apiserver.endpoints.formats import WatchEncoder
+from kube32_sim.apiserver.endpoints.request_context import RequestContext, sanitize_text
+from kube32_sim.apiserver.endpoints.watch import WatchStream
 from kube32_sim.apiserver.registry.lists import CONTINUE_TOO_OLD, LIST_TOO_OLD, decode_continue, encode_continue
 from kube32_sim.features.faults.resource import ActiveScenario, InjectedFault
-from kube32_sim.features.faults.scenario import Breaking, Effect, Request
+from kube32_sim.features.faults.scenario import Effect, RequestAttributes, WatchFault
 from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.objects import StoredObject
 
@@ -41,36 +41,36 @@ from kube32_sim.storage.objects import StoredObject
 # events always comes.
 
 WATCH_TOO_OLD = "The resourceVersion for the provided watch is too old."
-_CUT_AT_ONCE = struct.pack("ii", 1, 0)
+_LINGER_ZERO = struct.pack("ii", 1, 0)
 
 
-def reset(request: web.BaseRequest) -> None:
+def reset_connection(request: web.BaseRequest) -> None:
     """End a connection so that its other side is told `connection reset by peer`."""
     transport = request.transport
     if transport is None:
         return
     connection = transport.get_extra_info("socket")
     with suppress(OSError, AttributeError):
-        connection.setsockopt(SOL_SOCKET, SO_LINGER, _CUT_AT_ONCE)
+        connection.setsockopt(SOL_SOCKET, SO_LINGER, _LINGER_ZERO)
     transport.abort()
 
 
-class ExpiredStream(Stream):
+class ExpiredStream(WatchStream):
     """A watch whose start is not in the history any more."""
 
-    def _past(self) -> list[tuple[str, StoredObject]]:
-        raise CompactedError(self._options.since or 0, self._hub.position)
+    def _initial_events(self) -> list[tuple[str, StoredObject]]:
+        raise CompactedError(self._options.since or 0, self._broadcaster.position)
 
 
-class _Counting:
+class _LimitedFrames:
     """Frames of one stream, of which there are only so many: then nothing more is made of events."""
 
-    def __init__(self, frames: Frames, most: int, enough: Callable[[], None]) -> None:
+    def __init__(self, frames: WatchEncoder, maximum: int, enough: Callable[[], None]) -> None:
         self._frames = frames
-        self._left = most
-        self._enough = enough
+        self._remaining = maximum
+        self._on_limit = enough
         self.key: Any = (frames.key, id(self))
-        self.frame, self.bookmark, self.begin = frames.frame, frames.bookmark, frames.begin
+        self.frame, self.bookmark, self.begin = frames.frame, frames.bookmark, frames.mark_caught_up
 
     def encode(self, kind: str, stored: StoredObject) -> bytes:
         return self._counted(self._frames.encode, kind, stored)
@@ -79,11 +79,11 @@ class _Counting:
         return self._counted(self._frames.first, kind, stored)
 
     def _counted(self, make: Callable[[str, StoredObject], bytes], kind: str, stored: StoredObject) -> bytes:
-        if self._left == 0:
+        if self._remaining == 0:
             return b""
-        self._left -= 1
-        if self._left == 0:
-            self._enough()
+        self._remaining -= 1
+        if self._remaining == 0:
+            self._on_limit()
         return make(kind, stored)
 
     def join(self, frames: Sequence[bytes]) -> bytes:
@@ -91,150 +91,167 @@ class _Counting:
         return self._frames.join(frames) if any(frames) else b""
 
 
-class BrokenStream(Stream):
+class FaultyStream(WatchStream):
     """A watch that ends as `breaking` says."""
 
-    def __init__(self, breaking: Breaking, *args: Any) -> None:
+    def __init__(self, breaking: WatchFault, *args: Any) -> None:
         super().__init__(*args)
-        self._breaking = breaking
+        self._fault = breaking
         self._due = False
         if breaking.drops_bookmarks:
             self._options = replace(self._options, bookmarks=False)
         if breaking.events is not None:
-            self._frames = _Counting(self._frames, breaking.events, self._enough)  # type: ignore[assignment]
+            self._encoder = _LimitedFrames(self._encoder, breaking.events, self._on_limit)  # type: ignore[assignment]
 
-    def _enough(self) -> None:
+    def _on_limit(self) -> None:
         self._due = True
         if self._live:
             asyncio.get_running_loop().call_soon(self._break)
 
     async def _catch_up(self, response: web.StreamResponse, past: list[tuple[str, StoredObject]]) -> None:
         await super()._catch_up(response, past)
-        seconds = self._breaking.seconds
+        seconds = self._fault.seconds
         if self._due:
             self._break()
         elif seconds is not None:
             # before the others: the last one is that of the bookmarks
-            self._timers.insert(0, self._patience.call_at(self._patience.now() + seconds, self._break))
+            self._timers.insert(0, self._real_clock.call_at(self._real_clock.now() + seconds, self._break))
 
     def _break(self) -> None:
         if self._done.done():
             return
-        self._hub.flush()  # what has happened until now is told before the end
-        if self._breaking.ending == "Reset":
-            reset(self._request)
-        elif self._breaking.ending == "Expired":
+        self._broadcaster.flush()  # what has happened until now is told before the end
+        if self._fault.ending == "Reset":
+            reset_connection(self._request)
+        elif self._fault.ending == "Expired":
             status: JsonObject = errors.expired(WATCH_TOO_OLD).status()
-            self._deliver(self._frames.join([self._frames.frame("ERROR", orjson.dumps(status))]))
+            self._deliver(self._encoder.join([self._encoder.frame("ERROR", orjson.dumps(status))]))
         self.end()
 
 
-HEADER = "Sim-Kube32-Fault"
+FAULT_HEADER = "Sim-Kube32-Fault"
 """Of answers that a fault was about: the names of its rules."""
-LONGEST_AGENT = 256
-OUR_COMMANDS = "kube32-sim/"
+MAX_USER_AGENT_LENGTH = 256
+CLI_USER_AGENT_PREFIX = "kube32-sim/"
 """How the user agents of the simulator's own commands begin."""
-TOO_MANY = "Too many requests, please try again later."
+TOO_MANY_REQUESTS_MESSAGE = "Too many requests, please try again later."
 LEADER_CHANGED = "etcdserver: leader changed"
-UNABLE = "the server is currently unable to handle the request"
+UNAVAILABLE_MESSAGE = "the server is currently unable to handle the request"
 
-Work = Callable[[], Awaitable[web.StreamResponse]]
+NextHandler = Callable[[], Awaitable[web.StreamResponse]]
 
 
-async def under_faults(running: ActiveScenario, call: RequestContext, work: Work) -> web.StreamResponse:
+async def inject_faults(running: ActiveScenario, context: RequestContext, work: NextHandler) -> web.StreamResponse:
     """The answer to a request as faults have it.  Raises what the work raises, ApiError, and ConnectionResetError."""
-    if call.row.group == GROUP or _agent(call).startswith(OUR_COMMANDS):
+    if context.resource_type.group == GROUP or _user_agent(context).startswith(CLI_USER_AGENT_PREFIX):
         return await work()
-    met = running.meet(_request(call), told(call.info.path))
-    if not met.rules:
+    fault = running.evaluate(_request_attributes(context), sanitize_text(context.info.path))
+    if not fault.rules:
         return await work()
-    header = HEADER, ", ".join(met.rules)
+    header = FAULT_HEADER, ", ".join(fault.rules)
     try:
-        response = await _met(met, call, work, header)
+        response = await _apply_fault(fault, context, work, header)
     except ApiError as error:
         error.headers = (*error.headers, header)
         raise
     if not response.prepared:
-        response.headers[HEADER] = header[1]
+        response.headers[FAULT_HEADER] = header[1]
     return response
 
 
-async def _met(met: InjectedFault, call: RequestContext, work: Work, header: tuple[str, str]) -> web.StreamResponse:
+async def _apply_fault(
+    fault: InjectedFault, context: RequestContext, work: NextHandler, header: tuple[str, str]
+) -> web.StreamResponse:
     clients = RealClock()
-    if met.before:
-        await clients.sleep(met.before)
-    effect = met.failing
+    if fault.before:
+        await clients.sleep(fault.before)
+    effect = fault.failure
     if effect is not None and not effect.after:
-        _fail(effect, call)
-    call.stream_headers.add(*header)
-    if met.breaking is not None and call.stream is None:
-        call.stream = partial(BrokenStream, met.breaking)
+        _fail(effect, context)
+    context.stream_headers.add(*header)
+    if fault.watch_fault is not None and context.stream is None:
+        context.stream = partial(FaultyStream, fault.watch_fault)
     response = await work()
-    if met.after:
-        await clients.sleep(met.after)
+    if fault.delay_after:
+        await clients.sleep(fault.delay_after)
     if effect is not None and effect.after:
-        _fail(effect, call)
+        _fail(effect, context)
     return response
 
 
-def _fail(effect: Effect, call: RequestContext) -> None:
+def _fail(effect: Effect, context: RequestContext) -> None:
     """Raise what a request is to fail with; a watch of the past is told in its stream that this is gone."""
     if effect.reset:
-        reset(call.request)
+        reset_connection(context.request)
         raise ConnectionResetError("a fault that was asked for")
-    if effect.status == 410 and call.info.verb == "watch":
-        call.stream = ExpiredStream
+    if effect.status == 410 and context.info.verb == "watch":
+        context.stream = ExpiredStream
         return
-    raise _failure(effect, call)
+    raise _build_error(effect, context)
 
 
-def _failure(effect: Effect, call: RequestContext) -> ApiError:
-    row, code = call.row, effect.status
+def _build_error(effect: Effect, context: RequestContext) -> ApiError:
+    resource_type, code = context.resource_type, effect.status
     if code == 409:
-        return errors.conflict(row.group, row.plural, call.info.name, errors.MODIFIED)
+        return errors.conflict(resource_type.group, resource_type.plural, context.info.name, errors.OPTIMISTIC_LOCK_MSG)
     if code == 410:
-        return _expired(call)
+        return _expired_error(context)
     if code == 429:
-        return errors.too_many_requests(TOO_MANY, 1 if effect.retry_after is None else effect.retry_after)
+        return errors.too_many_requests(
+            TOO_MANY_REQUESTS_MESSAGE, 1 if effect.retry_after is None else effect.retry_after
+        )
     if code == 500:
         return errors.internal_error(LEADER_CHANGED)
-    return errors.unavailable(UNABLE, effect.retry_after) if code == 503 else errors.timeout()
+    return errors.unavailable(UNAVAILABLE_MESSAGE, effect.retry_after) if code == 503 else errors.timeout()
 
 
-def _expired(call: RequestContext) -> ApiError:
+def _expired_error(context: RequestContext) -> ApiError:
     """As where what was there at a list's revision has been compacted: the rest can be had, inconsistently."""
-    token = _first(call, "continue")
+    token = _query_param(context, "continue")
     if not token:
         return errors.expired(LIST_TOO_OLD)
     return errors.expired(CONTINUE_TOO_OLD, encode_continue(-1, decode_continue(token)[1]))
 
 
-def _request(call: RequestContext) -> Request:
-    info = call.info
-    resource = f"{call.row.plural}/{info.subresource}" if info.subresource else call.row.plural
-    agent, user = _agent(call), call.user.name
-    return Request(info.verb, call.row.group, resource, info.namespace, info.name, agent, user, _asks_for_past(call))
+def _request_attributes(context: RequestContext) -> RequestAttributes:
+    info = context.info
+    resource = (
+        f"{context.resource_type.plural}/{info.subresource}" if info.subresource else context.resource_type.plural
+    )
+    agent, user = _user_agent(context), context.user.name
+    return RequestAttributes(
+        info.verb,
+        context.resource_type.group,
+        resource,
+        info.namespace,
+        info.name,
+        agent,
+        user,
+        _reads_history(context),
+    )
 
 
-def _asks_for_past(call: RequestContext) -> bool:
+def _reads_history(context: RequestContext) -> bool:
     """Whether what is asked for may have been compacted: nothing newer would do instead."""
-    version, token = _first(call, "resourceVersion"), _first(call, "continue")
-    if call.info.verb == "watch":
-        return version not in ("", "0") and _first(call, "sendInitialEvents") != "true"
-    if call.info.verb != "list":
+    version, token = _query_param(context, "resourceVersion"), _query_param(context, "continue")
+    if context.info.verb == "watch":
+        return version not in ("", "0") and _query_param(context, "sendInitialEvents") != "true"
+    if context.info.verb != "list":
         return False
     if token:
         with suppress(ApiError):  # which is not a token: told as without faults
             return decode_continue(token)[0] > 0
         return False
-    exact = _first(call, "resourceVersionMatch")
-    return version not in ("", "0") and (exact == "Exact" or (not exact and _first(call, "limit") not in ("", "0")))
+    exact = _query_param(context, "resourceVersionMatch")
+    return version not in ("", "0") and (
+        exact == "Exact" or (not exact and _query_param(context, "limit") not in ("", "0"))
+    )
 
 
-def _first(call: RequestContext, parameter: str) -> str:
-    return (call.query.get(parameter) or ("",))[0]
+def _query_param(context: RequestContext, parameter: str) -> str:
+    return (context.query.get(parameter) or ("",))[0]
 
 
-def _agent(call: RequestContext) -> str:
+def _user_agent(context: RequestContext) -> str:
     """Nobody's is longer; what is no UTF-8 in it cannot be told."""
-    return told(call.request.headers.get("User-Agent", "")[:LONGEST_AGENT])
+    return sanitize_text(context.request.headers.get("User-Agent", "")[:MAX_USER_AGENT_LENGTH])

@@ -17,26 +17,26 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.apis.sim import GROUP, VERSION
 
-WRITES = ("create", "update", "patch", "delete", "deletecollection")
-VERBS = ("get", "list", "watch", *WRITES)
-CONFLICTING = ("update", "patch", "delete")
+WRITE_VERBS = ("create", "update", "patch", "delete", "deletecollection")
+VERBS = ("get", "list", "watch", *WRITE_VERBS)
+CONFLICT_VERBS = ("update", "patch", "delete")
 """What a real server refuses with a Conflict: who creates is told AlreadyExists, of which it must be true."""
-EXPIRING = ("list", "watch")
+EXPIRABLE_VERBS = ("list", "watch")
 STATUSES = (409, 410, 429, 500, 503, 504)
-WITH_RETRY = (429, 503)
-LOSABLE = (500, 503, 504)
+RETRY_AFTER_STATUSES = (429, 503)
+POST_WRITE_STATUSES = (500, 503, 504)
 """Failures of which a client cannot tell whether the write happened."""
-ENDINGS = ("Close", "Reset", "Expired")
-WHENS = ("Before", "After")
-MOST_RULES = 100
-MOST_WORDS = 100
-LONGEST_WORD = 253
-LONGEST_LATENCY = 600.0
-_NAME = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?")
-_LONGEST_NAME = 63
+WATCH_ENDINGS = ("Close", "Reset", "Expired")
+TIMINGS = ("Before", "After")
+MAX_RULES = 100
+MAX_PATTERNS = 100
+MAX_PATTERN_LENGTH = 253
+MAX_LATENCY = 600.0
+_NAME_PATTERN = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?")
+_MAX_NAME_LENGTH = 63
 
 
-class Request(NamedTuple):
+class RequestAttributes(NamedTuple):
     """What rules look at.  resource: with its subresource, as `pods/status`.
 
     past: it asks for what there was at a revision or since (watches and lists only), which may be there no more.
@@ -53,8 +53,9 @@ class Request(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Breaking:
-    """What becomes of a watch.  events, seconds: after which it ends, None: not by them.  ending: one of `ENDINGS`."""
+class WatchFault:
+    """What becomes of a watch.  events, seconds: after which it ends, None: not by them.  ending: one of
+    `WATCH_ENDINGS`."""
 
     events: int | None = None
     seconds: float | None = None
@@ -79,19 +80,21 @@ class Effect:
     reset: bool = False
     after: bool = False
     latency: tuple[float, float] = (0.0, 0.0)
-    breaking: Breaking | None = None
+    watch_fault: WatchFault | None = None
 
     @property
     def text(self) -> str:
         """`latency 0.2s to 2s, 500 after`, with whatever of it there is."""
-        return self.told("" if not self.latency[1] else " to ".join(f"{each:g}s" for each in sorted(set(self.latency))))
+        return self.describe(
+            "" if not self.latency[1] else " to ".join(f"{each:g}s" for each in sorted(set(self.latency)))
+        )
 
-    def told(self, latency: str) -> str:
+    def describe(self, latency: str) -> str:
         """latency: how that is to be told, "" where there is none."""
         parts = [f"latency {latency}"] if latency else []
         parts += [str(self.status)] if self.status else []
         parts += ["reset"] if self.reset else []
-        parts += [f"watch {self.breaking.text}"] if self.breaking is not None else []
+        parts += [f"watch {self.watch_fault.text}"] if self.watch_fault is not None else []
         return ", ".join(parts) + " after" * self.after
 
     @property
@@ -100,40 +103,40 @@ class Effect:
 
     def verbs(self) -> Sequence[str]:
         """Of what requests it can be."""
-        if self.breaking is not None:
+        if self.watch_fault is not None:
             return ("watch",)
         if self.status == 409:
-            return CONFLICTING
+            return CONFLICT_VERBS
         if self.status == 410:
-            return EXPIRING
-        return WRITES if self.after else VERBS
+            return EXPIRABLE_VERBS
+        return WRITE_VERBS if self.after else VERBS
 
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """words: by field of `Request`, what it may be; a field that is not in it may be anything.
+    """patterns: by field of `RequestAttributes`, what it may be; a field that is not in it may be anything.
 
     first: of how many requests that match; times: how often it happens; every: to which of them; None: no such bound.
-    begins, ends: seconds since the scenario was set.
+    starts_at, ends: seconds since the scenario was set.
     """
 
     name: str
     effect: Effect
-    words: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    patterns: Mapping[str, Sequence[str]] = field(default_factory=dict)
     probability: float = 1.0
     every: int | None = None
     times: int | None = None
     first: int | None = None
-    begins: float = 0.0
-    ends: float | None = None
+    starts_at: float = 0.0
+    ends_at: float | None = None
 
-    def matches(self, request: Request, passed: float) -> bool:
+    def matches(self, request: RequestAttributes, passed: float) -> bool:
         """passed: seconds since the scenario was set."""
-        if passed < self.begins or (self.ends is not None and passed >= self.ends):
+        if passed < self.starts_at or (self.ends_at is not None and passed >= self.ends_at):
             return False
         if request.verb not in self.effect.verbs() or (self.effect.status == 410 and not request.past):
             return False
-        return all(_fits(name, getattr(request, name), words) for name, words in self.words.items())
+        return all(_field_matches(name, getattr(request, name), words) for name, words in self.patterns.items())
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,15 +145,15 @@ class Scenario:
     rules: tuple[Rule, ...] = ()
 
 
-def _fits(name: str, value: str, words: Sequence[str]) -> bool:
+def _field_matches(name: str, value: str, words: Sequence[str]) -> bool:
     if name in ("verb", "group"):
         return value in words or "*" in words
     if name == "resource":
-        return any(_is_resource(value, word) for word in words)
+        return any(_resource_matches(value, word) for word in words)
     return any(fnmatchcase(value, word) for word in words)
 
 
-def _is_resource(value: str, word: str) -> bool:
+def _resource_matches(value: str, word: str) -> bool:
     """`pods` is without subresources, `pods/*` with any, `*/scale` that of all, `*` everything."""
     if word == "*":
         return True
@@ -158,15 +161,15 @@ def _is_resource(value: str, word: str) -> bool:
     return wanted in ("*", plural) and (wanted_sub == sub or (wanted_sub == "*" and bool(sub)))
 
 
-class _Reader:
+class _ScenarioParser:
     """Collects what is wrong."""
 
     def __init__(self) -> None:
-        self.wrong: list[FieldError] = []
+        self.errors: list[FieldError] = []
 
-    def at_least(self, path: str, value: Any, least: int) -> int | None:
-        if value is not None and value < least:
-            self.wrong.append(errors.invalid_value(path, value, f"must be at least {least}"))
+    def at_least(self, path: str, value: Any, minimum: int) -> int | None:
+        if value is not None and value < minimum:
+            self.errors.append(errors.invalid_value(path, value, f"must be at least {minimum}"))
         return value if value is None else int(value)
 
     def duration(self, path: str, text: str | None) -> float | None:
@@ -175,56 +178,56 @@ class _Reader:
         try:
             return parse_duration(text)
         except ValueError as error:
-            self.wrong.append(errors.invalid_value(path, text, str(error)))
+            self.errors.append(errors.invalid_value(path, text, str(error)))
             return None
 
     def one_of(self, path: str, value: Any, known: Iterable[Any]) -> None:
         if value is not None and value not in known:
-            self.wrong.append(errors.not_supported(path, value, map(str, known)))
+            self.errors.append(errors.not_supported(path, value, map(str, known)))
 
-    def forbidden(self, path: str, why: str) -> None:
-        self.wrong.append(errors.forbidden_field(path, why))
+    def forbidden(self, path: str, reason: str) -> None:
+        self.errors.append(errors.forbidden_field(path, reason))
 
     # the parts
 
-    def scenario(self, spec: JsonObject) -> Scenario:
+    def parse_scenario(self, spec: JsonObject) -> Scenario:
         rules = spec.get("rules") or []
         if not rules:
-            self.wrong.append(errors.required("spec.rules", "at least one"))
-        if len(rules) > MOST_RULES:
-            self.wrong.append(errors.too_many("spec.rules", len(rules), MOST_RULES))
-            rules = rules[:MOST_RULES]
+            self.errors.append(errors.required("spec.rules", "at least one"))
+        if len(rules) > MAX_RULES:
+            self.errors.append(errors.too_many("spec.rules", len(rules), MAX_RULES))
+            rules = rules[:MAX_RULES]
         seed = spec.get("seed") or 0
         self.at_least("spec.seed", seed, 0)
-        read = [self.rule(f"spec.rules[{number}]", rule) for number, rule in enumerate(rules)]
+        read = [self.parse_rule(f"spec.rules[{number}]", rule) for number, rule in enumerate(rules)]
         for number, rule in enumerate(read):
             if rule.name and rule.name in {other.name for other in read[:number]}:
-                self.wrong.append(errors.duplicate(f"spec.rules[{number}].name", rule.name))
+                self.errors.append(errors.duplicate(f"spec.rules[{number}].name", rule.name))
         return Scenario(seed, tuple(read))
 
-    def rule(self, path: str, rule: JsonObject) -> Rule:
+    def parse_rule(self, path: str, rule: JsonObject) -> Rule:
         name = rule.get("name") or ""
         if not name:
-            self.wrong.append(errors.required(f"{path}.name", "answers and the transcript tell it"))
-        elif not _NAME.fullmatch(name) or len(name) > _LONGEST_NAME:
-            why = "must be a DNS label: at most 63 lower case letters, digits and hyphens, the latter only inside"
-            self.wrong.append(errors.invalid_value(f"{path}.name", name[:LONGEST_WORD], why))
-        effect = self.effect(f"{path}.effect", rule.get("effect") or {})
+            self.errors.append(errors.required(f"{path}.name", "answers and the transcript tell it"))
+        elif not _NAME_PATTERN.fullmatch(name) or len(name) > _MAX_NAME_LENGTH:
+            reason = "must be a DNS label: at most 63 lower case letters, digits and hyphens, the latter only inside"
+            self.errors.append(errors.invalid_value(f"{path}.name", name[:MAX_PATTERN_LENGTH], reason))
+        effect = self.parse_effect(f"{path}.effect", rule.get("effect") or {})
         match = rule.get("match") or {}
         begins = self.duration(f"{path}.match.from", match.get("from")) or 0.0
         ends = self.duration(f"{path}.match.until", match.get("until"))
         if ends is not None and ends <= begins:
-            why = "must be later than from"
-            self.wrong.append(errors.invalid_value(f"{path}.match.until", match["until"], why))
+            reason = "must be later than from"
+            self.errors.append(errors.invalid_value(f"{path}.match.until", match["until"], reason))
         every, probability = self.at_least(f"{path}.every", rule.get("every"), 1), rule.get("probability")
         if probability is not None and not 0 <= probability <= 1:
-            self.wrong.append(errors.invalid_value(f"{path}.probability", probability, "must be between 0 and 1"))
+            self.errors.append(errors.invalid_value(f"{path}.probability", probability, "must be between 0 and 1"))
         if probability is not None and every is not None:
             self.forbidden(f"{path}.every", "not together with probability")
         return Rule(
             name,
             effect,
-            self.words(f"{path}.match", match, effect),
+            self.parse_patterns(f"{path}.match", match, effect),
             1.0 if probability is None else float(probability),
             every,
             self.at_least(f"{path}.times", rule.get("times"), 1),
@@ -233,26 +236,26 @@ class _Reader:
             ends,
         )
 
-    def words(self, path: str, match: JsonObject, effect: Effect) -> dict[str, Sequence[str]]:
+    def parse_patterns(self, path: str, match: JsonObject, effect: Effect) -> dict[str, Sequence[str]]:
         found: dict[str, Sequence[str]] = {}
-        for plural, name in _WORDS.items():
+        for plural, name in _MATCH_FIELDS.items():
             words = match.get(plural)
             if words is None:
                 continue
-            if len(words) > MOST_WORDS:
-                self.wrong.append(errors.too_many(f"{path}.{plural}", len(words), MOST_WORDS))
-                words = words[:MOST_WORDS]
+            if len(words) > MAX_PATTERNS:
+                self.errors.append(errors.too_many(f"{path}.{plural}", len(words), MAX_PATTERNS))
+                words = words[:MAX_PATTERNS]
             for number, word in enumerate(words):
-                self.word(f"{path}.{plural}[{number}]", name, word, effect)
+                self.validate_pattern(f"{path}.{plural}[{number}]", name, word, effect)
             if words:
                 found[name] = tuple(words)
         return found
 
-    def word(self, path: str, name: str, word: str, effect: Effect) -> None:
-        if len(word) > LONGEST_WORD:
-            self.wrong.append(errors.too_long(path, LONGEST_WORD))
+    def validate_pattern(self, path: str, name: str, word: str, effect: Effect) -> None:
+        if len(word) > MAX_PATTERN_LENGTH:
+            self.errors.append(errors.too_long(path, MAX_PATTERN_LENGTH))
         elif not word and name != "group":
-            self.wrong.append(errors.required(path))
+            self.errors.append(errors.required(path))
         elif name == "verb":
             possible = (*effect.verbs(), "*")
             self.one_of(path, word, (*VERBS, "*"))
@@ -261,63 +264,63 @@ class _Reader:
         elif name == "group" and word == GROUP:
             self.forbidden(path, "types of the simulator's own meet no faults")
         elif name == "resource" and not all(part for part in word.split("/", 1)):
-            self.wrong.append(errors.invalid_value(path, word, "write it like pods, pods/status, */scale or *"))
+            self.errors.append(errors.invalid_value(path, word, "write it like pods, pods/status, */scale or *"))
 
-    def effect(self, path: str, effect: JsonObject) -> Effect:
+    def parse_effect(self, path: str, effect: JsonObject) -> Effect:
         status, reset, watch = effect.get("status"), bool(effect.get("reset")), effect.get("watch")
         self.one_of(f"{path}.status", status, STATUSES)
-        self.one_of(f"{path}.when", effect.get("when"), WHENS)
+        self.one_of(f"{path}.when", effect.get("when"), TIMINGS)
         after = effect.get("when") == "After"
-        latency = self.latency(path, effect)
-        breaking = None if watch is None else self.breaking(f"{path}.watch", watch)
+        latency = self.parse_latency(path, effect)
+        breaking = None if watch is None else self.parse_watch_fault(f"{path}.watch", watch)
         if not (status or reset or latency[1] or watch is not None):
-            self.wrong.append(errors.required(path, "one of status, reset, latency and watch"))
+            self.errors.append(errors.required(path, "one of status, reset, latency and watch"))
         if status and reset:
             self.forbidden(f"{path}.reset", "not together with status")
         if watch is not None and (status or reset):
             self.forbidden(f"{path}.watch", f"not together with {'status' if status else 'reset'}")
         if after:
-            self.lost(path, status, watch)
+            self.validate_after(path, status, watch)
         retry_after = self.at_least(f"{path}.retryAfter", effect.get("retryAfter"), 0)
-        if retry_after is not None and status not in WITH_RETRY:
-            self.forbidden(f"{path}.retryAfter", f"only with status {' or '.join(map(str, WITH_RETRY))}")
+        if retry_after is not None and status not in RETRY_AFTER_STATUSES:
+            self.forbidden(f"{path}.retryAfter", f"only with status {' or '.join(map(str, RETRY_AFTER_STATUSES))}")
         return Effect(status or 0, retry_after, reset, after, latency, breaking)
 
-    def lost(self, path: str, status: int | None, watch: JsonObject | None) -> None:
-        if status in STATUSES and status not in LOSABLE:
-            may = ", ".join(map(str, LOSABLE))
+    def validate_after(self, path: str, status: int | None, watch: JsonObject | None) -> None:
+        if status in STATUSES and status not in POST_WRITE_STATUSES:
+            may = ", ".join(map(str, POST_WRITE_STATUSES))
             self.forbidden(f"{path}.when", f"a {status} says that nothing was written; After goes with {may} and reset")
         if watch is not None:
             self.forbidden(f"{path}.when", "not together with watch")
 
-    def latency(self, path: str, effect: JsonObject) -> tuple[float, float]:
+    def parse_latency(self, path: str, effect: JsonObject) -> tuple[float, float]:
         least = self.duration(f"{path}.latency", effect.get("latency"))
         most = self.duration(f"{path}.latencyMost", effect.get("latencyMost"))
         if "latencyMost" in effect and effect.get("latency") is None:
-            self.wrong.append(errors.required(f"{path}.latency", "the least, where latencyMost is given"))
+            self.errors.append(errors.required(f"{path}.latency", "the least, where latencyMost is given"))
         for name, seconds in (("latency", least), ("latencyMost", most)):
-            if seconds is not None and seconds > LONGEST_LATENCY:
-                why = f"must be no longer than {LONGEST_LATENCY:g}s"
-                self.wrong.append(errors.invalid_value(f"{path}.{name}", effect[name], why))
+            if seconds is not None and seconds > MAX_LATENCY:
+                reason = f"must be no longer than {MAX_LATENCY:g}s"
+                self.errors.append(errors.invalid_value(f"{path}.{name}", effect[name], reason))
         if least is not None and most is not None and most < least:
-            self.wrong.append(errors.invalid_value(f"{path}.latencyMost", effect["latencyMost"], "less than latency"))
+            self.errors.append(errors.invalid_value(f"{path}.latencyMost", effect["latencyMost"], "less than latency"))
         least = least or 0.0
         return (least, least if most is None else most)
 
-    def breaking(self, path: str, watch: JsonObject) -> Breaking:
+    def parse_watch_fault(self, path: str, watch: JsonObject) -> WatchFault:
         events = self.at_least(f"{path}.afterEvents", watch.get("afterEvents"), 1)
         seconds = self.duration(f"{path}.after", watch.get("after"))
         drops, ending = bool(watch.get("dropBookmarks")), watch.get("ending")
-        self.one_of(f"{path}.ending", ending, ENDINGS)
+        self.one_of(f"{path}.ending", ending, WATCH_ENDINGS)
         ends = watch.get("afterEvents") is not None or watch.get("after") is not None
         if ending is not None and not ends:
-            self.wrong.append(errors.required(f"{path}.after", "or afterEvents: when it ends"))
+            self.errors.append(errors.required(f"{path}.after", "or afterEvents: when it ends"))
         elif not ends and not drops:
-            self.wrong.append(errors.required(path, "one of afterEvents, after and dropBookmarks"))
-        return Breaking(events, seconds, ending or "Close", drops)
+            self.errors.append(errors.required(path, "one of afterEvents, after and dropBookmarks"))
+        return WatchFault(events, seconds, ending or "Close", drops)
 
 
-_WORDS = {
+_MATCH_FIELDS = {
     "verbs": "verb",
     "groups": "group",
     "resources": "resource",
@@ -326,20 +329,20 @@ _WORDS = {
     "userAgents": "user_agent",
     "users": "user",
 }
-"""By field of a rule's match, the field of a `Request`."""
+"""By field of a rule's match, the field of a `RequestAttributes`."""
 
 
-def decoded(data: bytes) -> JsonObject:
+def decode_scenario(data: bytes) -> JsonObject:
     """The object that a file holds, in YAML or JSON.  Raises ApiError, which names fields that there are not."""
     from kube32_sim.apimachinery.serializer.field_validation import STRICT
     from kube32_sim.apiserver.endpoints import bodies
 
-    row = bodies.expected(GROUP, VERSION, "FaultScenario")
+    resource_type = bodies.build_body_type(GROUP, VERSION, "FaultScenario")
     media = "json" if data.lstrip().startswith(b"{") else "yaml"
-    return bodies.decode_body(data, media, row, STRICT)[0]
+    return bodies.decode_body(data, media, resource_type, STRICT)[0]
 
 
-def problem(error: ApiError) -> str:
+def format_error(error: ApiError) -> str:
     """What is wrong with a scenario, without what it is called."""
     causes = (error.details or {}).get("causes") or ()
     told = [f"{cause['field']}: {cause['message']}" for cause in causes if cause.get("field")]
@@ -348,5 +351,5 @@ def problem(error: ApiError) -> str:
 
 def read(spec: JsonObject) -> tuple[Scenario, list[FieldError]]:
     """A decoded spec as a scenario, and all that is wrong with it: then the scenario is of no use."""
-    reader = _Reader()
-    return reader.scenario(spec), reader.wrong
+    reader = _ScenarioParser()
+    return reader.parse_scenario(spec), reader.errors

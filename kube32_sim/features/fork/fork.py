@@ -16,16 +16,16 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
-from kube32_sim.apimachinery.util.hosts import reachable
-from kube32_sim.apimachinery.util.ids import Ids
+from kube32_sim.apimachinery.util.hosts import client_host
+from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.features.fork.lazy_handler import LazyHandler
 from kube32_sim.features.fork.resource import ForkQuota
 from kube32_sim.features.why.journal import Journal
-from kube32_sim.options import DEFAULT_ELECTION, PLAIN, ServeOptions
-from kube32_sim.storage.clone import ClonedStore, branched
+from kube32_sim.options import DEFAULT_ELECTION, NO_ETCD_TLS, ServeOptions
+from kube32_sim.storage.clone import ClonedStore, clone_store
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.memory import MemoryStore
 
@@ -45,21 +45,21 @@ class Credentials:
 class ForkState:
     """Of a fork.  table: without the custom types of the store, which are added when it begins.
 
-    server: listens already, and hands its requests to `door`, which waits for the handler.  room: for forks of it.
+    server: listens already, and hands its requests to `handler`, which waits for the handler.  quota: for forks of it.
     """
 
     table: ResourceTable
     store: ClonedStore
     clock: VirtualClock
-    ids: Ids
+    ids: IdGenerator
     journal: Journal
     credentials: Credentials
     server: ApiServer
-    door: LazyHandler
-    room: ForkQuota
+    handler: LazyHandler
+    quota: ForkQuota
 
 
-class Living(Protocol):
+class Runnable(Protocol):
     """What begins when a fork is needed: a `Cluster`."""
 
     async def start(self) -> None: ...
@@ -67,43 +67,43 @@ class Living(Protocol):
     async def stop(self) -> None: ...
 
 
-C = TypeVar("C", bound=Living)
-ENDING = "the fork is ending"
+C = TypeVar("C", bound=Runnable)
+STOPPING_MESSAGE = "the fork is ending"
 
 
 class Fork(Generic[C]):
     """See `resource.ForkHandle`.  Made by `fork`."""
 
-    def __init__(self, clock: VirtualClock, ids: Ids, revision: int, url: str) -> None:
-        self.url, self.uid, self.revision, self.moment = url, ids.uid(), revision, clock.now()
+    def __init__(self, clock: VirtualClock, ids: IdGenerator, revision: int, url: str) -> None:
+        self.url, self.uid, self.revision, self.forked_at = url, ids.uid(), revision, clock.now()
         self._cluster: C | None = None
         self._server: ApiServer | None = None
-        self._waking: asyncio.Task[None] | None = None
-        self._ending = False
+        self._start_task: asyncio.Task[None] | None = None
+        self._stopping = False
 
-    def hold(self, cluster: C, server: ApiServer) -> None:
+    def attach(self, cluster: C, server: ApiServer) -> None:
         self._cluster, self._server = cluster, server
 
-    async def wake(self) -> C:
+    async def ensure_started(self) -> C:
         """The cluster, begun if it was not; raises what `Cluster.start` raises, ApiError where the fork is ending."""
-        if self._cluster is None or (self._ending and self._waking is None):
-            raise errors.unavailable(ENDING)
-        if self._waking is None:
-            self._waking = asyncio.get_running_loop().create_task(self._cluster.start(), name=f"fork at {self.url}")
+        if self._cluster is None or (self._stopping and self._start_task is None):
+            raise errors.unavailable(STOPPING_MESSAGE)
+        if self._start_task is None:
+            self._start_task = asyncio.get_running_loop().create_task(self._cluster.start(), name=f"fork at {self.url}")
         try:
-            await asyncio.shield(self._waking)
+            await asyncio.shield(self._start_task)
         except asyncio.CancelledError:
-            if self._ending and self._waking.cancelled():
-                raise errors.unavailable(ENDING) from None
+            if self._stopping and self._start_task.cancelled():
+                raise errors.unavailable(STOPPING_MESSAGE) from None
             raise
         return self._cluster
 
     async def stop(self) -> None:
         """As a cluster stops: what lasts, such as an advance, is ended before its server waits for requests."""
-        self._ending = True
-        if self._waking is not None:
-            self._waking.cancel()  # nothing comes of it where it is done
-            await asyncio.gather(self._waking, return_exceptions=True)
+        self._stopping = True
+        if self._start_task is not None:
+            self._start_task.cancel()  # nothing comes of it where it is done
+            await asyncio.gather(self._start_task, return_exceptions=True)
         if self._cluster is not None:
             await self._cluster.stop()
         if self._server is not None:
@@ -111,7 +111,7 @@ class Fork(Generic[C]):
         self._cluster = self._server = None
 
 
-def options_of(options: ServeOptions) -> ServeOptions:
+def fork_options(options: ServeOptions) -> ServeOptions:
     """A fork is as its original, but in memory, on a virtual clock, alone, and without faults of the API."""
     return replace(
         options,
@@ -124,18 +124,18 @@ def options_of(options: ServeOptions) -> ServeOptions:
         seed=None,
         faults=None,
         election=DEFAULT_ELECTION,
-        etcd=PLAIN,
+        etcd=NO_ETCD_TLS,
     )
 
 
-async def fork(
+async def create_fork(
     options: ServeOptions,
     store: Store,
     clock: Clock,
-    ids: Ids,
+    ids: IdGenerator,
     journal: Journal,
     credentials: Credentials,
-    room: ForkQuota,
+    quota: ForkQuota,
     port: int,
     make: Callable[[ServeOptions, ForkState], C],
 ) -> Fork[C]:
@@ -156,12 +156,12 @@ async def fork(
     # From here to the end nothing else has its turn: this is the moment.
     later.resume(clock.now())
     moment = f"revision {store.revision} at {later.now():.6f}"
-    table, own = builtin_table(), ids.branch(moment)
+    table, own = builtin_table(), ids.fork(moment)
     assert isinstance(store, MemoryStore)  # all stores are, whatever keeps their bytes
-    branch = branched(store, table, later)
+    branch = clone_store(store, table, later)
     scheme = "https" if credentials.context is not None else "http"
-    made: Fork[C] = Fork(later, own, store.revision, f"{scheme}://{reachable(options.host)}:{server.port}")
-    ground = ForkState(table, branch, later, own, journal.branch(later), credentials, server, door, room)
-    made.hold(make(options_of(options), ground), server)
-    door.wake = made.wake
+    made: Fork[C] = Fork(later, own, store.revision, f"{scheme}://{client_host(options.host)}:{server.port}")
+    fork_state = ForkState(table, branch, later, own, journal.fork(later), credentials, server, door, quota)
+    made.attach(make(fork_options(options), fork_state), server)
+    door.ensure_started = made.ensure_started
     return made

@@ -10,44 +10,45 @@ from aiohttp import web
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apiserver.endpoints.responses import answer, status_body
-from kube32_sim.apiserver.endpoints.watch import Streams
+from kube32_sim.apiserver.endpoints.responses import build_response, status_body
+from kube32_sim.apiserver.endpoints.watch import StreamTracker
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
-from kube32_sim.apiserver.server.handler import Handler
+from kube32_sim.apiserver.server.handler import ApiHandler
 
 log = logging.getLogger(__name__)
 
 
 class LazyHandler:
-    """Stands for a `Handler`.  wake: awaited with every request before the handler is there, and hands it to `use`."""
+    """Stands for a `ApiHandler`.  ensure_started: awaited with every request before the handler is there, and hands it
+    to `set_handler`."""
 
-    wake: Callable[[], Awaitable[object]]
+    ensure_started: Callable[[], Awaitable[object]]
 
     def __init__(self) -> None:
-        self.refusals = RejectionCounter()
-        self._handler: Handler | None = None
+        self.rejections = RejectionCounter()
+        self._handler: ApiHandler | None = None
 
     @property
-    def streams(self) -> Streams | None:
+    def streams(self) -> StreamTracker | None:
         return self._handler.streams if self._handler is not None else None
 
-    def use(self, handler: Handler) -> None:
+    def set_handler(self, handler: ApiHandler) -> None:
         self._handler = handler
 
     async def __call__(self, request: web.BaseRequest) -> web.StreamResponse:
         try:
-            await self.wake()
+            await self.ensure_started()
         except asyncio.CancelledError:
             raise
         except ApiError as error:
-            return _refused(error)
+            return _error_response(error)
         except Exception:
             log.exception("the fork cannot begin")
-            return _refused(errors.unavailable("the fork cannot begin; the log of the simulator says why"))
+            return _error_response(errors.unavailable("the fork cannot begin; the log of the simulator says why"))
         if self._handler is None:
-            return _refused(errors.unavailable("the fork is ending"))
+            return _error_response(errors.unavailable("the fork is ending"))
         return await self._handler(request)
 
 
-def _refused(error: ApiError) -> web.Response:
-    return answer(status_body(error), error.code)
+def _error_response(error: ApiError) -> web.Response:
+    return build_response(status_body(error), error.code)

@@ -15,8 +15,8 @@ from kube32_sim.apimachinery.util.clock import rfc3339, rfc3339_micro
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 
-KIND, PLURAL, PORT = "Fork", "forks", "spec.port"
-MOST = 16
+KIND, PLURAL, PORT_FIELD = "Fork", "forks", "spec.port"
+MAX_FORKS = 16
 """Forks of one process at a time, those of forks among them."""
 
 
@@ -26,7 +26,7 @@ class ForkHandle(Protocol):
     url: str
     uid: str
     revision: int
-    moment: float
+    forked_at: float
 
     async def stop(self) -> None: ...
 
@@ -38,27 +38,27 @@ B = TypeVar("B", bound=ForkHandle)
 class ForkQuota:
     """For how many more there is room, shared by a cluster and all forks of it."""
 
-    left: int = MOST
+    remaining: int = MAX_FORKS
 
 
 @dataclass(slots=True)
-class _Fork(Generic[B]):
+class _ForkEntry(Generic[B]):
     obj: JsonObject
-    branch: B
-    ending: asyncio.Task[None] | None = None
+    handle: B
+    stop_task: asyncio.Task[None] | None = None
 
 
-class Forks(Generic[B]):
+class ForkResource(Generic[B]):
     """An `apiserver.registry.virtual_resources.VirtualResource` of which clients make and remove objects
     (`apiserver.registry.virtual_resources.CreatableResource`)."""
 
-    def __init__(self, make: Callable[[int], Awaitable[B]], room: ForkQuota) -> None:
+    def __init__(self, make: Callable[[int], Awaitable[B]], quota: ForkQuota) -> None:
         """make: (port) -> a branch from this moment on, which listens; raises OSError where it cannot, ApiError."""
-        self._make = make
-        self._room = room
-        self._forks: dict[str, _Fork[B]] = {}
-        self._coming: set[str] = set()
-        self._making: set[asyncio.Task[JsonObject]] = set()
+        self._factory = make
+        self._quota = quota
+        self._forks: dict[str, _ForkEntry[B]] = {}
+        self._pending_names: set[str] = set()
+        self._create_tasks: set[asyncio.Task[JsonObject]] = set()
         self._stopped = False
 
     def objects(self) -> Iterable[JsonObject]:
@@ -66,84 +66,88 @@ class Forks(Generic[B]):
             obj = self._forks[name].obj
             yield {**obj, "metadata": dict(obj["metadata"])}
 
-    def branch(self, name: str) -> B:
+    def get_handle(self, name: str) -> B:
         """KeyError where there is none of the name."""
-        return self._forks[name].branch
+        return self._forks[name].handle
 
-    async def post(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
+    async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         raise errors.path_not_found()  # the type has no subresources
 
-    def coming(self) -> Collection[str]:
-        return self._coming
+    def pending_names(self) -> Collection[str]:
+        return self._pending_names
 
-    async def create(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
-        port = self._port(asked.name, obj.get("spec") or {})
-        if asked.name in self._coming:
-            raise errors.already_exists(GROUP, PLURAL, asked.name)
-        if self._room.left <= 0:
-            why = f"there are {MOST} forks already, the most that there may be; delete one first"
-            raise errors.conflict(GROUP, PLURAL, asked.name, why)
+    async def create(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
+        port = self._port(request.name, obj.get("spec") or {})
+        if request.name in self._pending_names:
+            raise errors.already_exists(GROUP, PLURAL, request.name)
+        if self._quota.remaining <= 0:
+            reason = f"there are {MAX_FORKS} forks already, the most that there may be; delete one first"
+            raise errors.conflict(GROUP, PLURAL, request.name, reason)
         obj = {"metadata": obj["metadata"], "spec": {"port": port}}
-        if asked.dry_run:
+        if request.dry_run:
             return obj
-        self._coming.add(asked.name)
-        self._room.left -= 1
+        self._pending_names.add(request.name)
+        self._quota.remaining -= 1
         # A task of its own: nothing is left half done where the client hangs up.
-        making = asyncio.get_running_loop().create_task(self._created(asked.name, obj, port), name="fork")
-        self._making.add(making)
-        making.add_done_callback(self._making.discard)
+        making = asyncio.get_running_loop().create_task(self._create_fork(request.name, obj, port), name="fork")
+        self._create_tasks.add(making)
+        making.add_done_callback(self._create_tasks.discard)
         return await asyncio.shield(making)
 
-    async def _created(self, name: str, obj: JsonObject, port: int) -> JsonObject:
+    async def _create_fork(self, name: str, obj: JsonObject, port: int) -> JsonObject:
         try:
-            branch = await self._make(port)
+            branch = await self._factory(port)
         except BaseException as error:
-            self._room.left += 1
+            self._quota.remaining += 1
             if isinstance(error, OSError):
-                why = os.strerror(error.errno or errno.EADDRNOTAVAIL)
-                failure = errors.invalid_value(PORT, port, f"cannot listen there: {why}; 0 takes a free one")
+                reason = os.strerror(error.errno or errno.EADDRNOTAVAIL)
+                failure = errors.invalid_value(PORT_FIELD, port, f"cannot listen there: {reason}; 0 takes a free one")
                 raise errors.invalid(GROUP, KIND, name, [failure]) from error
             raise
         finally:
-            self._coming.discard(name)
+            self._pending_names.discard(name)
         if self._stopped:
             await branch.stop()
             raise errors.unavailable("the server is stopping; nothing was forked")
-        obj["metadata"] |= {"uid": branch.uid, "creationTimestamp": rfc3339(branch.moment)}
+        obj["metadata"] |= {"uid": branch.uid, "creationTimestamp": rfc3339(branch.forked_at)}
         obj["status"] = {
             "server": branch.url,
             "revision": str(branch.revision),
-            "forkedAt": rfc3339_micro(branch.moment),
+            "forkedAt": rfc3339_micro(branch.forked_at),
         }
-        self._forks[name] = _Fork(obj, branch)
+        self._forks[name] = _ForkEntry(obj, branch)
         return {**obj, "metadata": dict(obj["metadata"])}
 
-    async def delete(self, asked: WriteRequest) -> None:
+    async def delete(self, request: WriteRequest) -> None:
         """When it answers everything of the fork has ended, and its port is free."""
-        await asyncio.shield(self._end(asked.name))
+        await asyncio.shield(self._schedule_stop(request.name))
 
-    def _end(self, name: str) -> asyncio.Task[None]:
+    def _schedule_stop(self, name: str) -> asyncio.Task[None]:
         fork = self._forks[name]
-        if fork.ending is None:
-            fork.ending = asyncio.get_running_loop().create_task(self._ended(name, fork), name=f"end of fork {name}")
-        return fork.ending
+        if fork.stop_task is None:
+            fork.stop_task = asyncio.get_running_loop().create_task(
+                self._stop_fork(name, fork), name=f"end of fork {name}"
+            )
+        return fork.stop_task
 
-    async def _ended(self, name: str, fork: _Fork[B]) -> None:
+    async def _stop_fork(self, name: str, fork: _ForkEntry[B]) -> None:
         try:
-            await fork.branch.stop()
+            await fork.handle.stop()
         finally:
             del self._forks[name]
-            self._room.left += 1
+            self._quota.remaining += 1
 
     async def stop(self) -> None:
         self._stopped = True
-        await asyncio.gather(*self._making, return_exceptions=True)
-        await asyncio.gather(*map(self._end, tuple(self._forks)))
+        await asyncio.gather(*self._create_tasks, return_exceptions=True)
+        await asyncio.gather(*map(self._schedule_stop, tuple(self._forks)))
 
     @staticmethod
     def _port(name: str, spec: JsonObject) -> int:
         port: int = spec.get("port") or 0
         if not 0 <= port <= 65535:
-            failure = errors.invalid_value(PORT, port, "must be between 0 and 65535, inclusive; 0 takes a free one")
+            failure = errors.invalid_value(
+                PORT_FIELD, port, "must be between 0 and 65535, inclusive; 0 takes a free one"
+            )
             raise errors.invalid(GROUP, KIND, name, [failure])
         return port

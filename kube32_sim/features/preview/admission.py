@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.types import JsonObject, Storage
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig, limit_ranger, priority, tolerations
 from kube32_sim.features.preview.objects import POD, PRIORITY_CLASS, context_of, prepare_and_validate
 from kube32_sim.features.preview.placements import ClusterState, PreviewError
@@ -22,7 +22,8 @@ SYSTEM_CLASSES = (("system-cluster-critical", 2_000_000_000), ("system-node-crit
 
 
 class StateLookup:
-    """The priority classes and limit ranges of a state, as admission reads them (`apimachinery.strategy.Lookup`)."""
+    """The priority classes and limit ranges of a state, as admission reads them
+    (`apimachinery.strategy.ObjectReader`)."""
 
     def __init__(self, state: ClusterState) -> None:
         self._held = {
@@ -30,11 +31,11 @@ class StateLookup:
             limit_ranger.LIMIT_RANGES: {(_namespace(each), _name(each)): each for each in state.limit_ranges},
         }
 
-    def get(self, storage: Storage, namespace: str, name: str) -> JsonObject | None:
-        return self._held.get(storage, {}).get((namespace, name))
+    def get(self, group_resource: GroupResource, namespace: str, name: str) -> JsonObject | None:
+        return self._held.get(group_resource, {}).get((namespace, name))
 
-    def list(self, storage: Storage, namespace: str = "") -> Sequence[JsonObject]:
-        held = sorted(self._held.get(storage, {}).items(), key=lambda item: item[0])
+    def list(self, group_resource: GroupResource, namespace: str = "") -> Sequence[JsonObject]:
+        held = sorted(self._held.get(group_resource, {}).items(), key=lambda item: item[0])
         return [obj for (of, _), obj in held if namespace in ("", of)]
 
 

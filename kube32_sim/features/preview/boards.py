@@ -11,8 +11,8 @@ from functools import cache
 from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import reports_free, simulated
-from kube32_sim.apis.core.pod.state import finished, is_unsettled
+from kube32_sim.apis.core.node_state import reports_free_resources, simulated_node_type
+from kube32_sim.apis.core.pod.state import is_finished, is_unsettled
 from kube32_sim.features.preview.placements import ClusterState
 from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.scheduler.kube32 import node_resources
@@ -32,7 +32,7 @@ def revision_of(obj: JsonObject) -> int:
 
 def node_type_name(node: JsonObject) -> str:
     """The name of a board's profile, or of that of an ordinary node that is simulated; "" of any other."""
-    return str((node["metadata"].get("labels") or {}).get(BOARD_LABEL, "")) or simulated(node)
+    return str((node["metadata"].get("labels") or {}).get(BOARD_LABEL, "")) or simulated_node_type(node)
 
 
 def release_pods(state: ClusterState, pods: Iterable[JsonObject]) -> ClusterState:
@@ -49,7 +49,7 @@ def nodes_without_pods(nodes: Iterable[JsonObject], pods: Iterable[JsonObject], 
     freed = reported_by_node(pods)
     return [
         report_without_pods(node, freed[name], revision)
-        if (name := node["metadata"]["name"]) in freed and reports_free(node)
+        if (name := node["metadata"]["name"]) in freed and reports_free_resources(node)
         else node
         for node in nodes
     ]
@@ -60,16 +60,16 @@ def reported_by_node(pods: Iterable[JsonObject]) -> dict[str, list[JsonObject]]:
     found: dict[str, list[JsonObject]] = {}
     for pod in pods:
         node = pod["spec"].get("nodeName", "")
-        if node and not finished(pod) and not is_unsettled(pod.get("status") or {}):
+        if node and not is_finished(pod) and not is_unsettled(pod.get("status") or {}):
             found.setdefault(node, []).append(pod)
     return found
 
 
 def report_without_pods(node: JsonObject, gone: Iterable[JsonObject], revision: int) -> JsonObject:
     """A node as its board will report it when these pods have gone, in a write of that revision."""
-    from kube32_sim.kubelet.admission import pod_requests, usage
+    from kube32_sim.kubelet.admission import pod_requests, sum_requests
 
-    freed = usage(map(pod_requests, gone))
+    freed = sum_requests(map(pod_requests, gone))
     before = zip(KUBE32.fitted, node_resources(node).free, strict=True)
     more = {name: str(free + freed[name]) for name, free in before if freed.get(name)}
     status = node["status"]
@@ -94,7 +94,7 @@ class KubeletAdmission:
         self._naming: dict[str, list[Amounts]] = {}
 
     @classmethod
-    def of_state(cls, state: ClusterState) -> KubeletAdmission:
+    def from_state(cls, state: ClusterState) -> KubeletAdmission:
         nodes = {node["metadata"]["name"]: node for node in state.nodes}
         pods: dict[str, list[JsonObject]] = {}
         for pod in state.pods:
@@ -108,7 +108,7 @@ class KubeletAdmission:
             profile = node_type_name(node) if node is not None else ""
             board = self._boards[name] = _node_types().get(profile) if profile else None
             for pod in self._pods_on(name) if board is not None else ():
-                if not finished(pod):
+                if not is_finished(pod):
                     self.add(pod, name)
         return self._boards[name]
 
@@ -124,10 +124,10 @@ class KubeletAdmission:
         """Pods that name no single pin or bus count together: a board may have many, and each asks of all."""
         if self._board(node) is None:
             return
-        from kube32_sim.kubelet.admission import named_unit, pod_requests
+        from kube32_sim.kubelet.admission import parse_device_unit, pod_requests
 
         asked = pod_requests(pod)
-        if any(named_unit(name) for name in asked):
+        if any(parse_device_unit(name) for name in asked):
             naming = self._naming.setdefault(node, [])
             naming.append(asked) if by > 0 else naming.remove(asked)
             return
@@ -135,22 +135,22 @@ class KubeletAdmission:
         for name, amount in asked.items():
             counted[name] = counted.get(name, 0) + by * amount
 
-    def refusal(self, pod: JsonObject, node: str) -> str:
+    def rejection(self, pod: JsonObject, node: str) -> str:
         """Why the board would refuse a pod that comes to it now, as a pod's reason and message say; "" where it runs.
 
         Of a node that is no board that is known nothing is said.
         """
-        profile = self._board(node)
-        if profile is None:
+        node_type = self._board(node)
+        if node_type is None:
             return ""
         from kube32_sim.kubelet.admission import admit
 
-        rejected = admit(pod, profile, (self._counted.get(node, {}), *self._naming.get(node, ())))
+        rejected = admit(pod, node_type, (self._counted.get(node, {}), *self._naming.get(node, ())))
         return "" if rejected is None else f"{node} refuses it: {rejected.reason}"
 
     def admit(self, pod: JsonObject, node: str) -> str:
         """The same; a pod that runs takes its share from now on."""
-        rejected = self.refusal(pod, node)
+        rejected = self.rejection(pod, node)
         if not rejected:
             self.add(pod, node)
         return rejected
@@ -158,6 +158,6 @@ class KubeletAdmission:
 
 @cache
 def _node_types() -> dict[str, NodeType]:
-    from kube32_sim.kubelet.node_types import profiles
+    from kube32_sim.kubelet.node_types import builtin_node_types
 
-    return profiles()
+    return builtin_node_types()

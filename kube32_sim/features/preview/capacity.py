@@ -40,7 +40,7 @@ class Template:
 
 @dataclass(frozen=True, slots=True)
 class StopReason:
-    """Why no more fit.  template: the first one of which a pod found no place.  refusal: of the board that the
+    """Why no more fit.  template: the first one of which a pod found no place.  rejection: of the board that the
     scheduler would give it to, or "".
 
     reasons: how many nodes fail, by their first filter that fails.  lacking: on how many nodes there is too little, by
@@ -48,15 +48,15 @@ class StopReason:
     """
 
     template: str
-    refusal: str
+    rejection: str
     reasons: Mapping[str, int]
     lacking: Mapping[str, int]
 
     @property
     def first(self) -> tuple[str, int]:
         """(what binds first, on how many nodes)."""
-        if self.refusal:
-            return self.refusal, 1
+        if self.rejection:
+            return self.rejection, 1
         found = self.lacking or self.reasons
         return max(found.items(), key=lambda item: item[1]) if found else ("no nodes", 0)
 
@@ -144,7 +144,7 @@ def estimate_capacity(
     which it is told how many fit; where several templates are given they are.  progress: called with 1 for each pod.
     Raises PreviewError where the profile cannot say what there is, or is wanted.
     """
-    return CapacityPlanner(state, templates, profile, progress).answer(mix=mix or len(templates) > 1)
+    return CapacityPlanner(state, templates, profile, progress).result(mix=mix or len(templates) > 1)
 
 
 class CapacityPlanner:
@@ -169,7 +169,7 @@ class CapacityPlanner:
         self.stop: StopReason | None = None
         self.bounded = True
 
-    def answer(self, *, mix: bool) -> Capacity:
+    def result(self, *, mix: bool) -> Capacity:
         """The trial is left with all rounds placed."""
         fits: tuple[int, ...] = ()
         bound_pods: list[BoundPod] = []
@@ -277,7 +277,7 @@ class CapacityPlanner:
         over = [
             name
             for name, counts in nodes.items()
-            if (most := room.get(name)) is not None and sum(counts) + there.get(name, 0) > most
+            if (maximum := room.get(name)) is not None and sum(counts) + there.get(name, 0) > maximum
         ]
         if not over:
             return []

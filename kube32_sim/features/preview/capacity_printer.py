@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterator
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import format_table, printable
+from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_table
 from kube32_sim.features.preview.capacity import MAX_PODS, Capacity, Usage
 from kube32_sim.features.preview.node_failure import DomainFailure, FailureAnalysis
 from kube32_sim.features.preview.placements import format_names
@@ -31,7 +31,7 @@ def render(profile: str, capacity: Capacity | None, survival: FailureAnalysis | 
 
 
 def _capacity(found: Capacity, survival: FailureAnalysis | None, *, wide: bool) -> Iterator[list[str]]:
-    yield [*format_table([*_templates(found, survival)]), *map(printable, _limiting_factor(found))]
+    yield [*format_table([*_templates(found, survival)]), *map(escape_unprintable, _limiting_factor(found))]
     yield format_table([*_usage(found)])
     if wide:
         if found.stop is not None and found.stop.reasons:
@@ -60,13 +60,13 @@ def _templates(found: Capacity, survival: FailureAnalysis | None) -> Iterator[Ro
 def _limiting_factor(found: Capacity) -> Iterator[str]:
     if found.stop is None:
         nothing = all(usage.before == usage.after for usage in found.usage)
-        why = f"these pods use up nothing that the profile {found.profile} counts" if nothing else "all of these fit"
-        yield f"No bound was found: {why} ({found.tried} tried, {MAX_PODS} at most)."
+        reason = f"these pods use up nothing that the profile {found.profile} counts" if nothing else "all of these fit"
+        yield f"No bound was found: {reason} ({found.tried} tried, {MAX_PODS} at most)."
         return
     what, nodes = found.stop.first
     mix = len(found.templates) > 1
     which = f" by a pod of {found.stop.template}" if mix else ""
-    if found.stop.refusal:
+    if found.stop.rejection:
         yield f"Stopped{which}: {what}."
     elif found.stop.lacking:
         short = [f"{resource} on {_nodes(count)}" for resource, count in found.stop.lacking.items()]
@@ -114,7 +114,7 @@ def _by_node(found: Capacity) -> Iterator[Row]:
 
 
 def _survival(found: FailureAnalysis, capacity: Capacity | None, *, wide: bool) -> Iterator[list[str]]:
-    yield list(map(printable, _summary(found, capacity)))
+    yield list(map(escape_unprintable, _summary(found, capacity)))
     if wide:
         rows: list[Row] = [(found.of.upper(), "MOVED", "STRANDED", "PODS WITHOUT A NODE")]
         for loss in found.losses:
@@ -178,8 +178,8 @@ def _capacity_object(found: Capacity) -> JsonObject:
     if found.stop is not None:
         what, nodes = found.stop.first
         stop: JsonObject = {"template": found.stop.template, "first": what, "nodes": nodes}
-        if found.stop.refusal:
-            stop["refusal"] = found.stop.refusal
+        if found.stop.rejection:
+            stop["refusal"] = found.stop.rejection
         stop |= {"lacking": dict(found.stop.lacking), "reasons": dict(found.stop.reasons)}
         told["stop"] = stop
     told["usage"] = list(map(_usage_object, found.usage))

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import format_table, printable
+from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_table
 from kube32_sim.features.preview.explain import Explanation
 from kube32_sim.features.preview.pod_changes import Change
 from kube32_sim.features.preview.printer import NONE, Row, yaml_text
@@ -28,13 +28,13 @@ def render(found: Explanation, output: str) -> str:
 
 
 def _lines(found: Explanation, *, wide: bool) -> list[str]:
-    name = printable(namespaced_name(found.placement.pod.obj))
+    name = escape_unprintable(namespaced_name(found.placement.pod.obj))
     if found.fits:
         evicts = f", evicting {_format_names([victim.pod for victim in found.placement.victims])}" * bool(
             found.placement.victims
         )
         return [f"{name} fits on {found.placement.node}{evicts}.", *_limits(found)]
-    lines = [f"{name} does not fit: {printable(found.placement.note or found.placement.message)}"]
+    lines = [f"{name} does not fit: {escape_unprintable(found.placement.note or found.placement.message)}"]
     if found.changes:
         return [*lines, "", *_table(found.changes, wide=wide)]
     if found.pair:
@@ -47,7 +47,7 @@ def _limits(found: Explanation) -> list[str]:
     if not found.limits:
         return []
     rows: list[Row] = [("RESOURCE", "ASKS", "FITS UP TO", "FIELD")]
-    rows += [(limit.resource, limit.now, limit.most, limit.field) for limit in found.limits]
+    rows += [(limit.resource, limit.now, limit.maximum, limit.field) for limit in found.limits]
     return ["", *format_table(rows)]
 
 
@@ -87,7 +87,7 @@ def document(found: Explanation) -> JsonObject:
         status["victims"] = [victim.pod for victim in placement.victims]
     if found.fits:
         status["limits"] = [
-            {"field": limit.field, "resource": limit.resource, "now": limit.now, "most": limit.most}
+            {"field": limit.field, "resource": limit.resource, "now": limit.now, "most": limit.maximum}
             for limit in found.limits
         ]
     else:

@@ -42,7 +42,7 @@ class Limit:
     field: str
     resource: str
     now: str
-    most: str
+    maximum: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,10 +69,10 @@ def explain(state: ClusterState, wanted: CandidatePod, profile: str) -> Sequence
     state: what there is, the pod not among it.  profile: kube32 or kestrel.  Every change has been applied and the
     placer run on the outcome.  Raises PreviewError where the profile cannot say what there is, or is wanted.
     """
-    return explanation(state, wanted, profile).changes
+    return build_explanation(state, wanted, profile).changes
 
 
-def explanation(state: ClusterState, wanted: CandidatePod, profile: str) -> Explanation:
+def build_explanation(state: ClusterState, wanted: CandidatePod, profile: str) -> Explanation:
     """The same with everything around it."""
     translator = CachingTranslator()
     placer = create_placer(profile, state, [wanted], translator)
@@ -137,8 +137,8 @@ def _candidates(
 
 
 def _limits(simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Limit]:
-    for one, most in request_headroom(simulation, pod):
-        yield Limit(one.field, one.resource, one.shown(one.amount), one.shown(most))
+    for one, maximum in request_headroom(simulation, pod):
+        yield Limit(one.field, one.resource, one.format_amount(one.amount), one.format_amount(maximum))
 
 
 class ChangeVerifier:
@@ -159,13 +159,13 @@ class ChangeVerifier:
         for told, changes in candidates:
             proven = 0
             for tried, change in enumerate(changes, 1):
-                if (found := self.proven((change,))) is not None:
+                if (found := self.verify((change,))) is not None:
                     proven += 1
                     yield found[-1]
                 if told is not None and (proven == told or tried == _MAX_ATTEMPTS):
                     break
 
-    def proven(self, changes: tuple[Change, ...]) -> tuple[Change, ...] | None:
+    def verify(self, changes: tuple[Change, ...]) -> tuple[Change, ...] | None:
         """The changes, with where the pod fits after all of them; None where it does not run."""
         state, wanted = apply_changes(changes, self._state, self._wanted)
         try:
@@ -185,7 +185,7 @@ class ChangeVerifier:
         found = sorted(
             self._pairs(), key=lambda pair: (*(one.order[0] for one in pair), sum(one.share for one in pair))
         )
-        proofs = (self.proven(pair) for pair in found[:_MAX_ATTEMPTS])
+        proofs = (self.verify(pair) for pair in found[:_MAX_ATTEMPTS])
         return next((proof for proof in proofs if proof is not None), ())
 
     def _pairs(self) -> Iterator[tuple[Change, Change]]:

@@ -7,9 +7,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import overload
 
-from kube32_sim.apimachinery.types import JsonObject, Storage
-from kube32_sim.apis.core.node_state import reports_free
-from kube32_sim.apis.core.pod.state import finished
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.boards import (
     KubeletAdmission,
@@ -36,9 +36,9 @@ PRIORITY_CLASSES, LIMIT_RANGES = ("scheduling.k8s.io", "priorityclasses"), ("", 
 class StoredObjects(Sequence[JsonObject]):
     """All objects of a type, in key order, decoded when they are looked at."""
 
-    def __init__(self, store: Store, storage: Storage) -> None:
+    def __init__(self, store: Store, group_resource: GroupResource) -> None:
         self._store = store
-        self._storage = storage
+        self._storage = group_resource
 
     @overload
     def __getitem__(self, index: int) -> JsonObject: ...
@@ -102,10 +102,10 @@ def _related(store: Store, manifests: Iterable[Manifest]) -> dict[str, StoredObj
 
 def _owned(store: Store, uid: str) -> Iterator[StoredObject]:
     for stored in store.by_owner(uid):
-        if stored.storage == PODS:
+        if stored.group_resource == PODS:
             yield stored
-        elif stored.storage == REPLICA_SETS:
-            yield from (pod for pod in store.by_owner(stored.uid) if pod.storage == PODS)
+        elif stored.group_resource == REPLICA_SETS:
+            yield from (pod for pod in store.by_owner(stored.uid) if pod.group_resource == PODS)
 
 
 @contextmanager
@@ -129,7 +129,7 @@ def simulate_live(framework: Framework, store: Store, state: ClusterState) -> It
         for key in gone:
             cache.drop_pod(key)
         for name, pods in reported_by_node(state.replaced).items():
-            if (node := node_of(name)) is not None and reports_free(node):
+            if (node := node_of(name)) is not None and reports_free_resources(node):
                 # The board's next report is newer than all of its pods.
                 cache.put_node(report_without_pods(node, pods, 0), sys.maxsize)
         warnings = kube32_warnings(state.nodes, sorted(cache.waiting))
@@ -174,7 +174,7 @@ class TranslationCache(Translator):
     def _release_pods(self, nodes: list[JsonObject]) -> list[JsonObject]:
         there: dict[str, list[JsonObject]] = {}
         for pod in self.pods:
-            if not finished(pod):
+            if not is_finished(pod):
                 there.setdefault(pod["spec"].get("nodeName", ""), []).append(pod)
         relieved: dict[str, tuple[tuple[int, ...], JsonObject]] = {}
         for node in nodes:

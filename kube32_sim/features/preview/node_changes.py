@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import islice
 
-from kube32_controllers.util.pod_control import controlling
+from kube32_controllers.util.pod_control import get_controller_ref
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.boards import KubeletAdmission
@@ -123,7 +123,7 @@ def _blocking_pods(
         node = simulation.table.nodes[name]
         if static_reason(simulation.policy, request, node):
             continue
-        lacks = [(check.place, check.least - node.free[check.place]) for check in request.checks]
+        lacks = [(check.resource_index, check.minimum - node.free[check.resource_index]) for check in request.checks]
         for bound_pod in bound_pods:
             amounts = bound_pod.entry.spec.request.amounts
             if all(amounts[place] >= lack for place, lack in lacks if lack > 0):
@@ -133,7 +133,7 @@ def _blocking_pods(
 
 
 def _removal(victim: JsonObject) -> Change:
-    name, owner = namespaced_name(victim), controlling(victim)
+    name, owner = namespaced_name(victim), get_controller_ref(victim)
     node = victim["spec"]["nodeName"]
     whose = f" ({owner.get('kind')} {owner.get('name')} one smaller)" if owner is not None else ""
 
@@ -150,21 +150,23 @@ def _removal(victim: JsonObject) -> Change:
 
 def node_additions(state: ClusterState, simulation: SchedulingSimulation, pod: JsonObject) -> Iterator[Change]:
     """The kinds of board on which the pod would fit alone, smallest first; by Kestrel's rules ordinary nodes too."""
-    from kube32_sim.kubelet.node_object import node_object
-    from kube32_sim.kubelet.node_types import boards, machines
+    from kube32_sim.kubelet.node_object import build_node
+    from kube32_sim.kubelet.node_types import load_board_types, load_machine_types
 
     models_boards = PROFILES[simulation.framework.plugins.name].models_boards
-    kinds = {**boards(), **({} if models_boards else machines())}
-    for profile in sorted(kinds.values(), key=lambda one: _size(one.allocatable())):
-        name = _unused(f"{profile.name}-new", simulation.table.nodes)
-        node = node_object(name, profile, profile.allocatable(), 0.0)
+    kinds = {**load_board_types(), **({} if models_boards else load_machine_types())}
+    for node_type in sorted(kinds.values(), key=lambda one: _size(one.allocatable())):
+        name = _unused(f"{node_type.name}-new", simulation.table.nodes)
+        node = build_node(name, node_type, node_type.allocatable(), 0.0)
         for zone in _zones(state):
             added = _in_zone(node, zone)
             fits = not isinstance(
                 evaluate(simulation.policy, simulation.request(pod), simulation.cache.model.read_node(added)), str
             )
-            if fits and not (models_boards and KubeletAdmission.of_state(ClusterState([added], ())).refusal(pod, name)):
-                yield _node_addition(added, profile.name, zone)
+            if fits and not (
+                models_boards and KubeletAdmission.from_state(ClusterState([added], ())).rejection(pod, name)
+            ):
+                yield _node_addition(added, node_type.name, zone)
 
 
 def _size(amounts: dict[str, int]) -> tuple[int, ...]:

@@ -14,7 +14,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from kube32_controllers.util.pod_control import controlling
+from kube32_controllers.util.pod_control import get_controller_ref
 
 from kube32_sim.features.preview.capacity import CapacityPlanner
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError, format_names
@@ -240,7 +240,7 @@ class CapacityBound:
 
 def _is_movable(bound_pod: BoundPod) -> bool:
     metadata = bound_pod.obj["metadata"]
-    owner = controlling(bound_pod.obj)
+    owner = get_controller_ref(bound_pod.obj)
     of_the_node = owner is not None and owner.get("kind") == "DaemonSet"
     going = "deletionTimestamp" in metadata
     return not (

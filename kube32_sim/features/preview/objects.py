@@ -12,12 +12,12 @@ from types import MappingProxyType
 from typing import Any
 
 from kube32_sim.apimachinery import quantity, schema
-from kube32_sim.apimachinery.errors import failures_of
+from kube32_sim.apimachinery.errors import collect_field_errors
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
-from kube32_sim.apimachinery.serializer.decode.leaves import InvalidScalarError, quantity_text
-from kube32_sim.apimachinery.strategy import Context, Lookup, Strategy
+from kube32_sim.apimachinery.serializer.decode.leaves import InvalidScalarError, normalize_quantity
+from kube32_sim.apimachinery.strategy import ObjectReader, Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata
 from kube32_sim.apis import scheduling
@@ -43,15 +43,17 @@ _STRATEGIES: Mapping[tuple[str, str], Strategy] = {
 }
 _SERVER_FIELDS = ("resourceVersion", "uid", "creationTimestamp", "generation", "managedFields", "selfLink")
 _DELETION_FIELDS = ("deletionTimestamp", "deletionGracePeriodSeconds")
-_QUANTITY_ERRORS = (quantity.FORMAT_WRONG, quantity.SUFFIX_WRONG, quantity.NUMERIC_WRONG)
+_QUANTITY_ERRORS = (quantity.INVALID_FORMAT_MSG, quantity.INVALID_SUFFIX_MSG, quantity.INVALID_NUMBER_MSG)
 _SCHEDULING = "scheduling.k8s.io"
 
 
 def _resource_type(group: str, kind: str, plural: str, *, namespaced: bool = True) -> ResourceType:
     key = f"io.k8s.api.{group.partition('.')[0] or 'core'}.v1.{kind}"
     strategy = _STRATEGIES[group, kind]
-    storage = (group, plural)
-    return ResourceType(group, "v1", kind, plural, kind.lower(), namespaced, key, storage=storage, strategy=strategy)
+    group_resource = (group, plural)
+    return ResourceType(
+        group, "v1", kind, plural, kind.lower(), namespaced, key, group_resource=group_resource, strategy=strategy
+    )
 
 
 POD = _resource_type("", "Pod", "pods")
@@ -68,7 +70,7 @@ LIMIT_RANGE = _resource_type("", "LimitRange", "limitranges")
 PRIORITY_CLASS = _resource_type(_SCHEDULING, "PriorityClass", "priorityclasses", namespaced=False)
 NODE = _resource_type("", "Node", "nodes", namespaced=False)
 CRON_JOB = _resource_type("batch", "CronJob", "cronjobs")
-ROWS: Mapping[tuple[str, str, str], ResourceType] = MappingProxyType(
+RESOURCE_TYPES: Mapping[tuple[str, str, str], ResourceType] = MappingProxyType(
     {
         (resource_type.group, resource_type.version, resource_type.kind): resource_type
         for resource_type in (*WORKLOADS, NODE, LIMIT_RANGE, PRIORITY_CLASS, CRON_JOB)
@@ -82,7 +84,7 @@ def resource_type_for(manifest: Manifest) -> ResourceType | None:
     Raises PreviewError for a kind that is not there though it looks as if it were meant to make pods.
     """
     kind = (manifest.group, manifest.version, manifest.kind)
-    resource_type = ROWS.get(kind)
+    resource_type = RESOURCE_TYPES.get(kind)
     if resource_type is None and not schema.is_registered(*kind) and _looks_built_in(manifest):
         what = f'no matches for kind "{manifest.kind}" in version "{manifest.api_version}"'
         raise PreviewError(f"{manifest.title}: {what}{_suggest_kind(manifest)}")
@@ -94,14 +96,14 @@ def _looks_built_in(manifest: Manifest) -> bool:
     if manifest.group in ("", "apps", "batch", _SCHEDULING):
         return True
     return "." not in manifest.group and manifest.kind.lower() in (
-        resource_type.singular for resource_type in ROWS.values()
+        resource_type.singular for resource_type in RESOURCE_TYPES.values()
     )
 
 
 def _suggest_kind(manifest: Manifest) -> str:
     from difflib import get_close_matches
 
-    rows = {resource_type.singular: resource_type for resource_type in ROWS.values()}
+    rows = {resource_type.singular: resource_type for resource_type in RESOURCE_TYPES.values()}
     close = get_close_matches(manifest.kind.lower(), rows, n=1, cutoff=0.8)
     if not close:
         return ""
@@ -109,14 +111,14 @@ def _suggest_kind(manifest: Manifest) -> str:
     return f"; there is {resource_type.kind} in {resource_type.api_version}"
 
 
-def accept_manifest(manifest: Manifest, resource_type: ResourceType, cluster: Lookup) -> JsonObject:
+def accept_manifest(manifest: Manifest, resource_type: ResourceType, cluster: ObjectReader) -> JsonObject:
     """The object as it would be stored, with a name, apiVersion and kind; shares nothing that may change.
 
     A Pod is validated but returned unprepared, because `admission.admit` prepares every pod.
 
     Raises PreviewError with a line for everything that is wrong.
     """
-    obj = _decoded(manifest, resource_type)
+    obj = _decode(manifest, resource_type)
     metadata = obj.setdefault("metadata", {})
     stored_uid = metadata.get("uid")  # Set if the manifest was exported from a cluster.
     for name in (*_SERVER_FIELDS, *_DELETION_FIELDS):
@@ -152,18 +154,18 @@ def as_stored(manifest: Manifest, resource_type: ResourceType) -> tuple[JsonObje
     if resource_type.namespaced:
         metadata["namespace"] = manifest.namespace
     named = {key: metadata[key] for key in ("name", "namespace") if key in metadata}
-    failures = failures_of(lambda: validate_metadata(named, resource_type))
+    failures = collect_field_errors(lambda: validate_metadata(named, resource_type))
     if failures:
         raise _preview_error(manifest.title, map(str, failures))
     resource_type.strategy.default(obj)
     return obj, [f"{manifest.title}: {field_validation.unknown_field(field)}" for field in unknown]
 
 
-def prepare_and_validate(obj: JsonObject, resource_type: ResourceType, cluster: Lookup, title: str) -> JsonObject:
+def prepare_and_validate(obj: JsonObject, resource_type: ResourceType, cluster: ObjectReader, title: str) -> JsonObject:
     """The object, prepared as a new one.  Raises PreviewError with the failures of its validation."""
     context = context_of(obj, resource_type, cluster)
     resource_type.strategy.prepare_create(obj, context)
-    failures = failures_of(
+    failures = collect_field_errors(
         lambda: validate_metadata(obj["metadata"], resource_type) + resource_type.strategy.validate(obj, context)
     )
     if failures:
@@ -171,9 +173,9 @@ def prepare_and_validate(obj: JsonObject, resource_type: ResourceType, cluster: 
     return obj
 
 
-def context_of(obj: JsonObject, resource_type: ResourceType, cluster: Lookup) -> Context:
+def context_of(obj: JsonObject, resource_type: ResourceType, cluster: ObjectReader) -> WriteContext:
     metadata = obj["metadata"]
-    return Context(resource_type, metadata.get("namespace", ""), metadata["name"], now="", cluster=cluster)
+    return WriteContext(resource_type, metadata.get("namespace", ""), metadata["name"], now="", cluster=cluster)
 
 
 def _preview_error(title: str, texts: Iterable[str]) -> PreviewError:
@@ -183,7 +185,7 @@ def _preview_error(title: str, texts: Iterable[str]) -> PreviewError:
 # decoding
 
 
-def _decoded(manifest: Manifest, resource_type: ResourceType) -> JsonObject:
+def _decode(manifest: Manifest, resource_type: ResourceType) -> JsonObject:
     """The object with the fields that its kind has, typed; an unknown one is refused, as kubectl has it by default."""
     obj, unknown = _typed(manifest, resource_type)
     if unknown:
@@ -196,10 +198,10 @@ def _typed(manifest: Manifest, resource_type: ResourceType) -> tuple[JsonObject,
     try:
         return decode_value(manifest.obj, resource_type.schema)
     except DecodeError as error:
-        raise _preview_error(manifest.title, _explained(str(error), manifest.obj)) from None
+        raise _preview_error(manifest.title, _describe_decode_error(str(error), manifest.obj)) from None
 
 
-def _explained(error: str, obj: JsonObject) -> dict[str, None]:
+def _describe_decode_error(error: str, obj: JsonObject) -> dict[str, None]:
     """Go's error, or in its place where the quantities are that it does not tell the place of."""
     found = dict.fromkeys(_invalid_quantities(obj))
     return found if found and error in _QUANTITY_ERRORS else {error: None}
@@ -226,7 +228,7 @@ def _invalid_amounts(resources: Any, path: str) -> Iterator[str]:
         for name, amount in amounts.items() if isinstance(amounts, dict) else ():
             try:
                 if amount is not None:
-                    quantity_text(amount)
+                    normalize_quantity(amount)
             except InvalidScalarError as error:
                 yield f"{path}.{kind}.{name}: {error}"
 

@@ -92,9 +92,9 @@ class Placement:
 
     node: "" where it fits nowhere.  score: of that node; None for a node that has been made free by evictions.
     message: in kube-scheduler's words.  tied: the nodes of the same best score, sorted, where the name decided (two or
-    more), else empty.  victims: in the order in which they would be evicted.  verdicts: of all nodes, by name, before
-    any eviction; empty unless details were asked for.  omitted: how many more there were, where the best were asked for
-    only.  note: what is to be known beside the message, or "".
+    more), else empty.  victims: in the order in which they would be evicted.  node_results: of all nodes, by name,
+    before any eviction; empty unless details were asked for.  omitted: how many more there were, where the best were
+    asked for only.  note: what is to be known beside the message, or "".
     """
 
     pod: CandidatePod
@@ -103,21 +103,21 @@ class Placement:
     message: str
     tied: tuple[str, ...] = ()
     victims: tuple[Victim, ...] = ()
-    verdicts: tuple[NodeResult, ...] = ()
+    node_results: tuple[NodeResult, ...] = ()
     note: str = ""
     omitted: int = 0
 
 
 def limit_results(placement: Placement, limit: int) -> Placement:
     """The same with so many verdicts at most, the best first: the chosen node, then by score and name; 0: with all."""
-    if not 0 < limit < len(placement.verdicts):
+    if not 0 < limit < len(placement.node_results):
         return placement
 
     def rank(result: NodeResult) -> tuple[bool, bool, int, str]:
         return result.node != placement.node, not result.feasible, -(result.score or 0), result.node
 
-    kept = nsmallest(limit, placement.verdicts, key=rank)
-    return replace(placement, verdicts=tuple(kept), omitted=len(placement.verdicts) - limit)
+    kept = nsmallest(limit, placement.node_results, key=rank)
+    return replace(placement, node_results=tuple(kept), omitted=len(placement.node_results) - limit)
 
 
 def format_names(names: Collection[str]) -> str:

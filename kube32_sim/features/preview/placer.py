@@ -18,8 +18,8 @@ from kube32_sim.features.preview.placements import (
 )
 from kube32_sim.features.preview.profiles import PROFILES, create_simulation
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
-from kube32_sim.kestrel.bindings import Pod, dearest_first
-from kube32_sim.kestrel.filters import MISMATCH, UNTOLERATED, percentages, untolerated
+from kube32_sim.kestrel.bindings import Pod, highest_priority_first
+from kube32_sim.kestrel.filters import REASON_NODE_SELECTOR, REASON_TAINT, find_untolerated_taint, free_percentages
 from kube32_sim.kestrel.models import Node, PodSpec, Request
 from kube32_sim.scheduler.cache import needs_scheduling
 from kube32_sim.scheduler.framework import Framework
@@ -65,13 +65,13 @@ class Placer:
         decision = self._framework.decide(spec)
         node = decision.node or decision.nominated
         if not node:
-            return Placement(pod, "", None, decision.message, verdicts=results)
+            return Placement(pod, "", None, decision.message, node_results=results)
         tied = self._framework.nodes_with_score(spec, decision.score) if decision.node else []
         evicted = [self._cache.bindings.pods_on(node)[key] for key in decision.victims]
         for victim in evicted:
             self._cache.forget(victim)
         note = self._bind(pod, entry, node)
-        for victim in sorted(evicted, key=dearest_first):
+        for victim in sorted(evicted, key=highest_priority_first):
             if found := self._framework.select_node(victim.spec):
                 self._cache.assume(victim, found[1].name)
         victims = tuple(self._record_victim(victim, name) for victim in evicted)
@@ -140,7 +140,7 @@ class NodeEvaluator:
 
     def __init__(self, framework: Framework) -> None:
         self._framework, self._model = framework, framework.plugins.model
-        self._scored = [self._model.resources[index] for index in self._model.policy.scored_places]
+        self._scored = [self._model.resources[index] for index in self._model.policy.scored_indexes]
         self._request: Request | None = None
         self._position = 0
         self._results: dict[str, NodeResult] = {}
@@ -166,7 +166,9 @@ class NodeEvaluator:
             reason, score = rejected.get(node.name, ""), scores.get(node.name)
             detail = self._describe(reason, request, node) if reason else ""
             free = (
-                () if reason else tuple(zip(self._scored, percentages(self._model.policy, request, node), strict=True))
+                ()
+                if reason
+                else tuple(zip(self._scored, free_percentages(self._model.policy, request, node), strict=True))
             )
             for node in group:
                 self._results[node.name] = NodeResult(node.name, reason, score, free, detail)
@@ -175,10 +177,10 @@ class NodeEvaluator:
 
     def _describe(self, reason: str, request: Request, node: Node) -> str:
         """Name the taint, the labels or all insufficient resources behind a rejection."""
-        if reason == UNTOLERATED:
-            taint = untolerated(node.taints, request.tolerations)
+        if reason == REASON_TAINT:
+            taint = find_untolerated_taint(node.taints, request.tolerations)
             return f"{taint.key}={taint.value}:{taint.effect}" if taint is not None else ""
-        if reason == MISMATCH:
+        if reason == REASON_NODE_SELECTOR:
             return ", ".join(f"{key}={value}" for key, value in request.selector if node.labels.get(key) != value)
         shortages = []
         for index, required, message in request.checks:

@@ -13,11 +13,11 @@ from typing import Any
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.requests import DEFAULT_MEMORY, declared
+from kube32_sim.apis.core.pod.requests import DEFAULT_MEMORY, container_requests_or_limits
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES
 from kube32_sim.features.preview.placements import ClusterState
 from kube32_sim.features.preview.simulation import SchedulingSimulation
-from kube32_sim.kestrel.filters import untolerated
+from kube32_sim.kestrel.filters import find_untolerated_taint
 from kube32_sim.scheduler.translation.affinity import namespaced_name
 from kube32_sim.scheduler.translation.resources import STEPS
 from kube32_sim.scheduler.translation.unsupported import REQUIRED, pinned_node
@@ -109,7 +109,7 @@ class ContainerRequest:
     def field(self) -> str:
         return f"spec.{self.kind}[{self.index}].resources.requests[{self.resource}]"
 
-    def shown(self, amount: int) -> str:
+    def format_amount(self, amount: int) -> str:
         return format_quantity(self.resource, amount)
 
     def set(self, pod: JsonObject, amount: int) -> JsonObject:
@@ -121,7 +121,7 @@ class ContainerRequest:
             amounts = dict(resources.get(part) or {})
             if part == "limits" and not ("/" in self.resource and self.resource in amounts):
                 continue
-            amounts[self.resource] = self.shown(amount)
+            amounts[self.resource] = self.format_amount(amount)
             if not amount and "/" in self.resource:
                 del amounts[self.resource]
             resources[part] = amounts
@@ -144,7 +144,7 @@ def container_requests(pod: JsonObject, *, defaults: bool) -> list[ContainerRequ
     found, says = list[ContainerRequest](), False
     for kind in ("containers", "initContainers"):
         for index, container in enumerate(pod["spec"].get(kind) or ()):
-            for resource, text in declared(container).items():
+            for resource, text in container_requests_or_limits(container).items():
                 says = says or resource == "memory"
                 try:
                     nanos = quantity.parse(str(text)).nanos
@@ -170,10 +170,10 @@ def reductions(simulation: SchedulingSimulation, pod: JsonObject, only: str = ""
     for one in container_requests(pod, defaults=bool(simulation.policy.defaults)):
         if only and one.resource != only:
             continue
-        most = _largest_fitting(simulation, one, pod)
-        if most is None or (not most and "/" not in one.resource):  # nothing runs without memory, or cpu
+        maximum = _largest_fitting(simulation, one, pod)
+        if maximum is None or (not maximum and "/" not in one.resource):  # nothing runs without memory, or cpu
             continue
-        change = _reduction(pod, one, most)
+        change = _reduction(pod, one, maximum)
         if one.resource not in best or change.share < best[one.resource].share:
             best[one.resource] = change
     yield from best.values()
@@ -191,7 +191,7 @@ def _largest_fitting(simulation: SchedulingSimulation, one: ContainerRequest, po
 
 
 def _reduction(pod: JsonObject, one: ContainerRequest, amount: int) -> Change:
-    less = one.shown(one.amount - amount)
+    less = one.format_amount(one.amount - amount)
     gone = not amount and "/" in one.resource
     several = len(pod["spec"].get("containers") or ()) + len(pod["spec"].get("initContainers") or ()) > 1
     where = f" in container {one.container}" if several else ""
@@ -201,7 +201,7 @@ def _reduction(pod: JsonObject, one: ContainerRequest, amount: int) -> Change:
         f"pod/{namespaced_name(pod)}",
         one.field,
         one.text,
-        None if gone else one.shown(amount),
+        None if gone else one.format_amount(amount),
         text,
         pod_edit(partial(one.set, amount=amount)),
         (one.amount - amount) / one.amount,
@@ -284,7 +284,7 @@ def _tolerations(simulation: SchedulingSimulation, of: str, pod: JsonObject) -> 
     taints = {taint for node in simulation.table.nodes.values() for taint in node.taints}
     given = pod["spec"].get("tolerations") or []
     for taint in sorted(taints):
-        if untolerated((taint,), tolerated) is None:
+        if find_untolerated_taint((taint,), tolerated) is None:
             continue
         toleration = {"key": taint.key, "operator": "Exists", "effect": taint.effect}
         if taint.value:

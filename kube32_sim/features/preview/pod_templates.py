@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from kube32_controllers.daemonset import NodePods, daemon_pod, hostname_of, wanted_nodes
+from kube32_controllers.daemonset import NodePods, build_daemon_pod, eligible_nodes, get_hostname
 from kube32_controllers.deployment.controller import HASH_LABEL
-from kube32_controllers.job.pods import completions, indexed, job_pod
-from kube32_controllers.job.policies import FAILURES, per_index
+from kube32_controllers.job.pods import build_job_pod, completions, is_indexed
+from kube32_controllers.job.policies import FAILURE_COUNT_ANNOTATION, has_backoff_limit_per_index
 from kube32_controllers.util.pod_control import pod_from_template, template_hash
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client.runtime.controller import reference
+from kube32_sim.client.runtime.controller import object_reference
 
 TEMPLATE_LABEL = HASH_LABEL
 """What tells the pods of a Deployment's ReplicaSets apart, and ends the names of those."""
@@ -39,13 +39,13 @@ DAEMON_TOLERATIONS = tuple(
 
 @dataclass(frozen=True, slots=True)
 class PodFactory:
-    """number: of pods.  pod: makes one, 0 the first, without its name.  empty_reason: what a number of 0 comes from.
+    """count: of pods.  pod: makes one, 0 the first, without its name.  empty_reason: what a number of 0 comes from.
 
     prefix: of names that are generated.  name: the names where they are not.  alike: all pods are the same but for
     their names.  volumes_from: as a `WantedPod`'s.
     """
 
-    number: int
+    count: int
     pod: Callable[[int], JsonObject]
     empty_reason: str
     prefix: str = ""
@@ -59,12 +59,12 @@ def pod_factory(obj: JsonObject, nodes: Sequence[JsonObject], *, upstream: bool 
 
     upstream: where kube-controller-manager does otherwise than kube32 (with DaemonSets), as it does.
     """
-    maker = _MAKERS[obj["kind"]]
-    return (_OF_KUBERNETES.get(obj["kind"], maker) if upstream else maker)(obj, nodes)
+    maker = _FACTORIES[obj["kind"]]
+    return (_UPSTREAM_FACTORIES.get(obj["kind"], maker) if upstream else maker)(obj, nodes)
 
 
 def _about(obj: JsonObject) -> JsonObject:
-    return reference(obj["apiVersion"], obj["kind"], obj)
+    return object_reference(obj["apiVersion"], obj["kind"], obj)
 
 
 def _prefix(obj: JsonObject) -> str:
@@ -78,7 +78,7 @@ def _pod(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
 
 def _deployment(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
     made = _replicated(obj, {TEMPLATE_LABEL: template_hash(obj["spec"]["template"])})
-    return replace(made, number=0, empty_reason="spec.paused is true") if obj["spec"].get("paused") else made
+    return replace(made, count=0, empty_reason="spec.paused is true") if obj["spec"].get("paused") else made
 
 
 def _replica_set(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
@@ -143,11 +143,12 @@ def _volumes_from(spec: JsonObject) -> list[str]:
 def _daemon_set(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
     about, current = _about(obj), template_hash(obj["spec"]["template"])
     places = [
-        NodePods(node["metadata"]["name"], hostname_of(node), None, False, (), ()) for node in wanted_nodes(obj, nodes)
+        NodePods(node["metadata"]["name"], get_hostname(node), None, False, (), ())
+        for node in eligible_nodes(obj, nodes)
     ]
 
     def pod(index: int) -> JsonObject:
-        return daemon_pod(obj, places[index], current, about)
+        return build_daemon_pod(obj, places[index], current, about)
 
     return PodFactory(len(places), pod, "the labels of no node match its nodeSelector", _prefix(obj), alike=False)
 
@@ -155,15 +156,15 @@ def _daemon_set(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
 def _upstream_daemon_set(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
     """A pod is tied to its node by the node's name, tolerates what the node's condition brings, and is not made for a
     node with a taint that it does not tolerate."""
-    from kube32_sim.kestrel.filters import untolerated
+    from kube32_sim.kestrel.filters import find_untolerated_taint
     from kube32_sim.scheduler.kestrel import tolerations, translate_node
 
     about, current = _about(obj), template_hash(obj["spec"]["template"])
     tolerated = [*(obj["spec"]["template"]["spec"].get("tolerations") or ()), *DAEMON_TOLERATIONS]
     places = [
         node["metadata"]["name"]
-        for node in wanted_nodes(obj, nodes)
-        if untolerated(translate_node(node)[0].taints, tuple(tolerations(tolerated))) is None
+        for node in eligible_nodes(obj, nodes)
+        if find_untolerated_taint(translate_node(node)[0].taints, tuple(tolerations(tolerated))) is None
     ]
 
     def pod(index: int) -> JsonObject:
@@ -190,24 +191,24 @@ def _upstream_job(obj: JsonObject, nodes: Sequence[JsonObject]) -> PodFactory:
 
 
 def _job_of(obj: JsonObject, wanted: int) -> PodFactory:
-    spec, about, has_indexes = obj["spec"], _about(obj), indexed(obj)
-    annotations = {FAILURES: "0"} if per_index(obj) else {}
+    spec, about, has_indexes = obj["spec"], _about(obj), is_indexed(obj)
+    annotations = {FAILURE_COUNT_ANNOTATION: "0"} if has_backoff_limit_per_index(obj) else {}
     number = min(spec["parallelism"], wanted)
     empty_reason = "spec.parallelism or spec.completions is 0"
     if spec.get("suspend"):
         number, empty_reason = 0, "spec.suspend is true"
 
     def pod(index: int) -> JsonObject:
-        return job_pod(obj, about, index if has_indexes else -1, annotations)
+        return build_job_pod(obj, about, index if has_indexes else -1, annotations)
 
     return PodFactory(number, pod, empty_reason, _prefix(obj), alike=not has_indexes)
 
 
-_OF_KUBERNETES: Mapping[str, Callable[[JsonObject, Sequence[JsonObject]], PodFactory]] = {
+_UPSTREAM_FACTORIES: Mapping[str, Callable[[JsonObject, Sequence[JsonObject]], PodFactory]] = {
     "DaemonSet": _upstream_daemon_set,
     "Job": _upstream_job,
 }
-_MAKERS: Mapping[str, Callable[[JsonObject, Sequence[JsonObject]], PodFactory]] = {
+_FACTORIES: Mapping[str, Callable[[JsonObject, Sequence[JsonObject]], PodFactory]] = {
     "Pod": _pod,
     "Deployment": _deployment,
     "ReplicaSet": _replica_set,

@@ -13,7 +13,7 @@ from types import MappingProxyType
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.terminal import format_table, printable
+from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_table
 from kube32_sim.features.preview.placements import NodeResult, Placement
 
 NONE = "<none>"
@@ -99,14 +99,14 @@ def _format_names(names: Sequence[str]) -> str:
 
 def _block(placement: Placement) -> str:
     """A title, the verdicts with the chosen node marked by a star, the victims; "" where there are neither."""
-    if not placement.verdicts and not placement.victims:
+    if not placement.node_results and not placement.victims:
         return ""
     pod = placement.pod
     owner = f" ({pod.owner})" if pod.owner else ""
     fate = "" if placement.node or not placement.note else f" ({placement.note})"
-    lines = [printable(f"{pod.namespace}/{pod.name}{owner}: {placement.node or 'no node'}{fate}")]
-    if placement.verdicts:
-        marks = [" ", *("*" if result.node == placement.node else " " for result in placement.verdicts)]
+    lines = [escape_unprintable(f"{pod.namespace}/{pod.name}{owner}: {placement.node or 'no node'}{fate}")]
+    if placement.node_results:
+        marks = [" ", *("*" if result.node == placement.node else " " for result in placement.node_results)]
         lines += [f"{mark} {line}" for mark, line in zip(marks, format_table(_result_rows(placement)), strict=True)]
     if placement.omitted:
         lines.append(f"  and {placement.omitted} more node{'' if placement.omitted == 1 else 's'}")
@@ -119,9 +119,9 @@ def _block(placement: Placement) -> str:
 
 def _result_rows(placement: Placement) -> list[Row]:
     """Headings and a row a node.  Percentages have a column only where some node has them."""
-    resources = list(dict.fromkeys(name for result in placement.verdicts for name, _ in result.percentages))
+    resources = list(dict.fromkeys(name for result in placement.node_results for name, _ in result.percentages))
     rows: list[Row] = [("NODE", "SCORE", *(f"{name.upper()}%" for name in resources), "REASON")]
-    for result in placement.verdicts:
+    for result in placement.node_results:
         percentages = dict(result.percentages)
         numbers = [result.score, *map(percentages.get, resources)]
         texts = ["-" if number is None else str(number) for number in numbers]
@@ -184,8 +184,8 @@ def _placement_object(placement: Placement, objects: _ResultObjectCache) -> Json
             | ({} if victim.node else {"phase": "Pending"})
             for victim in placement.victims
         ]
-    if placement.verdicts:
-        found["nodes"] = list(map(objects.of, placement.verdicts))
+    if placement.node_results:
+        found["nodes"] = list(map(objects.of, placement.node_results))
     if placement.omitted:
         found["nodesOmitted"] = placement.omitted
     return found

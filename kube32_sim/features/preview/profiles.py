@@ -7,8 +7,8 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from dataclasses import dataclass
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import reports_free
-from kube32_sim.apis.core.pod.state import finished
+from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.features.preview.boards import KubeletAdmission, release_pods, revision_of
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError, format_names
 from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation
@@ -85,7 +85,7 @@ def _load_kube32(state: ClusterState, wanted: Sequence[CandidatePod], translator
                 yield BoundPod(pod, pod["spec"]["nodeName"], entry)
 
     warnings = kube32_warnings(state.nodes, sorted(cache.waiting))
-    return SchedulingSimulation(framework, KubeletAdmission.of_state(state), warnings, list_existing)
+    return SchedulingSimulation(framework, KubeletAdmission.from_state(state), warnings, list_existing)
 
 
 def _load_kestrel(state: ClusterState, wanted: Sequence[CandidatePod], translator: Translator) -> SchedulingSimulation:
@@ -114,7 +114,7 @@ def _load_kestrel(state: ClusterState, wanted: Sequence[CandidatePod], translato
         framework.cache.set_node(NodeInfo(node))
     existing = list(_assume_existing(framework.cache, bound, state.nodes))
     limits = {node["metadata"]["name"]: pod_limit(node) for node in state.nodes}
-    admit_all = KubeletAdmission.of_state(ClusterState((), ()))
+    admit_all = KubeletAdmission.from_state(ClusterState((), ()))
     return SchedulingSimulation(framework, admit_all, dict.fromkeys(warnings), lambda: existing, limits)
 
 
@@ -143,7 +143,7 @@ def _with_priority(pod: JsonObject, state: ClusterState) -> JsonObject:
 
 
 def _is_bound(pod: JsonObject) -> bool:
-    return bool(pod["spec"].get("nodeName")) and not finished(pod)
+    return bool(pod["spec"].get("nodeName")) and not is_finished(pod)
 
 
 def _title(pod: JsonObject) -> str:
@@ -237,7 +237,7 @@ def _assume_existing(
 
 def kube32_warnings(nodes: Sequence[JsonObject], waiting: Sequence[str]) -> Iterator[str]:
     """waiting: the pods that have no node."""
-    if nodes and not any(map(reports_free, nodes)):
+    if nodes and not any(map(reports_free_resources, nodes)):
         yield "no node is a board: cpu, taints and affinity do not count in this profile; they do in --profile kestrel"
     yield from pending_pod_warnings(waiting)
 

@@ -18,11 +18,11 @@ from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apis.sim import GROUP
-from kube32_sim.apiserver.registry.identity import fit_namespace
+from kube32_sim.apiserver.registry.identity import ensure_namespace_matches
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.apiserver.registry.virtual_resources import demand_reading
-from kube32_sim.client.manifests import Manifest, ManifestError, manifests_of
+from kube32_sim.apiserver.registry.virtual_resources import authorize_read
+from kube32_sim.client.manifests import Manifest, ManifestError, parse_manifests
 from kube32_sim.features.preview.live import (
     TranslationCache,
     build_state,
@@ -41,7 +41,7 @@ from kube32_sim.features.preview.placer import (
 from kube32_sim.features.preview.printer import document
 from kube32_sim.features.preview.profiles import DEFAULT_PROFILE, PROFILES
 from kube32_sim.features.preview.workloads import expand_manifests
-from kube32_sim.storage.gc_pause import without_collector
+from kube32_sim.storage.gc_pause import pause_gc
 
 KIND = "SchedulingPreview"
 MAX_PODS = 5_000
@@ -84,13 +84,13 @@ class PreviewResource:
     def answer(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
         """The object with its status, apiVersion and kind.  Raises ApiError 403 and 422."""
         for plural in ("nodes", "pods"):
-            demand_reading(self._registry.authorizer, asked, Attributes("list", "", "v1", plural), "a preview")
+            authorize_read(self._registry.authorizer, asked, Attributes("list", "", "v1", plural), "a preview")
         metadata, spec = obj.setdefault("metadata", {}), obj.get("spec") or {}
-        fit_namespace(asked, metadata)
+        ensure_namespace_matches(asked, metadata)
         name = metadata.get("name", "")
         request = _read(name, spec)
         try:
-            with without_collector():
+            with pause_gc():
                 status = self._status(request)
         except PreviewError as error:
             raise errors.invalid(GROUP, KIND, name, list(_causes(error, request))[:MAX_CAUSES]) from None
@@ -102,19 +102,19 @@ class PreviewResource:
         store, scheduler = self._registry.store, self._scheduler
         if not PROFILES[request.profile].models_boards:
             translations = self._refresh_translations()
-            wanted, state = self._wanted(request, build_state(store, translations.nodes, translations.pods))
+            wanted, state = self._candidates(request, build_state(store, translations.nodes, translations.pods))
             return _build_status(create_placer(request.profile, state, wanted, translations), wanted, state, request)
         if scheduler is None or scheduler.framework.plugins.name != request.profile:
-            wanted, state = self._wanted(request, read_full_state(store))
+            wanted, state = self._candidates(request, read_full_state(store))
             return _build_status(create_placer(request.profile, state, wanted), wanted, state, request)
-        wanted, state = self._wanted(request, read_related_state(store, request.manifests))
+        wanted, state = self._candidates(request, read_related_state(store, request.manifests))
         with simulate_live(scheduler.framework, store, state) as simulation:
             return _build_status(Placer(simulation), wanted, state, request)
 
-    def _wanted(self, request: _Request, state: ClusterState) -> tuple[list[CandidatePod], ClusterState]:
-        most = min(MAX_PODS, MAX_NODE_RESULTS // max(1, len(state.nodes)))
+    def _candidates(self, request: _Request, state: ClusterState) -> tuple[list[CandidatePod], ClusterState]:
+        maximum = min(MAX_PODS, MAX_NODE_RESULTS // max(1, len(state.nodes)))
         upstream = not PROFILES[request.profile].models_boards
-        return expand_manifests(request.manifests, state, upstream=upstream, most=most)
+        return expand_manifests(request.manifests, state, upstream=upstream, most=maximum)
 
     def _refresh_translations(self) -> TranslationCache:
         """What there is, in Kestrel's terms; kept for a while, unless it is much."""
@@ -159,7 +159,7 @@ def _read(name: str, spec: JsonObject) -> _Request:
     values = [({**pod, "apiVersion": "v1", "kind": "Pod"}, f"spec.pods[{index}]") for index, pod in enumerate(pods)]
     values += [(obj, f"spec.objects[{index}]") for index, obj in enumerate(objects)]
     try:
-        return _Request(profile, limit, manifests_of(values))
+        return _Request(profile, limit, parse_manifests(values))
     except ManifestError as error:
         found = list(_causes(error, _Request(profile, limit, ())))
         raise errors.invalid(GROUP, KIND, name, found[:MAX_CAUSES]) from None

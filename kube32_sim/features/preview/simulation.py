@@ -86,7 +86,7 @@ class SchedulingSimulation:
         best = self.framework.select_node(spec)
         if best is None:
             return ""
-        if rejection := self.admission.refusal(obj, best[1].name):
+        if rejection := self.admission.rejection(obj, best[1].name):
             return rejection
         pod = BoundPod(obj, best[1].name, self.cache.new_pod(spec))
         self.add(pod)
@@ -105,7 +105,7 @@ class SchedulingSimulation:
     def feasible_nodes(self, obj: JsonObject) -> Iterator[str]:
         """Yield the nodes that pass both the filters and kubelet admission."""
         rejected = self.framework.run_filters(self.spec(obj), self.table.nodes.values())
-        return (name for name in self.table.nodes if name not in rejected and not self.admission.refusal(obj, name))
+        return (name for name in self.table.nodes if name not in rejected and not self.admission.rejection(obj, name))
 
     def can_run(self, obj: JsonObject) -> bool:
         """Return whether a pod could run on any node, with preemption if the plugin set has it."""
@@ -113,7 +113,7 @@ class SchedulingSimulation:
         best = self.framework.select_node(spec)
         if best is None:
             return self.framework.run_post_filters(spec) is not None
-        return not self.admission.refusal(obj, best[1].name) or any(self.feasible_nodes(obj))
+        return not self.admission.rejection(obj, best[1].name) or any(self.feasible_nodes(obj))
 
 
 def count_shortages(simulation: SchedulingSimulation, obj: JsonObject) -> dict[str, int]:
@@ -121,7 +121,7 @@ def count_shortages(simulation: SchedulingSimulation, obj: JsonObject) -> dict[s
     request, found = simulation.request(obj), Counter[str]()
     for node in simulation.table.nodes.values():
         if not static_reason(simulation.policy, request, node):
-            short = {place for place, least, _ in request.checks if least > node.free[place]}
+            short = {place for place, minimum, _ in request.checks if minimum > node.free[place]}
             found.update(simulation.resources[place] for place in short)
     return dict(found.most_common())
 

@@ -16,11 +16,11 @@ from dataclasses import dataclass, field, replace
 from itertools import count
 from typing import NamedTuple
 
-from kube32_controllers.util.pod_control import controlling
+from kube32_controllers.util.pod_control import get_controller_ref
 
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.state import finished
+from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.admission import (
     StateLookup,
@@ -101,7 +101,7 @@ def expand_manifests(
     none = [
         f"{workload.manifest.title}: makes no pods: {made.empty_reason}"
         for workload, made in zip(workloads, factories, strict=True)
-        if not made.number
+        if not made.count
     ]
     pods = _build_pods(workloads, factories, state)
     if not pods:
@@ -137,12 +137,12 @@ class _ManifestCollector:
     """The manifests that have been accepted so far.
 
     state: with their nodes, classes and ranges.  workloads: those that make pods.  seen: where each named one of them
-    stands.  passed_over: why some that could have made pods do not count.
+    stands.  skipped: why some that could have made pods do not count.
     """
 
     state: ClusterState
     workloads: list[_Workload] = field(default_factory=list)
-    passed_over: list[str] = field(default_factory=list)
+    skipped: list[str] = field(default_factory=list)
     seen: dict[_Key, str] = field(default_factory=dict)
 
     def take(self, manifest: Manifest, cluster: StateLookup) -> None:
@@ -150,7 +150,7 @@ class _ManifestCollector:
         if resource_type is None:
             return
         if resource_type is CRON_JOB:
-            self.passed_over.append(f"{manifest.title}: {_NO_CRON_JOB}")
+            self.skipped.append(f"{manifest.title}: {_NO_CRON_JOB}")
             return
         obj = accept_manifest(manifest, resource_type, cluster)
         if resource_type is NODE:
@@ -184,7 +184,7 @@ def _accepted(
             problems.append(str(error))
     if problems:
         raise PreviewError("\n".join(problems))
-    return accepting.state, accepting.workloads, accepting.passed_over
+    return accepting.state, accepting.workloads, accepting.skipped
 
 
 # what is there already
@@ -203,7 +203,7 @@ def _without_own_pods(state: ClusterState, workloads: Iterable[_Workload]) -> tu
             continue
         own = by_key.get(workload.key, [])
         gone.update(map(id, own))
-        placed = sum(bool(pod["spec"].get("nodeName")) and not finished(pod) for pod in own)
+        placed = sum(bool(pod["spec"].get("nodeName")) and not is_finished(pod) for pod in own)
         if placed:
             pods = "1 pod, which counts" if placed == 1 else f"{placed} pods, which count"
             text = f"is in the cluster already, with {pods} as replaced; all its pods are placed anew"
@@ -215,7 +215,7 @@ def _without_own_pods(state: ClusterState, workloads: Iterable[_Workload]) -> tu
 def _keys(pod: JsonObject) -> Iterator[_Key]:
     """The objects that a pod may be part of: itself, its owner, and the Deployment of a ReplicaSet that owns it."""
     metadata = pod["metadata"]
-    namespace, owner = metadata["namespace"], controlling(pod)
+    namespace, owner = metadata["namespace"], get_controller_ref(pod)
     yield "", "Pod", namespace, metadata["name"]
     if owner is None:
         return
@@ -230,12 +230,12 @@ def _keys(pod: JsonObject) -> Iterator[_Key]:
 # making the pods
 
 
-def _check_number(workloads: Sequence[_Workload], factories: Sequence[PodFactory], most: int) -> None:
-    total = sum(made.number for made in factories)
-    if total > most:
-        largest = max(range(len(factories)), key=lambda index: factories[index].number)
-        number, title = factories[largest].number, workloads[largest].manifest.title
-        raise PreviewError(f"{title}: makes {number} of {total} pods; a preview places {most} at most")
+def _check_number(workloads: Sequence[_Workload], factories: Sequence[PodFactory], maximum: int) -> None:
+    total = sum(made.count for made in factories)
+    if total > maximum:
+        largest = max(range(len(factories)), key=lambda index: factories[index].count)
+        number, title = factories[largest].count, workloads[largest].manifest.title
+        raise PreviewError(f"{title}: makes {number} of {total} pods; a preview places {maximum} at most")
 
 
 class _NameAllocator:
@@ -263,7 +263,7 @@ def _build_pods(
     names, cluster = _NameAllocator(state.pods), StateLookup(state)
     pods, problems = list[CandidatePod](), list[str]()
     for workload, made in zip(workloads, factories, strict=True):
-        fixed = [made.name(index) for index in range(made.number)] if made.name is not None else []
+        fixed = [made.name(index) for index in range(made.count)] if made.name is not None else []
         clashes = [name for name in fixed if not names.take(workload.namespace, name)]
         problems += [f'{workload.manifest.title}: pods "{name}" already exists' for name in clashes]
     # Pods by themselves are bound before any controller looks; then each kind's loop makes all of its pods.
@@ -287,7 +287,7 @@ def _pods_of(
 ) -> Iterator[JsonObject]:
     """Pods as they are when the scheduler sees them; where all are alike only the first one is looked at."""
     first: JsonObject | None = None
-    for index in range(made.number):
+    for index in range(made.count):
         name = made.name(index) if made.name is not None else names.generate(workload.namespace, made.prefix)
         if first is not None and made.alike:
             yield {**first, "metadata": {**first["metadata"], "name": name}}

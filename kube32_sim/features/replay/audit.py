@@ -13,10 +13,12 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time, rfc3339_micro
 
 API_VERSION = "audit.k8s.io/v1"
-CONTENT_TYPE, REVISION, MADE = (f"sim.kube32.io/{name}" for name in ("content-type", "revision", "name"))
+CONTENT_TYPE_ANNOTATION, REVISION_ANNOTATION, CREATED_NAME_ANNOTATION = (
+    f"sim.kube32.io/{name}" for name in ("content-type", "revision", "name")
+)
 """Annotations of ours: how a patch is meant, the store's revision after the write, the name that a new object got."""
-WRITES = frozenset(("create", "update", "patch", "delete", "deletecollection"))
-_PATCHES = {
+WRITE_VERBS = frozenset(("create", "update", "patch", "delete", "deletecollection"))
+_PATCH_CONTENT_TYPES = {
     "json": "application/json-patch+json",
     "apply": "application/apply-patch+yaml",
     "strategic": "application/strategic-merge-patch+json",
@@ -24,7 +26,7 @@ _PATCHES = {
 }
 
 
-_BUILTIN = ("/api/", "/apis/apps/", "/apis/batch/", "/apis/policy/", "/apis/autoscaling/")
+_BUILTIN_PREFIXES = ("/api/", "/apis/apps/", "/apis/batch/", "/apis/policy/", "/apis/autoscaling/")
 
 
 class InvalidAuditEntryError(ValueError):
@@ -32,11 +34,11 @@ class InvalidAuditEntryError(ValueError):
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class AuditEntry:
     """A write that was answered.
 
     time: when it came, seconds since 1970 on the cluster's clock.  uri: path and query.  body: None where there was
-    none.  content_type: of the body.  code: of the answer.  made: the name that was generated for a new object.
+    none.  content_type: of the body.  code: of the answer.  created_name: the name that was generated for a new object.
     revision: the store's newest afterwards; 0 where that is not known.
     """
 
@@ -48,7 +50,7 @@ class Entry:
     body: Any = None
     content_type: str = ""
     code: int = 200
-    made: str = ""
+    created_name: str = ""
     revision: int = 0
     uid: str = ""
 
@@ -62,7 +64,7 @@ class Entry:
         return parse(METHODS[self.verb], path, parse_query(query))
 
     @property
-    def done(self) -> bool:
+    def succeeded(self) -> bool:
         """Whether it changed something, or would have but for a dry run."""
         return self.code < 400
 
@@ -70,10 +72,14 @@ class Entry:
 METHODS = {"create": "POST", "update": "PUT", "patch": "PATCH", "delete": "DELETE", "deletecollection": "DELETE"}
 
 
-def to_json(entry: Entry) -> JsonObject:
+def to_json(entry: AuditEntry) -> JsonObject:
     """As an Event of audit.k8s.io/v1."""
     info, when = entry.info, rfc3339_micro(entry.time)
-    ours = {CONTENT_TYPE: entry.content_type, REVISION: str(entry.revision or ""), MADE: entry.made}
+    ours = {
+        CONTENT_TYPE_ANNOTATION: entry.content_type,
+        REVISION_ANNOTATION: str(entry.revision or ""),
+        CREATED_NAME_ANNOTATION: entry.created_name,
+    }
     reference = {
         "resource": info.plural,
         "namespace": info.namespace,
@@ -103,58 +109,58 @@ def to_json(entry: Entry) -> JsonObject:
     return event
 
 
-def from_json(event: Mapping[str, Any]) -> Entry | None:
+def from_json(event: Mapping[str, Any]) -> AuditEntry | None:
     """The entry of an audit event; None for what is no finished write.  Raises InvalidAuditEntryError."""
-    verb, uri = _text(event, "verb"), _text(event, "requestURI")
-    if event.get("stage") != "ResponseComplete" or verb not in WRITES:
+    verb, uri = _get_str(event, "verb"), _get_str(event, "requestURI")
+    if event.get("stage") != "ResponseComplete" or verb not in WRITE_VERBS:
         return None
     if not uri.startswith("/"):
         raise InvalidAuditEntryError(f"requestURI: {uri!r} is no path")
-    when = _text(event, "requestReceivedTimestamp") or _text(event, "stageTimestamp")
+    when = _get_str(event, "requestReceivedTimestamp") or _get_str(event, "stageTimestamp")
     try:
         time = parse_time(when)
     except ValueError:
         raise InvalidAuditEntryError(f"requestReceivedTimestamp: {when!r} is no time as RFC 3339 has it") from None
-    notes, status = _part(event, "annotations"), _part(event, "responseStatus")
+    notes, status = _get_object(event, "annotations"), _get_object(event, "responseStatus")
     body = event.get("requestObject")
     code = status.get("code", 200)
-    revision = str(notes.get(REVISION) or "0")
-    return Entry(
+    revision = str(notes.get(REVISION_ANNOTATION) or "0")
+    return AuditEntry(
         time,
         verb,
         uri,
-        user=dict(_part(event, "user")),
-        agent=_text(event, "userAgent"),
+        user=dict(_get_object(event, "user")),
+        agent=_get_str(event, "userAgent"),
         body=body,
-        content_type=str(notes.get(CONTENT_TYPE) or _content_type(verb, uri, body)),
+        content_type=str(notes.get(CONTENT_TYPE_ANNOTATION) or _guess_content_type(verb, uri, body)),
         code=code if isinstance(code, int) else 200,
-        made=str(notes.get(MADE) or _made(event)),
+        created_name=str(notes.get(CREATED_NAME_ANNOTATION) or _created_name(event)),
         revision=int(revision) if revision.isdecimal() else 0,
-        uid=_text(event, "auditID"),
+        uid=_get_str(event, "auditID"),
     )
 
 
-def _text(event: Mapping[str, Any], name: str) -> str:
+def _get_str(event: Mapping[str, Any], name: str) -> str:
     value = event.get(name, "")
     if not isinstance(value, str):
         raise InvalidAuditEntryError(f"{name}: {value!r} is no text")
     return value
 
 
-def _part(event: Mapping[str, Any], name: str) -> Mapping[str, Any]:
+def _get_object(event: Mapping[str, Any], name: str) -> Mapping[str, Any]:
     value = event.get(name) or {}
     if not isinstance(value, dict):
         raise InvalidAuditEntryError(f"{name}: {value!r} is no object")
     return value
 
 
-def _made(event: Mapping[str, Any]) -> str:
+def _created_name(event: Mapping[str, Any]) -> str:
     """The name of a new object, where the level of the log is RequestResponse."""
-    metadata = _part(_part(event, "responseObject"), "metadata")
+    metadata = _get_object(_get_object(event, "responseObject"), "metadata")
     return str(metadata.get("name") or "") if event.get("verb") == "create" else ""
 
 
-def _content_type(verb: str, uri: str, body: Any) -> str:
+def _guess_content_type(verb: str, uri: str, body: Any) -> str:
     """A real server's log does not say how a patch is meant.  What it is most probably:
 
     a list is a JSON patch; with a field manager and an identity it is a configuration that was applied; anything else
@@ -163,8 +169,8 @@ def _content_type(verb: str, uri: str, body: Any) -> str:
     if verb != "patch":
         return negotiation.JSON
     if isinstance(body, list):
-        return _PATCHES["json"]
+        return _PATCH_CONTENT_TYPES["json"]
     query = parse_qs(urlsplit(uri).query)
     if isinstance(body, dict) and {"apiVersion", "kind"} <= body.keys() and "fieldManager" in query:
-        return _PATCHES["apply" if "force" in query or "kubectl" in query["fieldManager"] else "strategic"]
-    return _PATCHES["strategic" if uri.startswith(_BUILTIN) or ".k8s.io/" in uri else "merge"]
+        return _PATCH_CONTENT_TYPES["apply" if "force" in query or "kubectl" in query["fieldManager"] else "strategic"]
+    return _PATCH_CONTENT_TYPES["strategic" if uri.startswith(_BUILTIN_PREFIXES) or ".k8s.io/" in uri else "merge"]

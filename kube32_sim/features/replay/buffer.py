@@ -17,21 +17,21 @@ from kube32_sim.apimachinery.authorization import Attributes, Authorizer
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, RealClock, rfc3339_micro
 from kube32_sim.apis.sim import API_VERSION, GROUP
-from kube32_sim.apiserver.registry.virtual_resources import demand_reading
-from kube32_sim.features.replay.audit import Entry, to_json
-from kube32_sim.features.replay.history import Placements
+from kube32_sim.apiserver.registry.virtual_resources import authorize_read
+from kube32_sim.features.replay.audit import AuditEntry, to_json
+from kube32_sim.features.replay.history import PlacementTracker
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
 
 if TYPE_CHECKING:
     from kube32_sim.apiserver.registry.interfaces import WriteRequest
 
-PATIENCE = 60.0
+IDLE_TIMEOUT = 60.0
 """Seconds of real time after which who does not ask any more records no more."""
-MOST_BYTES = 64 << 20
+MAX_BYTES = 64 << 20
 """Of what is kept for readers who are behind; beyond it the oldest is lost, and they are told."""
-PAGE, PAGE_BYTES = 1000, 4 << 20
-MOST_RECORDINGS = 8
+PAGE_SIZE, PAGE_BYTES = 1000, 4 << 20
+MAX_RECORDINGS = 8
 PODS = ("", "pods")
 
 
@@ -40,13 +40,13 @@ class _Line(NamedTuple):
     raw: bytes
 
 
-class _Reader:
+class _Cursor:
     """One recording.  after: the number up to which it was read; asked: when it last asked."""
 
-    __slots__ = ("after", "asked")
+    __slots__ = ("after", "polled_at")
 
     def __init__(self, after: int, asked: float) -> None:
-        self.after, self.asked = after, asked
+        self.after, self.polled_at = after, asked
 
 
 class RecordingBuffer:
@@ -58,24 +58,24 @@ class RecordingBuffer:
     def __init__(
         self, store: Store, clock: Clock, authorizer: Authorizer, options: Callable[[], Mapping[str, Any]]
     ) -> None:
-        self.on = False
+        self.enabled = False
         self._store, self._clock, self._authorizer, self._options = store, clock, authorizer, options
         self._real = RealClock()
-        self._readers: dict[str, _Reader] = {}
+        self._readers: dict[str, _Cursor] = {}
         self._lines: deque[_Line] = deque()
-        self._bytes = self._last = self._begun_at = 0
-        self._placements: Placements | None = None
+        self._bytes = self._last = self._start_revision = 0
+        self._placements: PlacementTracker | None = None
         self._unsubscribe: Callable[[], None] = lambda: None
-        self._call_off: Callable[[], object] = lambda: None
+        self._cancel_timer: Callable[[], object] = lambda: None
 
     # what happens
 
-    def note(self, entry: Entry) -> None:
+    def record(self, entry: AuditEntry) -> None:
         """A request of somebody outside was answered."""
         self._add({**to_json(entry)})
 
-    def _heard(self, event: Event) -> None:
-        if self._placements is None or event.revision <= self._begun_at:  # it was kept later than it was done
+    def _on_event(self, event: Event) -> None:
+        if self._placements is None or event.revision <= self._start_revision:  # it was kept later than it was done
             return
         gone = event.type == "DELETED"
         step = self._placements.changed(event.stored.object(), event.time, gone=gone)
@@ -87,51 +87,51 @@ class RecordingBuffer:
         self._last += 1
         self._lines.append(_Line(self._last, raw))
         self._bytes += len(raw)
-        while self._bytes > MOST_BYTES:
+        while self._bytes > MAX_BYTES:
             self._bytes -= len(self._lines.popleft().raw)
-        if self._last % PAGE == 0:
-            self._look()
+        if self._last % PAGE_SIZE == 0:
+            self._expire_readers()
 
     # who asks
 
-    async def post(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
+    async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         """Begin, or tell what has come since; a dry run tells what it would, and begins nothing.
 
         Raises ApiError 403, 422, 429, and StoreUnavailableError.
         """
-        demand_reading(self._authorizer, asked, Attributes("list", "", "v1", "secrets"), "a recording")
+        authorize_read(self._authorizer, request, Attributes("list", "", "v1", "secrets"), "a recording")
         name = (obj.get("metadata") or {}).get("name") or ""
         spec = obj.get("spec") or {}
         if not name:
             wrong = errors.required("metadata.name", "any name, by which what comes next is asked for")
             raise errors.invalid(GROUP, "Recording", name, [wrong])
         await self._store.wait_until_durable(self._store.revision)  # steps are heard of then
-        self._look()
+        self._expire_readers()
         known = self._readers.get(name)
-        reader = _Reader(self._after(name, spec.get("after") or 0, known), self._real.now())
-        if known is None and len(self._readers) >= MOST_RECORDINGS:
-            raise errors.too_many_requests(f"{MOST_RECORDINGS} recordings are under way; end one of them")
-        if not asked.dry_run:
-            self._begin()
+        reader = _Cursor(self._resolve_cursor(name, spec.get("after") or 0, known), self._real.now())
+        if known is None and len(self._readers) >= MAX_RECORDINGS:
+            raise errors.too_many_requests(f"{MAX_RECORDINGS} recordings are under way; end one of them")
+        if not request.dry_run:
+            self._start()
             self._readers[name] = reader
         status = self._status(reader, begins=known is None)
-        if spec.get("end") and not asked.dry_run:
+        if spec.get("end") and not request.dry_run:
             del self._readers[name]
-            self._look()
+            self._expire_readers()
         metadata = {"name": name, "creationTimestamp": self._clock.timestamp()}
         return {"kind": "Recording", "apiVersion": API_VERSION, "metadata": metadata, "spec": spec, "status": status}
 
-    def _after(self, name: str, after: int, known: _Reader | None) -> int:
+    def _resolve_cursor(self, name: str, after: int, known: _Cursor | None) -> int:
         """Up to which number a recording was read.  Raises ApiError 422 for one that cannot be."""
         if known is None and not after:
             return self._last
         if known is None or not 0 <= after <= self._last:
-            why = f"must be between 0 and {self._last}" if known else "nobody records under this name any more"
-            raise errors.invalid(GROUP, "Recording", name, [errors.invalid_value("spec.after", after, why)])
+            reason = f"must be between 0 and {self._last}" if known else "nobody records under this name any more"
+            raise errors.invalid(GROUP, "Recording", name, [errors.invalid_value("spec.after", after, reason)])
         return after or known.after
 
-    def _status(self, reader: _Reader, *, begins: bool) -> JsonObject:
-        self._forget()
+    def _status(self, reader: _Cursor, *, begins: bool) -> JsonObject:
+        self._trim()
         first = self._lines[0].number if self._lines else self._last + 1
         lost = max(0, first - 1 - reader.after)
         lines = self._page(reader.after)
@@ -154,53 +154,53 @@ class RecordingBuffer:
             if line.number <= after:
                 continue
             size += len(line.raw)
-            if lines and (size > PAGE_BYTES or len(lines) == PAGE):
+            if lines and (size > PAGE_BYTES or len(lines) == PAGE_SIZE):
                 break
             lines.append(line)
         return lines
 
-    def _begin(self) -> None:
-        if self.on:
+    def _start(self) -> None:
+        if self.enabled:
             return
-        self.on = True
-        self._look_again()
-        self._placements, self._begun_at = Placements(self._clock.now()), self._store.revision
-        for pod in sorted((stored.object() for stored in self._store.list(PODS)), key=creation):
-            self._placements.there(pod)
-        self._unsubscribe = self._store.subscribe(self._heard, [PODS], kept=True)
+        self.enabled = True
+        self._schedule_expiry()
+        self._placements, self._start_revision = PlacementTracker(self._clock.now()), self._store.revision
+        for pod in sorted((stored.object() for stored in self._store.list(PODS)), key=creation_order):
+            self._placements.add_existing(pod)
+        self._unsubscribe = self._store.subscribe(self._on_event, [PODS], kept=True)
 
-    def _look(self) -> None:
+    def _expire_readers(self) -> None:
         """Who has not asked for long records no more; without anybody nothing is kept."""
         now = self._real.now()
-        self._readers = {name: one for name, one in self._readers.items() if now - one.asked < PATIENCE}
-        if not self._readers and self.on:
-            self.on = False
-            self._call_off()
+        self._readers = {name: one for name, one in self._readers.items() if now - one.polled_at < IDLE_TIMEOUT}
+        if not self._readers and self.enabled:
+            self.enabled = False
+            self._cancel_timer()
             self._unsubscribe()
             self._placements = None
             self._lines.clear()
             self._bytes = 0
 
-    def _look_again(self) -> None:
-        self._call_off = self._real.call_at(self._real.now() + PATIENCE, self._give_up)
+    def _schedule_expiry(self) -> None:
+        self._cancel_timer = self._real.call_at(self._real.now() + IDLE_TIMEOUT, self._on_expiry_timer)
 
-    def _give_up(self) -> None:
-        self._look()
-        if self.on:
-            self._look_again()
+    def _on_expiry_timer(self) -> None:
+        self._expire_readers()
+        if self.enabled:
+            self._schedule_expiry()
 
     async def stop(self) -> None:
         self._readers.clear()
-        self._look()
+        self._expire_readers()
 
-    def _forget(self) -> None:
+    def _trim(self) -> None:
         """What everybody has read."""
         read = min((one.after for one in self._readers.values()), default=self._last)
         while self._lines and self._lines[0].number <= read:
             self._bytes -= len(self._lines.popleft().raw)
 
 
-def creation(pod: JsonObject) -> tuple[str, str, str]:
+def creation_order(pod: JsonObject) -> tuple[str, str, str]:
     """Order in which pods that are there are numbered."""
     metadata = pod["metadata"]
     return metadata.get("creationTimestamp") or "", metadata["namespace"], metadata["name"]

@@ -16,129 +16,129 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.sim import API_VERSION
 from kube32_sim.features.replay import audit, history
-from kube32_sim.features.replay.audit import Entry
-from kube32_sim.features.replay.history import Step
-from kube32_sim.features.snapshot.files import STANDARD, content
-from kube32_sim.features.snapshot.reader import Objects, Source
+from kube32_sim.features.replay.audit import AuditEntry
+from kube32_sim.features.replay.history import PlacementStep
+from kube32_sim.features.snapshot.files import STDIO, read_file
+from kube32_sim.features.snapshot.reader import SnapshotContents, SourceLocation
 from kube32_sim.options import CommandError
 
-RECORDING, STEP, END = "Recording", "PlacementStep", "RecordingEnd"
-MOST_PROBLEMS = 20
+RECORDING_KIND, STEP_KIND, END_KIND = "Recording", "PlacementStep", "RecordingEnd"
+MAX_ERRORS = 20
 
 
 @dataclass(slots=True)
 class Recording:
     """options: of the recorded server, as texts by the names of `ServeOptions`.  state: with which it began.
 
-    entries: in the order of time.  begin, end: seconds since 1970 on the recorded cluster's clock.
+    entries: in the order of time.  start, end: seconds since 1970 on the recorded cluster's clock.
     """
 
     options: Mapping[str, str] = field(default_factory=dict)
-    state: Objects = field(default_factory=Objects)
-    entries: list[Entry] = field(default_factory=list)
-    steps: list[Step] = field(default_factory=list)
-    begin: float = 0.0
+    state: SnapshotContents = field(default_factory=SnapshotContents)
+    entries: list[AuditEntry] = field(default_factory=list)
+    steps: list[PlacementStep] = field(default_factory=list)
+    start: float = 0.0
     end: float = 0.0
     lost: int = 0
 
     @property
-    def is_log(self) -> bool:
+    def is_audit_log(self) -> bool:
         """Whether it is an audit log: nobody has noted where pods went."""
         return not self.options
 
 
-def read(file: str) -> Recording:
+def read_recording(file: str) -> Recording:
     """Raises CommandError with a line for everything that cannot be read."""
-    called = "stdin" if file == STANDARD else file
-    reading = _Reading(called)
-    for number, line in enumerate(content(file).split(b"\n"), 1):
+    called = "stdin" if file == STDIO else file
+    reading = _RecordingParser(called)
+    for number, line in enumerate(read_file(file).split(b"\n"), 1):
         if line.strip():
             reading.take(number, line)
-    if reading.no_json == reading.lines > 1:
+    if reading.non_json_lines == reading.lines > 1:
         raise CommandError(f"{called}: it is no recording, and no audit log: none of its lines is JSON")
     if reading.problems:
-        more = len(reading.problems) - MOST_PROBLEMS
-        told = [*reading.problems[:MOST_PROBLEMS], *([f"and {more} more"] if more > 0 else [])]
+        more = len(reading.problems) - MAX_ERRORS
+        told = [*reading.problems[:MAX_ERRORS], *([f"and {more} more"] if more > 0 else [])]
         raise CommandError("\n".join(told))
-    return reading.found()
+    return reading.result()
 
 
-def read_steps(file: str) -> Sequence[Step]:
+def read_steps(file: str) -> Sequence[PlacementStep]:
     """The placement history in a file: what `replay --write-golden` wrote, or a recording."""
-    return read(file).steps
+    return read_recording(file).steps
 
 
-class _Reading:
+class _RecordingParser:
     def __init__(self, called: str) -> None:
         self.problems: list[str] = []
-        self.lines = self.no_json = 0
-        self._called = called
+        self.lines = self.non_json_lines = 0
+        self._filename = called
         self._recording = Recording()
-        self._definitions: list[tuple[bytes, Source]] = []
-        self._objects: list[tuple[bytes, Source]] = []
+        self._definitions: list[tuple[bytes, SourceLocation]] = []
+        self._objects: list[tuple[bytes, SourceLocation]] = []
 
     def take(self, number: int, line: bytes) -> None:
-        where = f"{self._called}, line {number}"
+        where = f"{self._filename}, line {number}"
         self.lines += 1
         try:
             obj = orjson.loads(line)
         except orjson.JSONDecodeError as error:
-            self.no_json += 1
+            self.non_json_lines += 1
             self.problems.append(f"{where}: it is no JSON: {error}")
             return
         if not isinstance(obj, dict):
             self.problems.append(f"{where}: it is no object")
             return
         try:
-            self._take(obj, line, Source(self._called, number))
+            self._add_object(obj, line, SourceLocation(self._filename, number))
         except ValueError as error:
             self.problems.append(f"{where}: {error}")
 
-    def _take(self, obj: JsonObject, line: bytes, source: Source) -> None:
+    def _add_object(self, obj: JsonObject, line: bytes, source: SourceLocation) -> None:
         kind, spec = obj.get("kind"), obj.get("spec")
         if obj.get("apiVersion") == audit.API_VERSION:
-            self._event(obj)
-        elif obj.get("apiVersion") == API_VERSION and kind in (RECORDING, STEP, END, "Snapshot"):
+            self._add_event(obj)
+        elif obj.get("apiVersion") == API_VERSION and kind in (RECORDING_KIND, STEP_KIND, END_KIND, "Snapshot"):
             if not isinstance(spec, dict):
                 raise ValueError("spec: must be an object")
-            self._own(str(kind), spec)
+            self._add_sim_object(str(kind), spec)
         else:
             target = self._definitions if kind == "CustomResourceDefinition" else self._objects
             target.append((line, source))
 
-    def _event(self, obj: JsonObject) -> None:
+    def _add_event(self, obj: JsonObject) -> None:
         if obj.get("kind") == "EventList":
             raise ValueError("kind: EventList; write one Event a line (jq -c '.items[]')")
         entry = audit.from_json(obj)
         if entry is not None:
             self._recording.entries.append(entry)
 
-    def _own(self, kind: str, spec: JsonObject) -> None:
+    def _add_sim_object(self, kind: str, spec: JsonObject) -> None:
         recording = self._recording
-        if kind == RECORDING:
+        if kind == RECORDING_KIND:
             options = spec.get("options") or {}
             recording.options = {str(name): str(value) for name, value in options.items()}
-            recording.begin = _time(spec, "begin")
-        elif kind == STEP:
+            recording.start = _parse_time_field(spec, "begin")
+        elif kind == STEP_KIND:
             recording.steps.append(history.from_json(spec))
-        elif kind == END:
-            recording.end = _time(spec, "end")
+        elif kind == END_KIND:
+            recording.end = _parse_time_field(spec, "end")
             recording.lost = int(spec.get("lost") or 0)
         else:
             recording.state.header = spec
 
-    def found(self) -> Recording:
+    def result(self) -> Recording:
         recording, both = self._recording, self._definitions + self._objects
         recording.state.lines = [line for line, _ in both]
         recording.state.sources = [source for _, source in both]
         recording.entries.sort(key=lambda entry: entry.time)
         times = [entry.time for entry in recording.entries]
-        recording.begin = recording.begin or (times[0] if times else 0.0)
-        recording.end = max([recording.end, recording.begin, *times[-1:]])
+        recording.start = recording.start or (times[0] if times else 0.0)
+        recording.end = max([recording.end, recording.start, *times[-1:]])
         return recording
 
 
-def _time(spec: JsonObject, name: str) -> float:
+def _parse_time_field(spec: JsonObject, name: str) -> float:
     text = spec.get(name)
     try:
         return parse_time(str(text))
@@ -146,5 +146,5 @@ def _time(spec: JsonObject, name: str) -> float:
         raise ValueError(f"spec.{name}: {text!r} is no time as RFC 3339 has it") from None
 
 
-def step_line(step: Step) -> JsonObject:
-    return {"apiVersion": API_VERSION, "kind": STEP, "spec": step.to_json()}
+def encode_step(step: PlacementStep) -> JsonObject:
+    return {"apiVersion": API_VERSION, "kind": STEP_KIND, "spec": step.to_json()}

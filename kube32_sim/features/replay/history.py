@@ -15,11 +15,11 @@ from kube32_sim.apimachinery.types import JsonObject
 
 BOUND, EVICTED, GONE, WAITS = "Bound", "Evicted", "Gone", "Waits"
 """It got a node; lost it again; was deleted, or ended; fits nowhere."""
-_ENDED = ("Succeeded", "Failed")
+_TERMINAL_PHASES = ("Succeeded", "Failed")
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class PlacementStep:
     """after: seconds since the beginning.  pod: see above.  name: `namespace/name` in that run.  node: "" where none.
 
     why: what the cluster says of it.
@@ -36,50 +36,50 @@ class Step:
         return {key: value for key, value in asdict(self).items() if value != ""}
 
 
-def from_json(obj: Mapping[str, Any]) -> Step:
+def from_json(obj: Mapping[str, Any]) -> PlacementStep:
     """Raises ValueError, which names what is wrong."""
     after, pod, what = obj.get("after"), obj.get("pod"), obj.get("what")
     if not isinstance(after, int | float) or not isinstance(pod, str) or what not in (BOUND, EVICTED, GONE, WAITS):
         raise ValueError(f"no step of a placement history: {dict(obj)!r}")
-    return Step(float(after), pod, str(what), *(str(obj.get(key) or "") for key in ("node", "name", "why")))
+    return PlacementStep(float(after), pod, str(what), *(str(obj.get(key) or "") for key in ("node", "name", "why")))
 
 
-class Placements:
+class PlacementTracker:
     """Follows pods, as they were and as they are now, and tells each step."""
 
     def __init__(self, begin: float) -> None:
-        self._begin = begin
+        self._start_time = begin
         self._numbers: Counter[str] = Counter()
         self._known: dict[str, str] = {}
         self._names: dict[str, str] = {}
-        self._where: dict[str, tuple[str, str]] = {}
+        self._states: dict[str, tuple[str, str]] = {}
 
-    def there(self, pod: JsonObject) -> None:
+    def add_existing(self, pod: JsonObject) -> None:
         """A pod that was there at the beginning."""
-        self._where[pod["metadata"]["uid"]] = _state(pod)
+        self._states[pod["metadata"]["uid"]] = _placement_state(pod)
         self._key(pod)
 
-    def changed(self, pod: JsonObject, now: float, *, gone: bool = False) -> Step | None:
+    def changed(self, pod: JsonObject, now: float, *, gone: bool = False) -> PlacementStep | None:
         """A pod was added, changed or deleted.  Answers the step, if it is one."""
         metadata = pod["metadata"]
         uid, key = metadata["uid"], self._key(pod)
-        before, after = self._where.get(uid, ("", "")), (GONE, "") if gone else _state(pod)
+        before, after = self._states.get(uid, ("", "")), (GONE, "") if gone else _placement_state(pod)
         if before == after or before[0] == GONE:
             return None
-        self._where[uid] = after
+        self._states[uid] = after
         what, node = after
         if not what:
             if before[0] != BOUND:
                 return None
             what = EVICTED
         name = f"{metadata['namespace']}/{metadata['name']}"
-        return Step(round(now - self._begin, 6), key, what, node, name, _why(pod, what))
+        return PlacementStep(round(now - self._start_time, 6), key, what, node, name, _step_reason(pod, what))
 
     def _key(self, pod: JsonObject) -> str:
         uid = pod["metadata"]["uid"]
         key = self._known.get(uid)
         if key is None:
-            owner = owner_of(pod)
+            owner = pod_identity(pod)
             if owner.endswith("#"):
                 self._numbers[owner] += 1
                 owner += str(self._numbers[owner])
@@ -89,7 +89,7 @@ class Placements:
 
     def next_key(self, pod: JsonObject) -> str:
         """By what a pod would be known that is made now."""
-        owner = owner_of(pod)
+        owner = pod_identity(pod)
         return f"{owner}{self._numbers[owner] + 1}" if owner.endswith("#") else owner
 
     def name_of(self, key: str) -> str | None:
@@ -97,7 +97,7 @@ class Placements:
         return self._names.get(key)
 
 
-def owner_of(pod: JsonObject) -> str:
+def pod_identity(pod: JsonObject) -> str:
     """What a pod is known by; ends in `#` where a number has to follow."""
     metadata = pod["metadata"]
     for owner in metadata.get("ownerReferences") or ():
@@ -108,10 +108,10 @@ def owner_of(pod: JsonObject) -> str:
     return f"{metadata['namespace']}/{metadata['name']}"
 
 
-def _state(pod: JsonObject) -> tuple[str, str]:
+def _placement_state(pod: JsonObject) -> tuple[str, str]:
     """(what it does, its node): bound, waiting, ended, or ("", "")."""
     status = pod.get("status") or {}
-    if status.get("phase") in _ENDED:
+    if status.get("phase") in _TERMINAL_PHASES:
         return GONE, ""
     node = pod["spec"].get("nodeName") or ""
     if node:
@@ -119,7 +119,7 @@ def _state(pod: JsonObject) -> tuple[str, str]:
     return (WAITS, "") if _condition(status, "PodScheduled").get("reason") == "Unschedulable" else ("", "")
 
 
-def _why(pod: JsonObject, what: str) -> str:
+def _step_reason(pod: JsonObject, what: str) -> str:
     status = pod.get("status") or {}
     if what == WAITS:
         return str(_condition(status, "PodScheduled").get("message") or "")
@@ -127,7 +127,7 @@ def _why(pod: JsonObject, what: str) -> str:
         return str(_condition(status, "DisruptionTarget").get("message") or "")
     if status.get("reason"):
         return str(status["reason"])
-    ended = what == GONE and "deletionTimestamp" not in pod["metadata"] and status.get("phase") in _ENDED
+    ended = what == GONE and "deletionTimestamp" not in pod["metadata"] and status.get("phase") in _TERMINAL_PHASES
     return f"its phase is {status['phase']}" if ended else ""
 
 
@@ -146,46 +146,46 @@ class Difference:
     """
 
     pod: str
-    before: Step | None
-    now: Step | None
-    last: Step | None = None
+    before: PlacementStep | None
+    now: PlacementStep | None
+    last: PlacementStep | None = None
 
     def lines(self) -> Iterator[str]:
         """What is told of it."""
         if self.before is None and self.now is not None:
-            yield f"{self.pod}: there was no such step before: {_told(self.now)}"
+            yield f"{self.pod}: there was no such step before: {_format_step(self.now)}"
         elif self.now is None and self.before is not None:
-            yield f"{self.pod}: no more: {_told(self.before)}"
+            yield f"{self.pod}: no more: {_format_step(self.before)}"
             if self.last is not None:
-                yield f"{' ' * len(self.pod)}  now its last step is {_told(self.last)}"
+                yield f"{' ' * len(self.pod)}  now its last step is {_format_step(self.last)}"
         elif self.before is not None and self.now is not None:
-            yield f"{self.pod}: {_told(self.before)}"
-            yield f"{' ' * len(self.pod)}  now {_told(self.now)}"
+            yield f"{self.pod}: {_format_step(self.before)}"
+            yield f"{' ' * len(self.pod)}  now {_format_step(self.now)}"
 
 
-def _told(step: Step) -> str:
+def _format_step(step: PlacementStep) -> str:
     where = {BOUND: f"to {step.node}", EVICTED: "evicted", GONE: "gone", WAITS: "waits"}[step.what]
-    why = f": {step.why}" if step.why else ""
-    return f"{where} at +{step.after:.3f}s{why}"
+    reason = f": {step.why}" if step.why else ""
+    return f"{where} at +{step.after:.3f}s{reason}"
 
 
-def compare(before: Iterable[Step], now: Iterable[Step]) -> Sequence[Difference]:
+def compare(before: Iterable[PlacementStep], now: Iterable[PlacementStep]) -> Sequence[Difference]:
     """Of each pod the first step that is another one, in the order of time.
 
     When a step was taken does not count, for a recording on a real clock never comes to the same moments; nor does it
     count that a pod waited before it was bound: that is a matter of moments, too.
     """
     found = []
-    ours, theirs = _by_pod(before), _by_pod(now)
+    ours, theirs = _group_by_pod(before), _group_by_pod(now)
     for pod in dict.fromkeys((*ours, *theirs)):
-        difference = _first(pod, ours.get(pod, []), theirs.get(pod, []))
+        difference = _first_difference(pod, ours.get(pod, []), theirs.get(pod, []))
         if difference is not None:
             found.append(difference)
     return sorted(found, key=lambda one: min(step.after for step in (one.before, one.now) if step is not None))
 
 
-def _by_pod(steps: Iterable[Step]) -> Mapping[str, list[Step]]:
-    found: dict[str, list[Step]] = defaultdict(list)
+def _group_by_pod(steps: Iterable[PlacementStep]) -> Mapping[str, list[PlacementStep]]:
+    found: dict[str, list[PlacementStep]] = defaultdict(list)
     for step in steps:
         mine = found[step.pod]
         if mine and mine[-1].what == WAITS and step.what in (BOUND, WAITS):
@@ -194,7 +194,7 @@ def _by_pod(steps: Iterable[Step]) -> Mapping[str, list[Step]]:
     return found
 
 
-def _first(pod: str, before: Sequence[Step], now: Sequence[Step]) -> Difference | None:
+def _first_difference(pod: str, before: Sequence[PlacementStep], now: Sequence[PlacementStep]) -> Difference | None:
     for one, other in zip(before, now, strict=False):
         if (one.what, one.node) != (other.what, other.node):
             return Difference(pod, one, other)

@@ -15,20 +15,20 @@ from kube32_sim.apimachinery.util.clock import RealClock, rfc3339
 from kube32_sim.apis import sim
 from kube32_sim.client import CLOCKS, Resource, UnreachableError
 
-PAGE = 500
-ATTEMPTS = 3
+PAGE_SIZE = 500
+MAX_ATTEMPTS = 3
 """How often it is begun anew where the server forgets the revision meanwhile."""
 SECRETS = Resource("", "v1", "secrets")
-_OURS = "+kube32-sim"
-_NEEDED = frozenset(("list", "watch"))
+_SIM_VERSION_SUFFIX = "+kube32-sim"
+_REQUIRED_VERBS = frozenset(("list", "watch"))
 """What can be watched is stored; what can only be listed is made when somebody looks."""
-_TWICE = frozenset((("events.k8s.io", "events"),))
+_ALIASED_RESOURCES = frozenset((("events.k8s.io", "events"),))
 """The same objects as of another group."""
-_COMPUTED = (Resource("", "v1", "endpoints"), Resource("discovery.k8s.io", "v1", "endpointslices"))
+_COMPUTED_RESOURCES = (Resource("", "v1", "endpoints"), Resource("discovery.k8s.io", "v1", "endpointslices"))
 """A simulator brings them up to date when they are read, which makes new revisions."""
 
 
-class Asking(Protocol):
+class RestClient(Protocol):
     """`HttpClient.ask`."""
 
     async def ask(
@@ -37,7 +37,7 @@ class Asking(Protocol):
 
 
 @dataclass(slots=True)
-class Saved:
+class SaveResult:
     """objects: how many were written.  warnings: what could not be read."""
 
     header: JsonObject
@@ -46,7 +46,7 @@ class Saved:
 
 
 @dataclass(frozen=True, slots=True)
-class Type:
+class DiscoveredResource:
     resource: Resource
     kind: str
 
@@ -67,20 +67,20 @@ class RevisionExpiredError(Exception):
 class SnapshotSaver:
     """One reading of a cluster.  without: types that are left out."""
 
-    def __init__(self, client: Asking, without: frozenset[Resource] = frozenset()) -> None:
+    def __init__(self, client: RestClient, without: frozenset[Resource] = frozenset()) -> None:
         self._client = client
-        self._without = without
+        self._excluded = without
         self._warnings: list[str] = []
 
-    async def begin(self) -> tuple[Saved, list[Type], str]:
+    async def prepare(self) -> tuple[SaveResult, list[DiscoveredResource], str]:
         """(what there is to say of it, the types in the order in which they are to be written, the revision)."""
         self._warnings = []
         version = (await self._client.ask("GET", "/version")).get("gitVersion")
         if not isinstance(version, str):
             raise UnreachableError("GET /version: the answer says no version, so it is no API server")
-        types = [one for one in await self._types() if one.resource not in self._without]
+        types = [one for one in await self._discover() if one.resource not in self._excluded]
         for one in types:
-            if one.resource in _COMPUTED:
+            if one.resource in _COMPUTED_RESOURCES:
                 await self._page(one, {"limit": "1"})
         first = await self._client.ask("GET", "/api/v1/namespaces", {"limit": "1"})
         revision = str(first["metadata"]["resourceVersion"])
@@ -88,11 +88,11 @@ class SnapshotSaver:
             "time": await self._time(),
             "server": version,
             "resourceVersion": revision,
-            "foreign": _OURS not in version,
-            "complete": not (self._without or self._warnings),
+            "foreign": _SIM_VERSION_SUFFIX not in version,
+            "complete": not (self._excluded or self._warnings),
         }
         header = {"apiVersion": sim.API_VERSION, "kind": "Snapshot", "spec": spec}
-        return Saved(header, warnings=self._warnings), types, revision
+        return SaveResult(header, warnings=self._warnings), types, revision
 
     async def _time(self) -> str:
         try:
@@ -101,9 +101,9 @@ class SnapshotSaver:
             return rfc3339(RealClock().now())  # no simulator: its time is everybody's
         return str(clock["status"]["now"])
 
-    async def objects(self, one: Type, revision: str) -> AsyncIterator[list[JsonObject]]:
+    async def objects(self, one: DiscoveredResource, revision: str) -> AsyncIterator[list[JsonObject]]:
         """The objects of a type, page by page; raises Expired."""
-        query = {"limit": str(PAGE), "resourceVersion": revision, "resourceVersionMatch": "Exact"}
+        query = {"limit": str(PAGE_SIZE), "resourceVersion": revision, "resourceVersionMatch": "Exact"}
         while True:
             page = await self._page(one, query)
             head = {"apiVersion": one.api_version, "kind": one.kind}
@@ -111,9 +111,9 @@ class SnapshotSaver:
             token = (page.get("metadata") or {}).get("continue")
             if not token:
                 return
-            query = {"limit": str(PAGE), "continue": token}
+            query = {"limit": str(PAGE_SIZE), "continue": token}
 
-    async def _page(self, one: Type, query: Mapping[str, str]) -> JsonObject:
+    async def _page(self, one: DiscoveredResource, query: Mapping[str, str]) -> JsonObject:
         try:
             return await self._client.ask("GET", one.path, query)
         except ApiError as error:
@@ -123,18 +123,18 @@ class SnapshotSaver:
 
     # which types there are
 
-    async def _types(self) -> list[Type]:
-        found = await self._of_version("", "v1", set())
+    async def _discover(self) -> list[DiscoveredResource]:
+        found = await self._discover_version("", "v1", set())
         groups = await self._client.ask("GET", "/apis")
         for group in groups.get("groups") or ():
             preferred = group["preferredVersion"]["version"]
             versions = [preferred, *(one["version"] for one in group["versions"] if one["version"] != preferred)]
             seen: set[str] = set()
             for version in versions:
-                found += await self._of_version(group["name"], version, seen)
-        return sorted(found, key=_order)
+                found += await self._discover_version(group["name"], version, seen)
+        return sorted(found, key=_save_order)
 
-    async def _of_version(self, group: str, version: str, seen: set[str]) -> list[Type]:
+    async def _discover_version(self, group: str, version: str, seen: set[str]) -> list[DiscoveredResource]:
         path = f"/apis/{group}/{version}" if group else f"/api/{version}"
         try:
             answer = await self._client.ask("GET", path)
@@ -144,14 +144,19 @@ class SnapshotSaver:
         found = []
         for one in answer.get("resources") or ():
             name = one["name"]
-            if "/" in name or name in seen or not _NEEDED.issubset(one.get("verbs") or ()) or (group, name) in _TWICE:
+            if (
+                "/" in name
+                or name in seen
+                or not _REQUIRED_VERBS.issubset(one.get("verbs") or ())
+                or (group, name) in _ALIASED_RESOURCES
+            ):
                 continue
             seen.add(name)
-            found.append(Type(Resource(group, version, name), one["kind"]))
+            found.append(DiscoveredResource(Resource(group, version, name), one["kind"]))
         return found
 
 
-def _order(one: Type) -> int:
+def _save_order(one: DiscoveredResource) -> int:
     """As a reader likes it: what others need comes before them."""
     first = ("namespaces", "customresourcedefinitions", "nodes")
     last = ("pods", "events")
@@ -162,17 +167,17 @@ def _order(one: Type) -> int:
 
 
 async def save(
-    saving: SnapshotSaver, write: Callable[[JsonObject], None], progress: Callable[[int, int], None]
-) -> Saved:
+    saver: SnapshotSaver, write: Callable[[JsonObject], None], progress: Callable[[int, int], None]
+) -> SaveResult:
     """Write the header and every object; answers what was saved.  progress: told (types in all, types done).
 
     Raises RevisionExpiredError, when a part may have been written; ApiError; UnreachableError.
     """
-    saved, types, revision = await saving.begin()
+    saved, types, revision = await saver.prepare()
     write(saved.header)
     for done, one in enumerate(types):
         progress(len(types), done)
-        async for page in saving.objects(one, revision):
+        async for page in saver.objects(one, revision):
             for obj in page:
                 write(obj)
             saved.objects += len(page)

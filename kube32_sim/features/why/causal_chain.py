@@ -10,78 +10,85 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from kube32_sim.apimachinery.util.causes import Placement, Ref
+from kube32_sim.apimachinery.util.causes import ObjectRef, Placement
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.features.why.journal import CHANGED, CREATED, DELETED, PODS, REMOVED, JournalEntry
-from kube32_sim.features.why.journal_index import KINDS, KUBELET, REPLICAS, TEMPLATE, JournalIndex, Placed
+from kube32_sim.features.why.journal_index import (
+    KIND_BY_RESOURCE,
+    KUBELET,
+    REPLICAS,
+    TEMPLATE,
+    IndexedEntry,
+    JournalIndex,
+)
 
-Words = tuple[str, str, str]
+Description = tuple[str, str, str]
 
 
-def who(noted: JournalEntry) -> str:
+def get_actor(entry: JournalEntry) -> str:
     """The component that decided, or the user who asked."""
-    return noted.cause.by if noted.cause is not None else noted.user
+    return entry.cause.by if entry.cause is not None else entry.user
 
 
-def client(noted: JournalEntry) -> str:
-    return f"{noted.manager} as {noted.user}" if noted.manager else noted.user
+def format_client(entry: JournalEntry) -> str:
+    return f"{entry.manager} as {entry.user}" if entry.manager else entry.user
 
 
-def of_write(noted: JournalEntry, predecessor: JournalEntry | None) -> Words:
+def describe_write(entry: JournalEntry, predecessor: JournalEntry | None) -> Description:
     """predecessor: of a new pod, the end of the one whose place it takes."""
-    actor = who(noted)
-    if noted.did == CREATED:
-        return actor, *_created(noted, predecessor)
-    if noted.did in (DELETED, REMOVED):
-        return actor, *_ended(noted)
-    if noted.storage == PODS and noted.node != noted.before:
-        return actor, *(_bound(noted) if noted.node else _taken_off(noted))
-    if noted.cause is not None:
-        reason, message = noted.cause.reason, noted.cause.message
-        if noted.cause.placement is not None:
-            message = where(noted.cause.placement)
+    actor = get_actor(entry)
+    if entry.action == CREATED:
+        return actor, *_describe_create(entry, predecessor)
+    if entry.action in (DELETED, REMOVED):
+        return actor, *_describe_delete(entry)
+    if entry.group_resource == PODS and entry.node != entry.before:
+        return actor, *(_describe_bind(entry) if entry.node else _describe_unbind(entry))
+    if entry.cause is not None:
+        reason, message = entry.cause.reason, entry.cause.message
+        if entry.cause.placement is not None:
+            message = format_placement(entry.cause.placement)
         return actor, reason, message
-    return actor, *_changed(noted)
+    return actor, *_describe_update(entry)
 
 
-def _created(noted: JournalEntry, predecessor: JournalEntry | None) -> tuple[str, str]:
-    if noted.cause is None:
-        return "Created", f"created by {client(noted)}"
+def _describe_create(entry: JournalEntry, predecessor: JournalEntry | None) -> tuple[str, str]:
+    if entry.cause is None:
+        return "Created", f"created by {format_client(entry)}"
     instead = ""
-    if predecessor is not None and noted.storage == PODS:
+    if predecessor is not None and entry.group_resource == PODS:
         instead = f"; it takes the place of {predecessor.name}"
-    return noted.cause.reason, f"{noted.cause.message}{instead}"
+    return entry.cause.reason, f"{entry.cause.message}{instead}"
 
 
-def _ended(noted: JournalEntry) -> tuple[str, str]:
-    if noted.cause is not None:
-        return noted.cause.reason, noted.cause.message
-    if noted.did == REMOVED and not noted.first:
-        if noted.manager == KUBELET:
-            return "Removed", f"removed by the kubelet of {noted.node}, where its containers have stopped"
-        return "Removed", f"removed: {client(noted)} took away what held it"
-    if noted.via == "eviction":
-        return "EvictionRequested", f"evicted, through the eviction API, by {client(noted)}"
-    if noted.manager == KUBELET and noted.storage == PODS:
-        return "Terminated", f"deleted by the kubelet of {noted.node}, whose board has lost it"
-    how = ", at once" if noted.did == REMOVED and noted.storage == PODS and noted.node else ""
-    return "Deleted", f"deleted{how} by {client(noted)}"
+def _describe_delete(entry: JournalEntry) -> tuple[str, str]:
+    if entry.cause is not None:
+        return entry.cause.reason, entry.cause.message
+    if entry.action == REMOVED and not entry.first:
+        if entry.manager == KUBELET:
+            return "Removed", f"removed by the kubelet of {entry.node}, where its containers have stopped"
+        return "Removed", f"removed: {format_client(entry)} took away what held it"
+    if entry.via == "eviction":
+        return "EvictionRequested", f"evicted, through the eviction API, by {format_client(entry)}"
+    if entry.manager == KUBELET and entry.group_resource == PODS:
+        return "Terminated", f"deleted by the kubelet of {entry.node}, whose board has lost it"
+    how = ", at once" if entry.action == REMOVED and entry.group_resource == PODS and entry.node else ""
+    return "Deleted", f"deleted{how} by {format_client(entry)}"
 
 
-def _bound(noted: JournalEntry) -> tuple[str, str]:
-    cause = noted.cause
+def _describe_bind(entry: JournalEntry) -> tuple[str, str]:
+    cause = entry.cause
     if cause is not None and cause.placement is not None:
-        return cause.reason, where(cause.placement)
-    return "Bound", f"bound to {noted.node} by {client(noted)}"
+        return cause.reason, format_placement(cause.placement)
+    return "Bound", f"bound to {entry.node} by {format_client(entry)}"
 
 
-def _taken_off(noted: JournalEntry) -> tuple[str, str]:
-    if noted.cause is not None:
-        return noted.cause.reason, noted.cause.message
-    return "Unbound", f"taken off {noted.before} by {client(noted)}"
+def _describe_unbind(entry: JournalEntry) -> tuple[str, str]:
+    if entry.cause is not None:
+        return entry.cause.reason, entry.cause.message
+    return "Unbound", f"taken off {entry.before} by {format_client(entry)}"
 
 
-_SPECIAL = {
+_REASON_BY_FIELD = {
     REPLICAS: "Scaled",
     FAULT: "FaultChanged",
     "spec.unschedulable": "CordonChanged",
@@ -89,34 +96,34 @@ _SPECIAL = {
 }
 
 
-def _changed(noted: JournalEntry) -> tuple[str, str]:
-    fields = [detail.field for detail in noted.details]
-    reason = next((_SPECIAL[field] for field in fields if field in _SPECIAL), "Changed")
+def _describe_update(entry: JournalEntry) -> tuple[str, str]:
+    fields = [detail.field for detail in entry.details]
+    reason = next((_REASON_BY_FIELD[field] for field in fields if field in _REASON_BY_FIELD), "Changed")
     if any(field.startswith(TEMPLATE) for field in fields):
         reason = "TemplateChanged"
-    told = ", ".join(f"{one.field} {one.before or '(none)'} -> {one.after or '(none)'}" for one in noted.details)
-    return reason, f"changed by {client(noted)}: {told}"
+    told = ", ".join(f"{one.field} {one.before or '(none)'} -> {one.after or '(none)'}" for one in entry.details)
+    return reason, f"changed by {format_client(entry)}: {told}"
 
 
 # where to
 
 
-def of_placement(noted: JournalEntry) -> Words:
+def describe_placement(entry: JournalEntry) -> Description:
     """Of a pod that was put somewhere in its create request."""
-    if noted.placement is None:
-        return who(noted), "NodeNamed", f"its spec names the node {noted.node}"
-    reason = "Scheduled" if noted.placement.node else "FailedScheduling"
-    return noted.placement.by, reason, where(noted.placement)
+    if entry.placement is None:
+        return get_actor(entry), "NodeNamed", f"its spec names the node {entry.node}"
+    reason = "Scheduled" if entry.placement.node else "FailedScheduling"
+    return entry.placement.by, reason, format_placement(entry.placement)
 
 
-def where(placement: Placement) -> str:
+def format_placement(placement: Placement) -> str:
     if not placement.node:
         return f"no node for it: {placement.message}".removesuffix(".")
-    told = rank(placement)
+    told = format_score(placement)
     return f"bound to {placement.node} with {told}" if told else f"bound to {placement.node}"
 
 
-def rank(placement: Placement) -> str:
+def format_score(placement: Placement) -> str:
     """Why this node and no other; "" where no score is known."""
     score, second = placement.score, placement.second
     if score is None:
@@ -133,11 +140,12 @@ RECORDED, EVENT, OBJECT = "Recorded", "Event", "Object"
 
 
 @dataclass(frozen=True, slots=True)
-class Link:
+class CausalLink:
     """One thing that happened.
 
     at: seconds since 1970.  revision: the resourceVersion that it made, 0 where that is not known.  actor: a component
-    or a user; manager: the field manager it wrote as.  because: places of its causes in the chain, all of them earlier.
+    or a user; manager: the field manager it wrote as.  cause_indexes: places of its causes in the chain, all of them
+    earlier.
     node: the one that a pod was bound to by it.
     """
 
@@ -145,56 +153,60 @@ class Link:
     actor: str
     reason: str
     message: str
-    about: Ref
+    about: ObjectRef
     revision: int = 0
     manager: str = ""
     node: str = ""
-    because: tuple[int, ...] = ()
+    cause_indexes: tuple[int, ...] = ()
     source: str = RECORDED
 
 
-class _Part(NamedTuple):
+class _LinkKey(NamedTuple):
     """A write (0), or where a pod was put in it (1)."""
 
-    place: int
+    position: int
     part: int
 
 
-def causes_of(notes: JournalIndex, uid: str) -> list[Link]:
+def build_causal_chain(index: JournalIndex, uid: str) -> list[CausalLink]:
     """The chain of the pod with this uid, as far as it was noted; empty where nothing was.
 
     Its own links tell of it, by `about.uid`; a creation comes first among them, unless it was not noted.
     """
-    parts: dict[_Part, Placed] = {}
-    waiting = list(notes.of(uid))
+    parts: dict[_LinkKey, IndexedEntry] = {}
+    waiting = list(index.by_uid(uid))
     seen: set[int] = set()
     while waiting:
         placed = waiting.pop()
-        if placed.place in seen:
+        if placed.position in seen:
             continue
-        seen.add(placed.place)
-        for part in _parts(placed.noted):
-            parts[_Part(placed.place, part)] = placed
-        waiting += notes.causes(placed)
+        seen.add(placed.position)
+        for part in _part_indexes(placed.entry):
+            parts[_LinkKey(placed.position, part)] = placed
+        waiting += index.causes(placed)
     order = {part: number for number, part in enumerate(sorted(parts))}
-    return [_link(notes, parts[part], part, order) for part in order]
+    return [_build_link(index, parts[part], part, order) for part in order]
 
 
-def _parts(noted: JournalEntry) -> Sequence[int]:
-    put = noted.did == CREATED and (noted.placement is not None or (noted.storage == PODS and noted.node))
+def _part_indexes(entry: JournalEntry) -> Sequence[int]:
+    put = entry.action == CREATED and (entry.placement is not None or (entry.group_resource == PODS and entry.node))
     return (0, 1) if put else (0,)
 
 
-def _link(notes: JournalIndex, placed: Placed, part: _Part, order: dict[_Part, int]) -> Link:
-    noted = placed.noted
-    about = Ref(KINDS[noted.storage], noted.namespace, noted.name, noted.uid, noted.revision)
+def _build_link(index: JournalIndex, placed: IndexedEntry, part: _LinkKey, order: dict[_LinkKey, int]) -> CausalLink:
+    entry = placed.entry
+    about = ObjectRef(KIND_BY_RESOURCE[entry.group_resource], entry.namespace, entry.name, entry.uid, entry.revision)
     if part.part:
-        because: tuple[int, ...] = (order[_Part(part.place, 0)],)
-        actor, reason, message = of_placement(noted)
-        return Link(noted.at, actor, reason, message, about, noted.revision, "", noted.node, because)
-    causes = notes.causes(placed)
-    because = tuple(order[_Part(one.place, len(_parts(one.noted)) - 1)] for one in causes)
-    predecessor = next((one.noted for one in causes if one.noted.storage == PODS and one.noted.uid != noted.uid), None)
-    actor, reason, message = of_write(noted, predecessor)
-    bound = noted.node if noted.storage == PODS and noted.did == CHANGED and noted.node != noted.before else ""
-    return Link(noted.at, actor, reason, message, about, noted.revision, noted.manager, bound, because)
+        because: tuple[int, ...] = (order[_LinkKey(part.position, 0)],)
+        actor, reason, message = describe_placement(entry)
+        return CausalLink(entry.at, actor, reason, message, about, entry.revision, "", entry.node, because)
+    causes = index.causes(placed)
+    because = tuple(order[_LinkKey(one.position, len(_part_indexes(one.entry)) - 1)] for one in causes)
+    predecessor = next(
+        (one.entry for one in causes if one.entry.group_resource == PODS and one.entry.uid != entry.uid), None
+    )
+    actor, reason, message = describe_write(entry, predecessor)
+    bound = (
+        entry.node if entry.group_resource == PODS and entry.action == CHANGED and entry.node != entry.before else ""
+    )
+    return CausalLink(entry.at, actor, reason, message, about, entry.revision, entry.manager, bound, because)

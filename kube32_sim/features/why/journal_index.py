@@ -6,15 +6,15 @@ from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
 
-from kube32_sim.apimachinery.types import Storage
-from kube32_sim.apimachinery.util.causes import Cause, Ref
+from kube32_sim.apimachinery.types import GroupResource
+from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.features.why.journal import CHANGED, CREATED, DELETED, PODS, REMOVED, JournalEntry
 
 NODES = ("", "nodes")
 KUBELET = "kubelet"
 """The field manager of boards."""
-STORAGES: dict[str, Storage] = {
+RESOURCE_BY_KIND: dict[str, GroupResource] = {
     "Pod": PODS,
     "Node": NODES,
     "Namespace": ("", "namespaces"),
@@ -24,195 +24,197 @@ STORAGES: dict[str, Storage] = {
     "StatefulSet": ("apps", "statefulsets"),
     "Job": ("batch", "jobs"),
 }
-KINDS = {storage: kind for kind, storage in STORAGES.items()}
-_NOT_REPLACED = frozenset(
+KIND_BY_RESOURCE = {storage: kind for kind, storage in RESOURCE_BY_KIND.items()}
+_NO_REPLACEMENT_REASONS = frozenset(
     ("ScaledDown", "TooMany", "Cleared", "NotWanted", "JobEnded", "Suspended", "OwnerGone", "NamespaceDeleted")
 )
 """Reasons of deletions after which nobody makes another pod."""
 REPLICAS, TEMPLATE = "spec.replicas", "spec.template"
 
 
-class Placed(NamedTuple):
+class IndexedEntry(NamedTuple):
     """A write, and where in the journal it stands."""
 
-    place: int
-    noted: JournalEntry
+    position: int
+    entry: JournalEntry
 
 
-Matching = Callable[[JournalEntry], bool]
+EntryPredicate = Callable[[JournalEntry], bool]
 
 
 class JournalIndex:
     """What a journal says, indexed; made for one explanation, or for many at the same moment."""
 
     def __init__(self, journal: Iterable[JournalEntry]) -> None:
-        self._by_uid: dict[str, list[Placed]] = {}
-        self._by_name: dict[tuple[Storage, str, str], list[Placed]] = {}
-        self._owned: dict[str, list[Placed]] = {}
-        self._pairs: dict[str, dict[int, Placed]] = {}
-        for place, noted in enumerate(journal):
-            placed = Placed(place, noted)
-            self._by_uid.setdefault(noted.uid, []).append(placed)
-            self._by_name.setdefault((noted.storage, noted.namespace, noted.name), []).append(placed)
-            if noted.storage == PODS and (noted.did == CREATED or noted.first):
-                for uid in noted.owners:
+        self._by_uid: dict[str, list[IndexedEntry]] = {}
+        self._by_name: dict[tuple[GroupResource, str, str], list[IndexedEntry]] = {}
+        self._owned: dict[str, list[IndexedEntry]] = {}
+        self._pairs: dict[str, dict[int, IndexedEntry]] = {}
+        for place, entry in enumerate(journal):
+            placed = IndexedEntry(place, entry)
+            self._by_uid.setdefault(entry.uid, []).append(placed)
+            self._by_name.setdefault((entry.group_resource, entry.namespace, entry.name), []).append(placed)
+            if entry.group_resource == PODS and (entry.action == CREATED or entry.first):
+                for uid in entry.owners:
                     self._owned.setdefault(uid, []).append(placed)
 
-    def of(self, uid: str) -> Sequence[Placed]:
+    def by_uid(self, uid: str) -> Sequence[IndexedEntry]:
         return self._by_uid.get(uid, ())
 
-    def named(self, namespace: str, name: str) -> Sequence[Placed]:
+    def by_pod_name(self, namespace: str, name: str) -> Sequence[IndexedEntry]:
         """Of all pods that have had this name."""
         return self._by_name.get((PODS, namespace, name), ())
 
     def names(self, namespace: str) -> set[str]:
         """Of pods."""
-        return {name for storage, space, name in self._by_name if storage == PODS and space == namespace}
+        return {name for group_resource, space, name in self._by_name if group_resource == PODS and space == namespace}
 
     # causes
 
-    def causes(self, of: Placed) -> list[Placed]:
+    def causes(self, of: IndexedEntry) -> list[IndexedEntry]:
         """The earlier writes that were the direct causes of one."""
-        noted = of.noted
-        if noted.did == REMOVED and not noted.first:
-            return self._some(self._last(self.of(noted.uid), of.place, lambda one: one.did == DELETED and one.first))
-        if noted.storage == PODS and noted.did == CHANGED and noted.node and not noted.before:
-            return self._some(self._last(self.of(noted.uid), of.place, lambda one: True))
-        if noted.first and noted.manager == KUBELET:  # its board was off
-            board = self._by_name.get((NODES, "", noted.node), ())
-            return self._some(self._last(board, of.place, _about_fault))
-        if noted.storage == NODES and noted.cause is not None:
-            return self._some(self._node_trouble(of, noted.cause))
-        if noted.cause is None or noted.cause.about is None:
+        entry = of.entry
+        if entry.action == REMOVED and not entry.first:
+            return self._as_list(
+                self._last(self.by_uid(entry.uid), of.position, lambda one: one.action == DELETED and one.first)
+            )
+        if entry.group_resource == PODS and entry.action == CHANGED and entry.node and not entry.before:
+            return self._as_list(self._last(self.by_uid(entry.uid), of.position, lambda one: True))
+        if entry.first and entry.manager == KUBELET:  # its board was off
+            board = self._by_name.get((NODES, "", entry.node), ())
+            return self._as_list(self._last(board, of.position, _changes_fault))
+        if entry.group_resource == NODES and entry.cause is not None:
+            return self._as_list(self._find_node_failure(of, entry.cause))
+        if entry.cause is None or entry.cause.about is None:
             return []
-        if noted.storage == PODS and noted.did == CREATED:
-            return self._of_creation(of, noted.cause, noted.cause.about)
-        return self._some(self._behind(noted.cause, noted.cause.about, of.place))
+        if entry.group_resource == PODS and entry.action == CREATED:
+            return self._creation_causes(of, entry.cause, entry.cause.about)
+        return self._as_list(self._find_trigger(entry.cause, entry.cause.about, of.position))
 
     @staticmethod
-    def _some(found: Placed | None) -> list[Placed]:
+    def _as_list(found: IndexedEntry | None) -> list[IndexedEntry]:
         return [] if found is None else [found]
 
     @staticmethod
-    def _last(notes: Sequence[Placed], before: int, matching: Matching) -> Placed | None:
-        return next((one for one in reversed(notes) if one.place < before and matching(one.noted)), None)
+    def _last(notes: Sequence[IndexedEntry], before: int, matching: EntryPredicate) -> IndexedEntry | None:
+        return next((one for one in reversed(notes) if one.position < before and matching(one.entry)), None)
 
-    def _about(self, about: Ref) -> Sequence[Placed]:
+    def _by_ref(self, about: ObjectRef) -> Sequence[IndexedEntry]:
         if about.uid:
-            return self.of(about.uid)
-        return self._by_name.get((STORAGES.get(about.kind, PODS), about.namespace, about.name), ())
+            return self.by_uid(about.uid)
+        return self._by_name.get((RESOURCE_BY_KIND.get(about.kind, PODS), about.namespace, about.name), ())
 
-    def _behind(self, cause: Cause, about: Ref, before: int) -> Placed | None:
+    def _find_trigger(self, cause: Cause, about: ObjectRef, before: int) -> IndexedEntry | None:
         """What happened to the object on account of which a loop acted."""
-        notes, wanted = self._about(about), _WANTED.get(cause.reason, _made_or_changed)
+        notes, wanted = self._by_ref(about), _PREDICATE_BY_REASON.get(cause.reason, _is_create_or_update)
         return self._last(notes, before, wanted)
 
-    def _of_creation(self, of: Placed, cause: Cause, about: Ref) -> list[Placed]:
+    def _creation_causes(self, of: IndexedEntry, cause: Cause, about: ObjectRef) -> list[IndexedEntry]:
         """A pod takes the place of another, or its owner wants more, or there is a new node for it."""
-        owner = self._behind(cause, about, of.place)
+        owner = self._find_trigger(cause, about, of.position)
         predecessor = self.predecessor(of)
         if predecessor is not None:
             return sorted({predecessor, owner} if owner and cause.reason == "RolledOut" else {predecessor})
-        found = [owner, *(self._last(self._about(also), of.place, _made) for also in cause.also)]
+        found = [owner, *(self._last(self._by_ref(also), of.position, _is_create) for also in cause.also)]
         return sorted(one for one in found if one is not None)[-1:]
 
-    def predecessor(self, of: Placed) -> Placed | None:
+    def predecessor(self, of: IndexedEntry) -> IndexedEntry | None:
         """The end of the pod whose place a new one takes: the first to go that had no successor yet."""
-        cause = of.noted.cause
+        cause = of.entry.cause
         if cause is None or cause.about is None:
             return None
         owner = cause.about.uid
         if owner not in self._pairs:
-            self._pairs[owner] = self._paired(owner)
-        return self._pairs[owner].get(of.place)
+            self._pairs[owner] = self._pair_replacements(owner)
+        return self._pairs[owner].get(of.position)
 
-    def _paired(self, owner: str) -> dict[int, Placed]:
+    def _pair_replacements(self, owner: str) -> dict[int, IndexedEntry]:
         """Of the new pods of an owner, by their places, those that went before them."""
-        pairs: dict[int, Placed] = {}
-        left: deque[Placed] = deque()
-        resized = [one.place for one in self.of(owner) if _resized(one.noted)]
+        pairs: dict[int, IndexedEntry] = {}
+        left: deque[IndexedEntry] = deque()
+        resized = [one.position for one in self.by_uid(owner) if _is_scale(one.entry)]
         for one in self._owned.get(owner, ()):
-            if one.noted.did != CREATED:
-                if _reason(one.noted) not in _NOT_REPLACED:
+            if one.entry.action != CREATED:
+                if _reason(one.entry) not in _NO_REPLACEMENT_REASONS:
                     left.append(one)
                 continue
-            found = _taken(left, one, resized)
+            found = _pop_predecessor(left, one, resized)
             if found is not None:
-                pairs[one.place] = found
+                pairs[one.position] = found
         return pairs
 
-    def _node_trouble(self, of: Placed, cause: Cause) -> Placed | None:
-        notes = self.of(of.noted.uid)
+    def _find_node_failure(self, of: IndexedEntry, cause: Cause) -> IndexedEntry | None:
+        notes = self.by_uid(of.entry.uid)
         if cause.reason == "Tainted":
-            return self._last(notes, of.place, lambda one: _reason(one) == "LeaseExpired")
+            return self._last(notes, of.position, lambda one: _reason(one) == "LeaseExpired")
         if cause.reason != "LeaseExpired":
             return None
-        fault = self._last(notes, of.place, _about_fault)
+        fault = self._last(notes, of.position, _changes_fault)
         return (
-            fault if fault is not None and any(one.after for one in fault.noted.details if one.field == FAULT) else None
+            fault if fault is not None and any(one.after for one in fault.entry.details if one.field == FAULT) else None
         )
 
 
-def _taken(left: deque[Placed], new: Placed, resized: Sequence[int]) -> Placed | None:
+def _pop_predecessor(left: deque[IndexedEntry], new: IndexedEntry, resized: Sequence[int]) -> IndexedEntry | None:
     """Take from those that have gone the one whose place a new pod takes."""
-    cause = new.noted.cause
+    cause = new.entry.cause
     if cause is None or cause.reason == "ScaledUp":
         return None
     nodes = {also.name for also in cause.also if also.kind == "Node"}
     while True:
-        one = next((one for one in left if not nodes or one.noted.node in nodes), None)
+        one = next((one for one in left if not nodes or one.entry.node in nodes), None)
         if one is None:
             return None
         left.remove(one)
-        if not any(one.place < place < new.place for place in resized):
+        if not any(one.position < place < new.position for place in resized):
             return one
 
 
-def _reason(noted: JournalEntry) -> str:
-    return noted.cause.reason if noted.cause is not None else ""
+def _reason(entry: JournalEntry) -> str:
+    return entry.cause.reason if entry.cause is not None else ""
 
 
-def _about_fault(noted: JournalEntry) -> bool:
-    return any(detail.field == FAULT for detail in noted.details)
+def _changes_fault(entry: JournalEntry) -> bool:
+    return any(detail.field == FAULT for detail in entry.details)
 
 
-def _resized(noted: JournalEntry) -> bool:
-    return any(detail.field == REPLICAS for detail in noted.details)
+def _is_scale(entry: JournalEntry) -> bool:
+    return any(detail.field == REPLICAS for detail in entry.details)
 
 
-def _made(noted: JournalEntry) -> bool:
-    return noted.did == CREATED
+def _is_create(entry: JournalEntry) -> bool:
+    return entry.action == CREATED
 
 
-def _made_or_changed(noted: JournalEntry) -> bool:
-    return noted.did == CREATED or bool(noted.details)
+def _is_create_or_update(entry: JournalEntry) -> bool:
+    return entry.action == CREATED or bool(entry.details)
 
 
-def _made_or_resized(noted: JournalEntry) -> bool:
-    return noted.did == CREATED or _resized(noted)
+def _is_create_or_scale(entry: JournalEntry) -> bool:
+    return entry.action == CREATED or _is_scale(entry)
 
 
-def _made_or_templated(noted: JournalEntry) -> bool:
-    return noted.did == CREATED or any(detail.field.startswith(TEMPLATE) for detail in noted.details)
+def _is_create_or_rollout(entry: JournalEntry) -> bool:
+    return entry.action == CREATED or any(detail.field.startswith(TEMPLATE) for detail in entry.details)
 
 
-def _going(noted: JournalEntry) -> bool:
-    return noted.did in (DELETED, REMOVED) and noted.first
+def _starts_deletion(entry: JournalEntry) -> bool:
+    return entry.action in (DELETED, REMOVED) and entry.first
 
 
-def _tainted(noted: JournalEntry) -> bool:
-    return _reason(noted) in ("Tainted", "LeaseExpired")
+def _is_node_failure(entry: JournalEntry) -> bool:
+    return _reason(entry) in ("Tainted", "LeaseExpired")
 
 
-_WANTED: dict[str, Matching] = {
-    "ScaledUp": _made_or_resized,
-    "ScaledDown": _made_or_resized,
-    "RolledOut": _made_or_templated,
-    "OldTemplate": _made_or_templated,
-    "OwnerGone": _going,
-    "NamespaceDeleted": _going,
-    "NodeGone": _going,
-    "Evicted": _tainted,
-    "NodeUnreachable": _tainted,
+_PREDICATE_BY_REASON: dict[str, EntryPredicate] = {
+    "ScaledUp": _is_create_or_scale,
+    "ScaledDown": _is_create_or_scale,
+    "RolledOut": _is_create_or_rollout,
+    "OldTemplate": _is_create_or_rollout,
+    "OwnerGone": _starts_deletion,
+    "NamespaceDeleted": _starts_deletion,
+    "NodeGone": _starts_deletion,
+    "Evicted": _is_node_failure,
+    "NodeUnreachable": _is_node_failure,
 }
 """By the reason of a cause what is looked for in the history of the object that it is about."""

@@ -12,31 +12,33 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import Attributes
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
-from kube32_sim.apimachinery.util.causes import Ref, ref
+from kube32_sim.apimachinery.util.causes import ObjectRef, object_ref
 from kube32_sim.apimachinery.util.clock import parse_optional_time, rfc3339, rfc3339_micro
 from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.apiserver.registry.virtual_resources import demand_reading
-from kube32_sim.features.why.causal_chain import EVENT, OBJECT, Link, causes_of
+from kube32_sim.apiserver.registry.virtual_resources import authorize_read
+from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink, build_causal_chain
 from kube32_sim.features.why.journal import CREATED, PODS, Journal
 from kube32_sim.features.why.journal_index import JournalIndex
 from kube32_sim.storage.objects import StoredObject
 
-TELLING = frozenset(("Scheduled", "FailedScheduling", "Evicted", "NodeNotReady", "Preempted", "Killing", "Terminated"))
+RELEVANT_REASONS = frozenset(
+    ("Scheduled", "FailedScheduling", "Evicted", "NodeNotReady", "Preempted", "Killing", "Terminated")
+)
 """Reasons of events that tell why a pod is where it is, or is not."""
-BEGINNING = ("Created", "Scheduled", "Bound")
+INITIAL_REASONS = ("Created", "Scheduled", "Bound")
 
 
-def of_object(pod: JsonObject, scheduled: bool) -> Iterator[Link]:
+def links_from_pod(pod: JsonObject, scheduled: bool) -> Iterator[CausalLink]:
     """What the pod itself says.  scheduled: that it was bound is told by somebody else."""
-    metadata, about = pod["metadata"], ref("Pod", pod)
+    metadata, about = pod["metadata"], object_ref("Pod", pod)
     created = parse_optional_time(metadata.get("creationTimestamp"))
     manager = _first_manager(metadata)
     by = f" by {manager}" if manager else ""
     owner = next((one for one in metadata.get("ownerReferences") or () if one.get("controller")), None)
     of = f" for {owner['kind']} {owner['name']}, which owns it" if owner else ""
-    yield Link(
+    yield CausalLink(
         created or 0.0, manager or "unknown", "Created", f"created{by}{of}", about, manager=manager, source=OBJECT
     )
     node = pod.get("spec", {}).get("nodeName", "")
@@ -44,18 +46,18 @@ def of_object(pod: JsonObject, scheduled: bool) -> Iterator[Link]:
         at = parse_optional_time(condition.get("lastTransitionTime")) or created or 0.0
         kind, status = condition.get("type"), condition.get("status")
         if kind == "PodScheduled" and node and not scheduled:
-            yield Link(at, "unknown", "Bound", f"bound to {node}", about, node=node, source=OBJECT)
+            yield CausalLink(at, "unknown", "Bound", f"bound to {node}", about, node=node, source=OBJECT)
         elif kind == "PodScheduled" and status == "False" and condition.get("message"):
-            yield Link(
+            yield CausalLink(
                 at, "unknown", "FailedScheduling", f"no node for it: {condition['message']}", about, source=OBJECT
             )
         elif kind == "DisruptionTarget" and status == "True":
             reason, message = condition.get("reason") or "DisruptionTarget", condition.get("message") or ""
-            yield Link(at, "unknown", reason, message or "it was to be disrupted", about, source=OBJECT)
+            yield CausalLink(at, "unknown", reason, message or "it was to be disrupted", about, source=OBJECT)
     deleted = parse_optional_time(metadata.get("deletionTimestamp"))
     if deleted is not None:
         since = deleted - (metadata.get("deletionGracePeriodSeconds") or 0)
-        yield Link(since, "unknown", "Deleted", "its deletion was asked for", about, source=OBJECT)
+        yield CausalLink(since, "unknown", "Deleted", "its deletion was asked for", about, source=OBJECT)
 
 
 def _first_manager(metadata: JsonObject) -> str:
@@ -64,10 +66,10 @@ def _first_manager(metadata: JsonObject) -> str:
     return str(entries[0].get("manager", "")) if entries else ""
 
 
-def of_events(events: Iterable[JsonObject], about: Ref) -> Iterator[Link]:
+def links_from_events(events: Iterable[JsonObject], about: ObjectRef) -> Iterator[CausalLink]:
     """about: the pod of these events."""
     for event in events:
-        if event.get("reason") not in TELLING:
+        if event.get("reason") not in RELEVANT_REASONS:
             continue
         times = [event.get("firstTimestamp"), event.get("eventTime"), event["metadata"].get("creationTimestamp")]
         at = next((at for at in map(parse_optional_time, times) if at is not None), 0.0)
@@ -75,40 +77,40 @@ def of_events(events: Iterable[JsonObject], about: Ref) -> Iterator[Link]:
         message, node = str(event.get("message", "")), ""
         if event["reason"] == "Scheduled":
             node = message.rpartition(" to ")[2]
-        yield Link(at, actor, event["reason"], message.removesuffix("."), about, node=node, source=EVENT)
+        yield CausalLink(at, actor, event["reason"], message.removesuffix("."), about, node=node, source=EVENT)
 
 
-def together(earlier: Sequence[Link], noted: Sequence[Link]) -> list[Link]:
+def merge_chains(earlier: Sequence[CausalLink], noted: Sequence[CausalLink]) -> list[CausalLink]:
     """One chain: what is told of before the first of the noted links, in the order of the times, then those.
 
     Objects and events tell whole seconds: of what seems to be of the same one, all but the beginning was noted.
     """
     first = min((link.at for link in noted), default=inf)
     whole = floor(first) if noted else inf
-    told = (link for link in earlier if link.at < whole or (link.at <= first and link.reason in BEGINNING))
+    told = (link for link in earlier if link.at < whole or (link.at <= first and link.reason in INITIAL_REASONS))
     before = sorted(told, key=lambda link: link.at)
     moved = len(before)
-    after = [_moved(link, moved) for link in noted]
+    after = [_shift_causes(link, moved) for link in noted]
     return [*before, *after]
 
 
-def _moved(link: Link, by: int) -> Link:
-    return replace(link, because=tuple(place + by for place in link.because)) if by else link
+def _shift_causes(link: CausalLink, by: int) -> CausalLink:
+    return replace(link, cause_indexes=tuple(place + by for place in link.cause_indexes)) if by else link
 
 
 EVENTS = ("", "events")
 KIND = "Explanation"
-MOST_NODES = 200
+MAX_NODES = 200
 """Nodes that are told of by name, where a pod waits for one."""
-MOST_NEAR, MOST_COMPARED = 3, 2000
+MAX_SUGGESTIONS, MAX_COMPARED_NAMES = 3, 2000
 """Names that are told where one is not known; among how many they are looked for, which takes time."""
-SCHEDULERS = ("", "default-scheduler")
+SCHEDULER_NAMES = ("", "default-scheduler")
 
 
 class Scheduler(Protocol):
     """The part of it that knows why a pod fits on no node."""
 
-    def verdicts(self, pod: JsonObject) -> dict[str, str]:
+    def node_results(self, pod: JsonObject) -> dict[str, str]:
         """Of each node by its name why the pod does not fit there now; "" where it does."""
 
 
@@ -120,64 +122,64 @@ class ExplanationResource:
         self._journal = journal
         self._scheduler = scheduler
 
-    def answer(self, asked: WriteRequest, obj: JsonObject) -> JsonObject:
+    def explain(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         """The Explanation with its status.
 
         ApiError 422 for what names no pod, 403 for one that who asks may not get, 404 for one that nobody knows.
         """
-        wanted = self._wanted(obj)
+        wanted = self._parse_pod_ref(obj)
         pod_read = Attributes("get", "", "v1", "pods", "", wanted.namespace, wanted.name)
-        demand_reading(self._registry.authorizer, asked, pod_read, "an explanation")
-        notes = JournalIndex(self._journal)
-        about, stored = self._found(asked.user, wanted, notes)
+        authorize_read(self._registry.authorizer, request, pod_read, "an explanation")
+        index = JournalIndex(self._journal)
+        about, stored = self._find_pod(request.user, wanted, index)
         pod = stored.object() if stored is not None else None
-        links, notices = self._links(about, pod, notes)
+        links, notices = self._links(about, pod, index)
         now = self._registry.clock.now()
-        may_list = self._may_list(asked.user, "nodes")
-        nodes, left_out = self._verdicts(pod) if pod is not None and may_list else ([], 0)
+        may_list = self._may_list(request.user, "nodes")
+        nodes, left_out = self._node_results(pod) if pod is not None and may_list else ([], 0)
         status: JsonObject = {
             "now": rfc3339_micro(now),
             "recordedSince": rfc3339_micro(self._journal.since),
-            "pod": _state(about, pod),
-            "summary": _summary(pod, links),
-            "causes": [_shown(link) for link in links],
+            "pod": _pod_state(about, pod),
+            "summary": _summarize(pod, links),
+            "causes": [_link_to_json(link) for link in links],
         }
         if nodes:
             status["nodes"] = nodes
         if left_out:
             status["nodesLeftOut"] = left_out
         notices += self._notices(pod)
-        if not may_list and pod is not None and self._waits(pod):
+        if not may_list and pod is not None and self._is_pending(pod):
             notices.append("what the nodes say is told to those only who may list nodes")
         if notices:
             status["notes"] = notices
         metadata = {"creationTimestamp": rfc3339(now)}
-        spec = {"pod": {key: value for key, value in wanted._asdict().items() if value and key in _IDENTITY}}
+        spec = {"pod": {key: value for key, value in wanted._asdict().items() if value and key in _IDENTITY_FIELDS}}
         return {"kind": KIND, "apiVersion": API_VERSION, "metadata": metadata, "spec": spec, "status": status}
 
-    def _wanted(self, obj: JsonObject) -> Ref:
+    def _parse_pod_ref(self, obj: JsonObject) -> ObjectRef:
         pod = (obj.get("spec") or {}).get("pod") or {}
         name, uid = pod.get("name") or "", pod.get("uid") or ""
         if not name:
             wrong = errors.required("spec.pod.name", "which pod is to be explained")
             raise errors.invalid(GROUP, KIND, "", [wrong])
-        return Ref("Pod", pod.get("namespace") or "default", name, uid)
+        return ObjectRef("Pod", pod.get("namespace") or "default", name, uid)
 
     # which pod
 
-    def _found(self, user: User, wanted: Ref, notes: JournalIndex) -> tuple[Ref, StoredObject | None]:
+    def _find_pod(self, user: User, wanted: ObjectRef, index: JournalIndex) -> tuple[ObjectRef, StoredObject | None]:
         """The pod, with its uid, and what is stored of it."""
         stored = self._registry.store.get(PODS, f"{wanted.namespace}/{wanted.name}")
         if stored is not None and wanted.uid in ("", stored.uid):
             return wanted._replace(uid=stored.uid), stored
-        noted = [one.noted.uid for one in notes.named(wanted.namespace, wanted.name)]
+        noted = [one.entry.uid for one in index.by_pod_name(wanted.namespace, wanted.name)]
         told = [one.value("involvedObject.uid") for one in self._events(wanted)]
         for uid in reversed([*told, *noted]):
             if uid and wanted.uid in ("", uid):
                 return wanted._replace(uid=uid), None
-        raise self._not_found(user, wanted, notes)
+        raise self._not_found(user, wanted, index)
 
-    def _events(self, about: Ref) -> list[StoredObject]:
+    def _events(self, about: ObjectRef) -> list[StoredObject]:
         """About pods of this name; of this one, where it has a uid."""
         events = self._registry.store.list(EVENTS, about.namespace)
         named = [one for one in events if one.value("involvedObject.name") == about.name]
@@ -191,15 +193,17 @@ class ExplanationResource:
     def _may_list(self, user: User, plural: str, namespace: str = "") -> bool:
         return self._registry.authorizer.decide(user, Attributes("list", "", "v1", plural, "", namespace)).allowed
 
-    def _not_found(self, user: User, wanted: Ref, notes: JournalIndex) -> errors.ApiError:
+    def _not_found(self, user: User, wanted: ObjectRef, index: JournalIndex) -> errors.ApiError:
         """With the nearest names: of pods that are there, and of those that were; of those that the user may list."""
         names: list[str] = []
         if self._may_list(user, "pods", wanted.namespace):
             there = [stored.name for stored in self._registry.store.list(PODS, wanted.namespace)]
-            names = sorted({*there, *notes.names(wanted.namespace)})
+            names = sorted({*there, *index.names(wanted.namespace)})
         near = [name for name in names if name.startswith(f"{wanted.name}-")]
-        if len(names) <= MOST_COMPARED:
-            near += [name for name in difflib.get_close_matches(wanted.name, names, MOST_NEAR) if name not in near]
+        if len(names) <= MAX_COMPARED_NAMES:
+            near += [
+                name for name in difflib.get_close_matches(wanted.name, names, MAX_SUGGESTIONS) if name not in near
+            ]
         elsewhere = self._registry.store.list(PODS) if self._may_list(user, "pods") else ()
         others = sorted({one.namespace for one in elsewhere if one.name == wanted.name})
         error = errors.not_found("", "pods", wanted.name)
@@ -209,26 +213,28 @@ class ExplanationResource:
         elif others:
             error.message += f"; there is one in namespace {others[0]}"
         elif near:
-            error.message += f"; did you mean {' or '.join(near[:MOST_NEAR])}?"
+            error.message += f"; did you mean {' or '.join(near[:MAX_SUGGESTIONS])}?"
         return error
 
     # why
 
-    def _links(self, about: Ref, pod: JsonObject | None, notes: JournalIndex) -> tuple[list[Link], list[str]]:
-        links = causes_of(notes, about.uid)
-        made = next((one for one in notes.of(about.uid) if one.noted.did == CREATED), None)
+    def _links(
+        self, about: ObjectRef, pod: JsonObject | None, index: JournalIndex
+    ) -> tuple[list[CausalLink], list[str]]:
+        links = build_causal_chain(index, about.uid)
+        made = next((one for one in index.by_uid(about.uid) if one.entry.action == CREATED), None)
         if made is not None:
-            cause, since = made.noted.cause, rfc3339(self._journal.since)
-            if cause is None or cause.about is None or notes.causes(made):
+            cause, since = made.entry.cause, rfc3339(self._journal.since)
+            if cause is None or cause.about is None or index.causes(made):
                 return links, []
             owner = f"{cause.about.kind} {cause.about.name}"
             return links, [f"causes are recorded since {since} by this process: why {owner} wanted it was before that"]
-        told = list(of_events((one.object() for one in self._events(about)), about))
+        told = list(links_from_events((one.object() for one in self._events(about)), about))
         scheduled = any(link.node for link in told) or any(link.node for link in links if link.about.uid == about.uid)
-        said = list(of_object(pod, scheduled)) if pod is not None else []
+        said = list(links_from_pod(pod, scheduled)) if pod is not None else []
         since = rfc3339(self._journal.since)
         notice = f"causes are recorded since {since} by this process: what was before is told by what is left of it"
-        return together([*said, *told], links), [notice]
+        return merge_chains([*said, *told], links), [notice]
 
     def _notices(self, pod: JsonObject | None) -> list[str]:
         found = []
@@ -240,32 +246,32 @@ class ExplanationResource:
         gates = [gate.get("name", "") for gate in spec.get("schedulingGates") or ()]
         if gates:
             found.append(f"it waits for its scheduling gates to be taken away: {', '.join(gates)}")
-        if spec.get("schedulerName", "") not in SCHEDULERS:
+        if spec.get("schedulerName", "") not in SCHEDULER_NAMES:
             found.append(f"it is left to the scheduler {spec['schedulerName']}, which spec.schedulerName names")
         elif self._scheduler is None:
             found.append("no scheduler runs (--controllers)")
         return found
 
-    def _waits(self, pod: JsonObject) -> bool:
+    def _is_pending(self, pod: JsonObject) -> bool:
         """For a node that our scheduler is to find."""
         spec = pod["spec"]
         waits = not spec.get("nodeName") and not spec.get("schedulingGates") and self._scheduler is not None
-        return waits and spec.get("schedulerName", "") in SCHEDULERS and "deletionTimestamp" not in pod["metadata"]
+        return waits and spec.get("schedulerName", "") in SCHEDULER_NAMES and "deletionTimestamp" not in pod["metadata"]
 
-    def _verdicts(self, pod: JsonObject) -> tuple[list[JsonObject], int]:
+    def _node_results(self, pod: JsonObject) -> tuple[list[JsonObject], int]:
         """What the nodes say of a pod that waits for one, and of how many more that is left out."""
-        if self._scheduler is None or not self._waits(pod):
+        if self._scheduler is None or not self._is_pending(pod):
             return [], 0
-        verdicts = self._scheduler.verdicts(pod)
-        shown = list(verdicts.items())[:MOST_NODES]
+        verdicts = self._scheduler.node_results(pod)
+        shown = list(verdicts.items())[:MAX_NODES]
         fits = "fits now: it is bound at the scheduler's next try"
         return [{"name": name, "reason": reason or fits} for name, reason in shown], len(verdicts) - len(shown)
 
 
-_IDENTITY = ("namespace", "name", "uid")
+_IDENTITY_FIELDS = ("namespace", "name", "uid")
 
 
-def _state(about: Ref, pod: JsonObject | None) -> JsonObject:
+def _pod_state(about: ObjectRef, pod: JsonObject | None) -> JsonObject:
     state: JsonObject = {"namespace": about.namespace, "name": about.name, "uid": about.uid}
     if pod is None:
         return {**state, "gone": True}
@@ -277,7 +283,7 @@ def _state(about: Ref, pod: JsonObject | None) -> JsonObject:
     return state
 
 
-def _summary(pod: JsonObject | None, links: Sequence[Link]) -> str:
+def _summarize(pod: JsonObject | None, links: Sequence[CausalLink]) -> str:
     if pod is None:
         node = next((link.node for link in reversed(links) if link.node and link.about.kind == "Pod"), "")
         return f"it has gone; it was on {node}" if node else "it has gone"
@@ -288,7 +294,7 @@ def _summary(pod: JsonObject | None, links: Sequence[Link]) -> str:
     return f"{phase} {where}"
 
 
-def _shown(link: Link) -> JsonObject:
+def _link_to_json(link: CausalLink) -> JsonObject:
     about = {key: value for key, value in link.about._asdict().items() if value and key != "revision"}
     shown: dict[str, Any] = {
         "time": rfc3339_micro(link.at),
@@ -299,7 +305,7 @@ def _shown(link: Link) -> JsonObject:
         "message": link.message,
         "about": about,
         "node": link.node,
-        "because": list(link.because),
+        "because": list(link.cause_indexes),
         "source": link.source,
     }
     return {key: value for key, value in shown.items() if value}

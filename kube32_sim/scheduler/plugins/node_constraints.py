@@ -4,7 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from kube32_sim.kestrel.filters import MISMATCH, UNTOLERATED, WRONG_NAME, selector_matches, untolerated
+from kube32_sim.kestrel.filters import (
+    REASON_NODE_NAME,
+    REASON_NODE_SELECTOR,
+    REASON_TAINT,
+    find_untolerated_taint,
+    selector_matches,
+)
 from kube32_sim.kestrel.models import Node
 from kube32_sim.scheduler.framework import CycleState
 
@@ -17,16 +23,22 @@ def filter_unschedulable(state: CycleState, nodes: Collection[Node]) -> dict[str
 def filter_node_name(state: CycleState, nodes: Collection[Node]) -> dict[str, str]:
     """Reject all other nodes if the pod requires one by name."""
     name = state.spec.request.node_name
-    return {node.name: WRONG_NAME for node in nodes if node.name != name} if name else {}
+    return {node.name: REASON_NODE_NAME for node in nodes if node.name != name} if name else {}
 
 
 def filter_node_selector(state: CycleState, nodes: Collection[Node]) -> dict[str, str]:
     """Reject nodes that do not match `spec.nodeSelector`."""
     selector = state.spec.request.selector
-    return {node.name: MISMATCH for node in nodes if not selector_matches(selector, node.labels)} if selector else {}
+    return (
+        {node.name: REASON_NODE_SELECTOR for node in nodes if not selector_matches(selector, node.labels)}
+        if selector
+        else {}
+    )
 
 
 def filter_taints(state: CycleState, nodes: Collection[Node]) -> dict[str, str]:
     """Reject nodes with a taint that the pod does not tolerate."""
     tolerations = state.spec.request.tolerations
-    return {node.name: UNTOLERATED for node in nodes if node.taints and untolerated(node.taints, tolerations)}
+    return {
+        node.name: REASON_TAINT for node in nodes if node.taints and find_untolerated_taint(node.taints, tolerations)
+    }

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from kube32_sim.kestrel.bindings import eviction_order
 from kube32_sim.kestrel.models import Node, PodSpec
-from kube32_sim.kestrel.preemption import Preemption
+from kube32_sim.kestrel.preemption import PreemptionEvaluator
 from kube32_sim.scheduler.framework import Framework, Nomination
 
 
@@ -13,7 +13,7 @@ class PriorityPreemption:
 
     def __init__(self, framework: Framework) -> None:
         self._framework, self._cache = framework, framework.cache
-        self._search = Preemption(self._cache.bindings, self._cache.chooser)
+        self._search = PreemptionEvaluator(self._cache.bindings, self._cache.chooser)
 
     def __call__(self, spec: PodSpec, nominated: Node | None) -> Nomination | None:
         if not spec.preempts or min(self._cache.priorities, default=spec.priority) >= spec.priority:

@@ -18,7 +18,7 @@ from kube32_sim.scheduler.translation.unsupported import PREFERRED, REQUIRED, Pr
 TOPOLOGY_KEYS = {HOSTNAME_LABEL: NODE, ZONE_LABEL: ZONE}
 NAMESPACE = ""
 """The label that says a pod's namespace: no label of Kubernetes has an empty key."""
-NOBODY: Labels = ((NAMESPACE, ""),)
+MATCH_NOTHING: Labels = ((NAMESPACE, ""),)
 """Matches no pod: every namespace has a name."""
 
 
@@ -90,7 +90,7 @@ def _match(obj: JsonObject, namespace: str) -> Labels:
     """namespaces and namespaceSelector: one name, neither (the pod's own namespace), or the selector {} (all)."""
     selector = obj.get("labelSelector")
     if selector is None:
-        return NOBODY
+        return MATCH_NOTHING
     match = dict(selector.get("matchLabels") or {})
     if obj.get("namespaceSelector") is None:
         match[NAMESPACE] = next(iter(obj.get("namespaces") or ()), namespace)

@@ -10,7 +10,7 @@ from typing import Any
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.requests import declared
+from kube32_sim.apis.core.pod.requests import container_requests_or_limits
 
 Nanos = dict[str, int]
 """Billionths of a unit, by resource: sums are exact, and rounded once in the end."""
@@ -49,7 +49,7 @@ def effective_requests(pod: JsonObject) -> tuple[int, ...]:
     Raises QuantityError.
     """
     spec, status = pod["spec"], pod.get("status") or {}
-    counts = [_total(spec, declared)]
+    counts = [_total(spec, container_requests_or_limits)]
     statuses = {
         one["name"]: one
         for one in (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
@@ -72,7 +72,7 @@ def iter_requests(spec: JsonObject) -> Iterator[tuple[str, str, Any]]:
     for field in ("containers", "initContainers"):
         for index, container in enumerate(spec.get(field) or ()):
             requests = (container.get("resources") or {}).get("requests") or {}
-            for name, amount in declared(container).items():
+            for name, amount in container_requests_or_limits(container).items():
                 kind = "requests" if name in requests else "limits"
                 yield f"spec.{field}[{index}].resources.{kind}[{name}]", name, amount
 
@@ -116,7 +116,7 @@ def _allocated(container: JsonObject, statuses: Mapping[str, JsonObject], infeas
     status = statuses.get(container.get("name", ""), {})
     if "allocatedResources" in status:
         return status["allocatedResources"] or {}
-    return {} if infeasible else declared(container)
+    return {} if infeasible else container_requests_or_limits(container)
 
 
 def _actuated(container: JsonObject, statuses: Mapping[str, JsonObject], infeasible: bool) -> Mapping[str, Any]:

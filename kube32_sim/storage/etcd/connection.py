@@ -16,8 +16,8 @@ from aetcd import rpc
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.util.clock import RealClock
-from kube32_sim.apimachinery.util.hosts import bracketed
-from kube32_sim.storage.etcd.requests import OPTIONS, Message
+from kube32_sim.apimachinery.util.hosts import format_url_host
+from kube32_sim.storage.etcd.requests import CHANNEL_OPTIONS, Message
 from kube32_sim.storage.interface import StoreError, StoreUnavailableError
 
 _CLOCK = RealClock()
@@ -28,7 +28,7 @@ def now() -> float:
     return _CLOCK.now()
 
 
-async def patient(future: asyncio.Future[None], seconds: float) -> bool:
+async def wait_with_timeout(future: asyncio.Future[None], seconds: float) -> bool:
     """Wait for a future; False where it is not done in time (it is cancelled then)."""
 
     def give_up() -> None:
@@ -47,22 +47,22 @@ async def patient(future: asyncio.Future[None], seconds: float) -> bool:
     return True
 
 
-async def pause(seconds: float) -> None:
+async def sleep(seconds: float) -> None:
     await _CLOCK.sleep(seconds)
 
 
-PATIENCE = 5.0
+REQUEST_TIMEOUT = 5.0
 """Seconds for one call."""
-_LEADER_WANTED = (("hasleader", "true"),)
+_REQUIRE_LEADER = (("hasleader", "true"),)
 """A member cut off from the others ends its watches then, instead of being silent."""
-_NEVER_SENT = (
+_CONNECT_ERRORS = (
     "failed to connect",
     "connection refused",
     "no route to host",
     "dns resolution failed",
     "errors resolving",
 )
-_SAID: Mapping[str, str] = {
+_ERROR_MESSAGES: Mapping[str, str] = {
     "connection refused": "connection refused",
     "no route to host": "no route to host",
     "network is unreachable": "network is unreachable",
@@ -75,15 +75,15 @@ _SAID: Mapping[str, str] = {
     "socket closed": "the connection broke",
 }
 """What gRPC's accounts of a broken connection come to, by words that are in them; others are told as they are."""
-_TOO_LARGE = ("request is too large", "message larger than max")
-_GONE_OVER = (rpc.StatusCode.UNAVAILABLE, rpc.StatusCode.DEADLINE_EXCEEDED)
+_TOO_LARGE_ERRORS = ("request is too large", "message larger than max")
+_FAILOVER_CODES = (rpc.StatusCode.UNAVAILABLE, rpc.StatusCode.DEADLINE_EXCEEDED)
 
 
 class _Member:
     """credentials: None without TLS."""
 
     def __init__(self, target: str, credentials: Any) -> None:
-        options = list(OPTIONS.items())
+        options = list(CHANNEL_OPTIONS.items())
         if credentials is None:
             self.channel = rpc.insecure_channel(target, options=options)
         else:
@@ -100,14 +100,14 @@ class TlsConfig(NamedTuple):
     key_file: Path | None = None
 
 
-class Connection:
+class EtcdConnection:
     """endpoints: (host, port) of each member.  patience: seconds that one call may take."""
 
     def __init__(
-        self, endpoints: Sequence[tuple[str, int]], tls: TlsConfig | None = None, patience: float = PATIENCE
+        self, endpoints: Sequence[tuple[str, int]], tls: TlsConfig | None = None, timeout: float = REQUEST_TIMEOUT
     ) -> None:
-        self.patience = patience
-        self._targets = [f"{bracketed(host)}:{port}" for host, port in endpoints]
+        self.timeout = timeout
+        self._targets = [f"{format_url_host(host)}:{port}" for host, port in endpoints]
         self._tls = tls
         self._members: list[_Member] = []
         self._current = 0
@@ -115,14 +115,14 @@ class Connection:
 
     def open(self) -> None:
         """Make the channels; whether anybody answers there shows with the first call.  Raises StoreError."""
-        credentials = _credentials(self._tls) if self._tls is not None else None
+        credentials = _load_credentials(self._tls) if self._tls is not None else None
         self._members = [_Member(target, credentials) for target in self._targets]
 
     async def close(self) -> None:
         for member in self._members:
             await member.channel.close()
 
-    def next(self) -> None:
+    def fail_over(self) -> None:
         """The present member is of no use: ask another from now on."""
         self._current = (self._current + 1) % len(self._members)
 
@@ -147,45 +147,45 @@ class Connection:
         for _ in self._members:
             stub = self._members[self._current].kv
             try:
-                return await getattr(stub, method)(request, timeout=self.patience)
+                return await getattr(stub, method)(request, timeout=self.timeout)
             except rpc.AioRpcError as error:
                 last = error
-                if error.code() in _GONE_OVER:
-                    self.next()
-                if not self._worth_another(error, writes=writes):
+                if error.code() in _FAILOVER_CODES:
+                    self.fail_over()
+                if not self._is_retryable(error, writes=writes):
                     break
         assert last is not None
         raise self.failure(last, writes=writes)
 
     @staticmethod
-    def _worth_another(error: rpc.AioRpcError, *, writes: bool) -> bool:
+    def _is_retryable(error: rpc.AioRpcError, *, writes: bool) -> bool:
         return _was_never_sent(error) or (not writes and error.code() == rpc.StatusCode.UNAVAILABLE)
 
     def failure(self, error: rpc.AioRpcError, *, writes: bool = False) -> errors.ApiError:
         """What a failed call means to who asked for it."""
         details = error.details() or str(error.code())
-        if any(text in details for text in _TOO_LARGE):
+        if any(text in details for text in _TOO_LARGE_ERRORS):
             return errors.ApiError(413, "RequestEntityTooLarge", f"etcd takes no object that large: {details}")
         if error.code() == rpc.StatusCode.DEADLINE_EXCEEDED:
-            details = f"no answer within {self.patience:g} s"
-        if error.code() not in _GONE_OVER:
+            details = f"no answer within {self.timeout:g} s"
+        if error.code() not in _FAILOVER_CODES:
             return StoreUnavailableError(f"etcd at {self.name} refuses: {details}")
         lowered = details.lower()
-        details = next((said for words, said in _SAID.items() if words in lowered), details)
+        details = next((said for words, said in _ERROR_MESSAGES.items() if words in lowered), details)
         maybe = "; what was to be written may or may not have been stored" * (writes and not _was_never_sent(error))
         return StoreUnavailableError(f"etcd at {self.name} cannot be reached: {details}{maybe}")
 
     def watch(self) -> Any:
         """A new stream of watches, to be written requests to and read responses from."""
-        return self._members[self._current].watches.Watch(metadata=_LEADER_WANTED)
+        return self._members[self._current].watches.Watch(metadata=_REQUIRE_LEADER)
 
 
 def _was_never_sent(error: rpc.AioRpcError) -> bool:
     details = (error.details() or "").lower()
-    return error.code() == rpc.StatusCode.UNAVAILABLE and any(text in details for text in _NEVER_SENT)
+    return error.code() == rpc.StatusCode.UNAVAILABLE and any(text in details for text in _CONNECT_ERRORS)
 
 
-def _credentials(tls: TlsConfig) -> Any:
+def _load_credentials(tls: TlsConfig) -> Any:
     return grpc.ssl_channel_credentials(
         _read("--etcd-cafile", tls.ca_file),
         _read("--etcd-keyfile", tls.key_file),

@@ -13,15 +13,15 @@ The group "" is written `core`; no group of users can be called so, for theirs h
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.types import Storage
+from kube32_sim.apimachinery.types import GroupResource
 
-FORMAT = b"1"
-CORE = "core"
+FORMAT_VERSION = b"1"
+CORE_GROUP = "core"
 ORIGIN = "origin"
 """Shared besides objects: made by chance when the first process begins, so it tells one history from another."""
 
 
-class Keys:
+class KeyLayout:
     """prefix: with a slash at its beginning and none at its end."""
 
     def __init__(self, prefix: str) -> None:
@@ -35,8 +35,8 @@ class Keys:
         self.clock = root + b"clock"
         self.objects = root + b"objects/"
         self.guards = root + b"guards/"
-        self._storages: dict[str, Storage] = {}
-        self._roots: dict[Storage, bytes] = {}
+        self._group_resources: dict[str, GroupResource] = {}
+        self._roots: dict[GroupResource, bytes] = {}
 
     def private(self, name: str) -> bytes:
         return self.root + b"private/" + name.encode()
@@ -44,18 +44,18 @@ class Keys:
     def guard(self, subject: str) -> bytes:
         return self.guards + subject.encode()
 
-    def object(self, storage: Storage, key: str) -> bytes:
-        root = self._roots.get(storage)
+    def object(self, group_resource: GroupResource, key: str) -> bytes:
+        root = self._roots.get(group_resource)
         if root is None:
-            group, plural = storage
-            root = self._roots[storage] = self.objects + f"{group or CORE}/{plural}/".encode()
+            group, plural = group_resource
+            root = self._roots[group_resource] = self.objects + f"{group or CORE_GROUP}/{plural}/".encode()
         return root + key.encode()
 
-    def place(self, name: bytes) -> tuple[Storage, str]:
+    def parse(self, name: bytes) -> tuple[GroupResource, str]:
         """Which object's key that is; ValueError where it is none."""
         group, plural, key = name[len(self.objects) :].decode().split("/", 2)
         kind = f"{group}/{plural}"
-        storage = self._storages.get(kind)
-        if storage is None:
-            storage = self._storages[kind] = ("" if group == CORE else group, plural)
-        return storage, key
+        group_resource = self._group_resources.get(kind)
+        if group_resource is None:
+            group_resource = self._group_resources[kind] = ("" if group == CORE_GROUP else group, plural)
+        return group_resource, key

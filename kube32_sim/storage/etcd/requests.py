@@ -25,7 +25,7 @@ class Transaction:
     def __init__(self) -> None:
         self.message: Message = rpc.TxnRequest()
 
-    def if_at(self, key: bytes, revision: int) -> Transaction:
+    def if_mod_revision(self, key: bytes, revision: int) -> Transaction:
         """If that was the last write of a key."""
         compare = self.message.compare.add()
         compare.target = rpc.Compare.MOD
@@ -33,7 +33,7 @@ class Transaction:
         compare.mod_revision = revision
         return self
 
-    def if_says(self, key: bytes, value: bytes) -> Transaction:
+    def if_value(self, key: bytes, value: bytes) -> Transaction:
         """If a key has a value."""
         compare = self.message.compare.add()
         compare.target = rpc.Compare.VALUE
@@ -58,7 +58,7 @@ class Transaction:
         look.keys_only = not whole
         return self
 
-    def else_look(self, key: bytes) -> Transaction:
+    def else_get(self, key: bytes) -> Transaction:
         """A key's value and the revision of its last write."""
         self.message.failure.add().request_range.key = key
         return self
@@ -73,43 +73,43 @@ class Transaction:
         return bytes(self.message.SerializeToString())
 
 
-def found(response: Message, place: int) -> Message | None:
+def get_key_value(response: Message, place: int) -> Message | None:
     """The key that one of a transaction's looks found."""
     kvs = response.responses[place].response_range.kvs
     return kvs[0] if kvs else None
 
 
-def revision_found(response: Message, place: int) -> int:
+def get_mod_revision(response: Message, place: int) -> int:
     """Of the last write of that key; 0 where there is none."""
-    kv = found(response, place)
+    kv = get_key_value(response, place)
     return 0 if kv is None else int(kv.mod_revision)
 
 
-def one(key: bytes, *, whole: bool = False) -> Message:
+def key_request(key: bytes, *, whole: bool = False) -> Message:
     """The same as `look`, alone."""
     return rpc.RangeRequest(key=key, keys_only=not whole)
 
 
-def page(key: bytes, end: bytes, revision: int, limit: int) -> Message:
+def page_request(key: bytes, end: bytes, revision: int, limit: int) -> Message:
     """Keys and values from `key` on, as of a revision, in key order."""
     return rpc.RangeRequest(key=key, range_end=end, revision=revision, limit=limit)
 
 
-def watch(key: bytes, end: bytes, revision: int) -> Message:
+def watch_request(key: bytes, end: bytes, revision: int) -> Message:
     """Everything that happens to the keys from that revision on."""
     return rpc.WatchRequest(create_request=rpc.WatchCreateRequest(key=key, range_end=end, start_revision=revision))
 
 
-def are_you_there() -> Message:
+def progress_request() -> Message:
     """Asked on a stream of watches: it answers how far it is, unless it has events to tell of."""
     return rpc.WatchRequest(progress_request=rpc.WatchProgressRequest())
 
 
-def compaction(revision: int) -> Message:
+def compaction_request(revision: int) -> Message:
     return rpc.CompactionRequest(revision=revision)
 
 
-OPTIONS: Mapping[str, int] = {
+CHANNEL_OPTIONS: Mapping[str, int] = {
     "grpc.max_receive_message_length": -1,  # a page of objects, or of events, is as large as it is
     "grpc.max_send_message_length": -1,
     "grpc.initial_reconnect_backoff_ms": 100,

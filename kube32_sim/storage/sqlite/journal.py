@@ -22,23 +22,23 @@ from kube32_sim.apimachinery.util.clock import Clock, RealClock
 from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.objects import Event
 from kube32_sim.storage.sqlite.file import FileMovedError, StoreFile
-from kube32_sim.storage.sqlite.ledger import Entries, Ledger
-from kube32_sim.storage.sqlite.rows import row_of
+from kube32_sim.storage.sqlite.ledger import Ledger, RowChanges
+from kube32_sim.storage.sqlite.rows import encode_row
 
 log = logging.getLogger(__name__)
 
-MOST_BYTES = 16 << 20
-MOST_WRITES = 20_000
+MAX_PENDING_BYTES = 16 << 20
+MAX_PENDING_WRITES = 20_000
 """What may wait for a commit; who wants to write more than that waits for the one under way."""
-PATIENCE = 10.0
+COMMIT_TIMEOUT = 10.0
 """Seconds for which he does, and all others with him."""
-RETRY = 1.0
+RETRY_INTERVAL = 1.0
 """Seconds between two tries of a file that cannot be written."""
 
-TRIED_AGAIN = "; it is tried again every second"
+RETRY_HINT = "; it is tried again every second"
 
 
-class Keeper(Protocol):
+class JournaledStore(Protocol):
     """Whose writes these are."""
 
     revision: int
@@ -46,10 +46,10 @@ class Keeper(Protocol):
     def history(self) -> JsonObject:
         """`oldest`: by type, after which revision a watch may start; `compacted`: of types that are not there."""
 
-    def now_kept(self, events: Sequence[Event]) -> None:
+    def on_durable(self, events: Sequence[Event]) -> None:
         """They are kept for good."""
 
-    def undo(self, events: Sequence[Event], private: Iterable[str]) -> None:
+    def roll_back(self, events: Sequence[Event], private: Iterable[str]) -> None:
         """They cannot be kept, and are the newest; nor can what is private by these names."""
 
 
@@ -58,12 +58,12 @@ class _Batch:
     """What is committed at once.  written, forgotten: events, oldest first.  waiting: for its end."""
 
     written: list[Event] = field(default_factory=list)
-    forgotten: list[Event] = field(default_factory=list)
+    compacted: list[Event] = field(default_factory=list)
     private: dict[str, bytes] = field(default_factory=dict)
     waiting: list[asyncio.Future[None]] = field(default_factory=list)
     size: int = 0
     revision: int = 0
-    entries: Entries | None = None
+    entries: RowChanges | None = None
     state: JsonObject = field(default_factory=dict)
     commit: Future[None] | None = None
 
@@ -74,39 +74,41 @@ class Journal:
     state: what the file says besides its rows.
     """
 
-    def __init__(self, file: StoreFile, ledger: Ledger, state: JsonObject, keeper: Keeper, clock: Clock) -> None:
-        self._file, self._ledger, self._state, self._keeper, self._clock = file, ledger, state, keeper, clock
-        self.durable: int = state["revision"]
-        self.failing = ""
+    def __init__(
+        self, file: StoreFile, ledger: Ledger, state: JsonObject, keeper: JournaledStore, clock: Clock
+    ) -> None:
+        self._file, self._ledger, self._state, self._store, self._clock = file, ledger, state, keeper, clock
+        self.durable_revision: int = state["revision"]
+        self.health_error = ""
         self._next = _Batch()
         self._under_way: _Batch | None = None
-        self._scheduled = self._closed = self._together = False
+        self._scheduled = self._closed = self._in_atomic = False
         self._torn = ""
         """Why what is written together cannot be kept any more."""
         self._thread = ThreadPoolExecutor(1, "sqlite")
-        self._real = RealClock()
+        self._real_clock = RealClock()
         self._cancel_retry: Callable[[], object] | None = None
 
     # what is written
 
-    def admit(self) -> None:
+    def ensure_writable(self) -> None:
         """Before every write: raises Unavailable where it could not be kept.  Bounds what waits."""
-        if self.failing or self._torn:
-            raise StoreUnavailableError(self.failing or self._torn)
+        if self.health_error or self._torn:
+            raise StoreUnavailableError(self.health_error or self._torn)
         batch = self._next
-        if self._together:
+        if self._in_atomic:
             return
-        if batch.size > MOST_BYTES or len(batch.written) > MOST_WRITES:
-            self._catch_up()
+        if batch.size > MAX_PENDING_BYTES or len(batch.written) > MAX_PENDING_WRITES:
+            self._block_until_committed()
 
     @contextmanager
     def atomic(self) -> Iterator[None]:
         """All that is written meanwhile is one commit, however much it is: kept as a whole, or undone."""
-        self._together = True
+        self._in_atomic = True
         try:
             yield
         finally:
-            self._together, self._torn = False, ""
+            self._in_atomic, self._torn = False, ""
             self.schedule()
 
     def write(self, event: Event) -> None:
@@ -116,20 +118,20 @@ class Journal:
             self.schedule()
 
     def forget(self, event: Event) -> None:
-        self._next.forgotten.append(event)
+        self._next.compacted.append(event)
 
-    def keep(self, name: str, value: bytes) -> None:
+    def put_private(self, name: str, value: bytes) -> None:
         self._next.private[name] = value
         self.schedule()
 
-    def is_keeping(self, name: str) -> bool:
+    def is_pending(self, name: str) -> bool:
         """Whether that is not on disk yet."""
         return any(batch is not None and name in batch.private for batch in (self._next, self._under_way))
 
-    async def flushed(self, revision: int | None = None) -> None:
+    async def wait_for_commit(self, revision: int | None = None) -> None:
         """Wait for the commit that a revision (None: everything so far) is part of; raises Unavailable."""
-        if self.failing:
-            raise StoreUnavailableError(self.failing)
+        if self.health_error:
+            raise StoreUnavailableError(self.health_error)
         under_way = self._under_way
         batch = self._next if under_way is None or revision is None or revision > under_way.revision else under_way
         done = asyncio.get_running_loop().create_future()
@@ -143,34 +145,34 @@ class Journal:
         """Commit what there is at the end of the loop's turn."""
         if not self._scheduled:
             self._scheduled = True
-            asyncio.get_running_loop().call_soon(self._turn)
+            asyncio.get_running_loop().call_soon(self._commit_if_idle)
 
-    def _turn(self) -> None:
+    def _commit_if_idle(self) -> None:
         self._scheduled = False
-        if self._under_way is None and not self.failing and not self._together:
-            self._begin()
+        if self._under_way is None and not self.health_error and not self._in_atomic:
+            self._start_batch()
 
-    def _begin(self) -> None:
+    def _start_batch(self) -> None:
         batch, self._next = self._next, _Batch()
         self._under_way = batch
-        batch.revision = self._keeper.revision
+        batch.revision = self._store.revision
         try:
             self._stage(batch)
         except Exception as error:
-            self._end(batch, error)
+            self._finish_batch(batch, error)
             return
         self._commit(batch, self._file.commit)
 
     def _stage(self, batch: _Batch) -> None:
-        entries = batch.entries = self._ledger.entries(batch.written, batch.forgotten)
-        gone = self._file.stage(map(row_of, entries.written), entries.gone, batch.private.items())
-        if gone != len(entries.gone):
-            raise RuntimeError(f"{len(entries.gone)} rows should go, and {gone} were there")
+        entries = batch.entries = self._ledger.plan(batch.written, batch.compacted)
+        gone = self._file.stage(map(encode_row, entries.written), entries.deleted, batch.private.items())
+        if gone != len(entries.deleted):
+            raise RuntimeError(f"{len(entries.deleted)} rows should go, and {gone} were there")
         batch.state = {
-            **self._keeper.history(),
+            **self._store.history(),
             "revision": batch.revision,
             "time": max(self._clock.now(), self._state["time"]),
-            "forgotten": batch.forgotten[-1].revision if batch.forgotten else self._state["forgotten"],
+            "forgotten": batch.compacted[-1].revision if batch.compacted else self._state["forgotten"],
             "rows": entries.rows,
             "total": entries.total,
             "private": self._state["private"] + len(batch.private),
@@ -180,45 +182,45 @@ class Journal:
     def _commit(self, batch: _Batch, work: Callable[[], None]) -> None:
         loop = asyncio.get_running_loop()
         commit = batch.commit = self._thread.submit(work)
-        commit.add_done_callback(lambda done: loop.call_soon_threadsafe(self._arrived, batch))
+        commit.add_done_callback(lambda done: loop.call_soon_threadsafe(self._on_commit_done, batch))
 
-    def _arrived(self, batch: _Batch) -> None:
+    def _on_commit_done(self, batch: _Batch) -> None:
         """A commit has ended, and may have been waited for already."""
         if self._under_way is batch and batch.commit is not None and not self._closed:
-            self._end(batch, batch.commit.exception())
+            self._finish_batch(batch, batch.commit.exception())
 
-    def _end(self, batch: _Batch, error: BaseException | None) -> None:
+    def _finish_batch(self, batch: _Batch, error: BaseException | None) -> None:
         if error is not None:
             self._fail(batch, error)
             return
         self._under_way = None
         if batch.entries is not None:
-            self._ledger.done(batch.entries)
+            self._ledger.commit(batch.entries)
             self._state = batch.state
-        self.durable = batch.revision
+        self.durable_revision = batch.revision
         self._recovered()
-        self._keeper.now_kept(batch.written)
+        self._store.on_durable(batch.written)
         for waiter in batch.waiting:
             if not waiter.done():
                 waiter.set_result(None)
-        if self._next.written or self._next.waiting or self._next.forgotten:
+        if self._next.written or self._next.waiting or self._next.compacted:
             self.schedule()
 
-    def _catch_up(self) -> None:
+    def _block_until_committed(self) -> None:
         """Hold everything up until the disk has caught up: what waits must not grow without end."""
         batch = self._under_way
         if batch is not None and batch.commit is not None:
             try:
-                error = batch.commit.exception(PATIENCE)
+                error = batch.commit.exception(COMMIT_TIMEOUT)
             except TooLate:
                 raise StoreUnavailableError(
                     f"the store is not written as fast as it should be ({self._file.path})"
                 ) from None
-            self._end(batch, error)
-        if not self.failing:
-            self._begin()
-        if self.failing:
-            raise StoreUnavailableError(self.failing)
+            self._finish_batch(batch, error)
+        if not self.health_error:
+            self._start_batch()
+        if self.health_error:
+            raise StoreUnavailableError(self.health_error)
 
     # failure
 
@@ -226,31 +228,31 @@ class Journal:
         self._file.rollback()
         self._under_way = None
         lost, self._next = self._next, _Batch()
-        why = f"the store cannot be written: {error} ({self._file.path}){TRIED_AGAIN}"
-        if why != self.failing:
-            self.failing = why
+        reason = f"the store cannot be written: {error} ({self._file.path}){RETRY_HINT}"
+        if reason != self.health_error:
+            self.health_error = reason
             log.error(
                 "%s",
-                why.removesuffix(TRIED_AGAIN),
+                reason.removesuffix(RETRY_HINT),
                 exc_info=None if isinstance(error, (sqlite3.Error, FileMovedError)) else error,
             )
-        self._torn = why if self._together else ""
-        forgotten = [*batch.forgotten, *lost.forgotten]
-        self._next.forgotten = [event for event in forgotten if event.revision <= self.durable]
-        self._keeper.undo([*batch.written, *lost.written], [*batch.private, *lost.private])
+        self._torn = reason if self._in_atomic else ""
+        forgotten = [*batch.compacted, *lost.compacted]
+        self._next.compacted = [event for event in forgotten if event.revision <= self.durable_revision]
+        self._store.roll_back([*batch.written, *lost.written], [*batch.private, *lost.private])
         for waiter in (*batch.waiting, *lost.waiting):
             if not waiter.done():
-                waiter.set_exception(StoreUnavailableError(self.failing))
-        self._cancel_retry = self._real.call_at(self._real.now() + RETRY, self._retry)
+                waiter.set_exception(StoreUnavailableError(self.health_error))
+        self._cancel_retry = self._real_clock.call_at(self._real_clock.now() + RETRY_INTERVAL, self._retry)
 
     def _retry(self) -> None:
         self._cancel_retry = None
-        self._under_way = _Batch(revision=self.durable)
+        self._under_way = _Batch(revision=self.durable_revision)
         self._commit(self._under_way, self._file.probe)
 
     def _recovered(self) -> None:
-        if self.failing:
-            self.failing = ""
+        if self.health_error:
+            self.health_error = ""
             log.warning("the store can be written again (%s)", self._file.path)
 
     # the end
@@ -259,9 +261,9 @@ class Journal:
         """Commit everything, and let go of the file."""
         if self._closed:
             return
-        while not self.failing:
+        while not self.health_error:
             try:
-                await self.flushed()
+                await self.wait_for_commit()
             except StoreUnavailableError:
                 break
             if not self._next.written:
@@ -271,6 +273,6 @@ class Journal:
         self._closed = True
         if self._cancel_retry is not None:
             self._cancel_retry()
-        self.failing = f"the store is closed ({self._file.path})"
+        self.health_error = f"the store is closed ({self._file.path})"
         await asyncio.get_running_loop().run_in_executor(self._thread, self._file.close)
         self._thread.shutdown()

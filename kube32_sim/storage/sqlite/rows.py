@@ -19,11 +19,11 @@ from zlib import crc32
 
 import orjson
 
-from kube32_sim.apimachinery.types import Storage
+from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.storage.objects import Event, HeartbeatRevision
 
 Row = tuple[int, bytes, bytes, int]
-_KINDS = {"ADDED": "A", "MODIFIED": "M", "DELETED": "D"}
+_EVENT_CODES = {"ADDED": "A", "MODIFIED": "M", "DELETED": "D"}
 _MASK = 0xFFFFFFFF
 
 
@@ -31,38 +31,41 @@ class CorruptRecordError(Exception):
     """What is read is not what was written; the message says what."""
 
 
-def place_of(storage: Storage) -> str:
-    return f"{storage[0]}/{storage[1]}"
+def format_group_resource(group_resource: GroupResource) -> str:
+    return f"{group_resource[0]}/{group_resource[1]}"
 
 
-def storage_of(place: str) -> Storage:
+def parse_group_resource(place: str) -> GroupResource:
     group, _, plural = place.partition("/")
     return group, plural
 
 
-def sealed(revision: int, about: bytes, raw: bytes) -> int:
+def compute_checksum(revision: int, about: bytes, raw: bytes) -> int:
     """A checksum of a row; raises Damaged for what is no row."""
     if type(about) is not bytes or type(raw) is not bytes:
         raise CorruptRecordError("there is text where there should be bytes")
     return crc32(raw, crc32(about, revision & _MASK))
 
 
-def row_of(event: Event) -> Row:
+def encode_row(event: Event) -> Row:
     stored, raw = event.stored, b""
-    kind, more = _KINDS[event.type], tuple[Any, ...]()
+    kind, more = _EVENT_CODES[event.type], tuple[Any, ...]()
     if kind != "D":
         if isinstance(stored, HeartbeatRevision):
-            told = stored.told
-            kind, more = "H", (stored.base.revision, stored.text, told.field, told.text, told.times)
+            heartbeat = stored.base_heartbeat
+            kind, more = (
+                "H",
+                (stored.base.revision, stored.text, heartbeat.field, heartbeat.text, heartbeat.occurrences),
+            )
         else:
-            raw, more = stored.raw, stored.facts()
-    about = orjson.dumps((kind, place_of(stored.storage), stored.key, event.time, *more))
-    return stored.revision, about, raw, sealed(stored.revision, about, raw)
+            raw, more = stored.raw, stored.attributes()
+    about = orjson.dumps((kind, format_group_resource(stored.group_resource), stored.key, event.time, *more))
+    return stored.revision, about, raw, compute_checksum(stored.revision, about, raw)
 
 
-def read(revision: int, about: bytes, raw: bytes, crc: int) -> list[Any]:
+def decode_row(revision: int, about: bytes, raw: bytes, crc: int) -> list[Any]:
     """What a row is about; raises Damaged."""
-    if sealed(revision, about, raw) != crc:
+    if compute_checksum(revision, about, raw) != crc:
         raise CorruptRecordError(f"the row of revision {revision} is damaged")
     found: list[Any] = orjson.loads(about)
     return found

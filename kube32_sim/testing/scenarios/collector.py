@@ -9,33 +9,33 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.util.durations import format_duration
-from kube32_sim.apimachinery.util.terminal import printable
+from kube32_sim.apimachinery.util.terminal import escape_unprintable
 from kube32_sim.options import CommandError
-from kube32_sim.testing.scenarios.parser import read
-from kube32_sim.testing.scenarios.runner import Report, run
+from kube32_sim.testing.scenarios.parser import read_scenarios
+from kube32_sim.testing.scenarios.runner import ScenarioReport, run
 from kube32_sim.testing.scenarios.steps import Scenario
 
 
 class ScenarioFailedError(Exception):
     """A step did not go as expected."""
 
-    def __init__(self, report: Report) -> None:
+    def __init__(self, report: ScenarioReport) -> None:
         super().__init__(report.scenario.name)
         self.report = report
 
     def lines(self) -> Iterator[str]:
         """What was done, and what was otherwise in the end."""
         for one in self.report.outcomes:
-            after = f"+{format_duration(round(one.after, 3))}"
-            yield printable(f"{after:>9}  {'FAILED' if one.problem else 'ok':<6}  {one.step.text}")
+            after = f"+{format_duration(round(one.elapsed, 3))}"
+            yield escape_unprintable(f"{after:>9}  {'FAILED' if one.problem else 'ok':<6}  {one.step.text}")
             for line in one.problem.splitlines():
-                yield printable(f"{' ' * 19}{line}")
+                yield escape_unprintable(f"{' ' * 19}{line}")
 
 
 class ScenarioFile(pytest.File):
     def collect(self) -> Iterator[pytest.Item]:
         try:
-            found = read(self.path)
+            found = read_scenarios(self.path)
         except CommandError as error:
             raise self.CollectError(str(error)) from None
         for scenario in found:

@@ -15,63 +15,63 @@ from kube32_sim.testing.scenarios.steps import Scenario, Step, StepFailedError
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
-    """Of a step.  after: seconds since the beginning, when it was done.  problem: "" where all went well."""
+class StepResult:
+    """Of a step.  elapsed: seconds since the beginning, when it was done.  problem: "" where all went well."""
 
     step: Step
-    after: float
+    elapsed: float
     problem: str = ""
 
 
 @dataclass(slots=True)
-class Report:
-    """took: seconds of real time."""
+class ScenarioReport:
+    """duration: seconds of real time."""
 
     scenario: Scenario
-    outcomes: list[Outcome] = field(default_factory=list)
-    took: float = 0.0
+    outcomes: list[StepResult] = field(default_factory=list)
+    duration: float = 0.0
 
     @property
-    def failed(self) -> Sequence[Outcome]:
+    def failed(self) -> Sequence[StepResult]:
         return [one for one in self.outcomes if one.problem]
 
     @property
-    def left_out(self) -> int:
+    def skipped(self) -> int:
         """Steps that were not done since one before had failed."""
         return len(self.scenario.steps) - len(self.outcomes)
 
 
-async def run(scenario: Scenario, told: Callable[[Outcome], object] = id) -> Report:
+async def run(scenario: Scenario, told: Callable[[StepResult], object] = id) -> ScenarioReport:
     """Run it up to the first step that fails.  told: called after each step."""
-    report, real = Report(scenario), RealClock()
+    report, real = ScenarioReport(scenario), RealClock()
     begun = real.monotonic()
     async with Cluster(ServeOptions(port=0, clock="virtual"), **scenario.options) as cluster:
         await cluster.settle()
-        acts, start = ClusterOperations(cluster), cluster.clock.now()
+        operations, start = ClusterOperations(cluster), cluster.clock.now()
         for step in scenario.steps:
-            problem = await _done(step, acts, start)
-            outcome = Outcome(step, round(cluster.clock.now() - start, 6), problem)
+            problem = await _run_step(step, operations, start)
+            outcome = StepResult(step, round(cluster.clock.now() - start, 6), problem)
             report.outcomes.append(outcome)
             told(outcome)
             if problem:
                 break
-    report.took = real.monotonic() - begun
+    report.duration = real.monotonic() - begun
     return report
 
 
-async def _done(step: Step, acts: ClusterOperations, start: float) -> str:
+async def _run_step(step: Step, operations: ClusterOperations, start: float) -> str:
     """What went wrong, or ""."""
-    clock = acts.cluster.clock
+    clock = operations.cluster.clock
     if step.at is not None:
         left = start + step.at - clock.now()
         if left < -1e-6:
             passed = format_duration(round(clock.now() - start, 3))
             return f"at: {format_duration(step.at)} has passed already: it is {passed} since the beginning"
         if left > 0:
-            await acts.advance(left)
-    await acts.settle()
+            await operations.advance(left)
+    await operations.settle()
     try:
-        await step.action.do(acts)
+        await step.action.execute(operations)
     except StepFailedError as error:
         return str(error)
     except ApiError as error:

@@ -10,9 +10,9 @@ from typing import Any, Protocol
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
-from kube32_sim.client.manifests import objects
+from kube32_sim.client.manifests import load_objects
 from kube32_sim.client.references import DEFAULT_NAMESPACE
-from kube32_sim.cluster.sync.matching import differences, told
+from kube32_sim.cluster.sync.matching import find_differences, format_differences
 from kube32_sim.cluster.sync.operations import ClusterOperations
 
 
@@ -26,7 +26,7 @@ class Action(Protocol):
     @property
     def text(self) -> str: ...
 
-    async def do(self, acts: ClusterOperations) -> None:
+    async def execute(self, operations: ClusterOperations) -> None:
         """Raises StepFailedError where something is not as expected, ApiError and ValueError where it cannot be
         done."""
 
@@ -41,18 +41,18 @@ class Apply:
 
     @property
     def text(self) -> str:
-        return f"{'create' if self.create else 'apply'} {', '.join(map(_shown, self.manifests))}"
+        return f"{'create' if self.create else 'apply'} {', '.join(map(_manifest_name, self.manifests))}"
 
-    async def do(self, acts: ClusterOperations) -> None:
+    async def execute(self, operations: ClusterOperations) -> None:
         for one in self.manifests:
             if not self.create:
-                await acts.apply(one, self.namespace)
+                await operations.apply(one, self.namespace)
                 continue
-            for obj in objects(one):
-                await acts.create(obj, self.namespace)
+            for obj in load_objects(one):
+                await operations.create(obj, self.namespace)
 
 
-def _shown(one: Path | JsonObject) -> str:
+def _manifest_name(one: Path | JsonObject) -> str:
     if isinstance(one, Path):
         return one.name
     metadata = one.get("metadata") or {}
@@ -68,9 +68,9 @@ class Delete:
     def text(self) -> str:
         return f"delete {', '.join(self.references)}"
 
-    async def do(self, acts: ClusterOperations) -> None:
+    async def execute(self, operations: ClusterOperations) -> None:
         for reference in self.references:
-            await acts.delete(reference, self.namespace)
+            await operations.delete(reference, self.namespace)
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,12 +86,12 @@ class Patch:
     def text(self) -> str:
         return f"patch {self.reference}"
 
-    async def do(self, acts: ClusterOperations) -> None:
-        await acts.patch(self.reference, self.patch, self.namespace, subresource=self.subresource)
+    async def execute(self, operations: ClusterOperations) -> None:
+        await operations.patch(self.reference, self.patch, self.namespace, subresource=self.subresource)
 
 
 @dataclass(frozen=True, slots=True)
-class Fail:
+class SetFault:
     """Break boards, or heal them ("")."""
 
     nodes: Sequence[str]
@@ -102,12 +102,12 @@ class Fail:
         nodes = ", ".join(self.nodes)
         return f"{nodes}: {self.fault}" if self.fault else f"heal {nodes}"
 
-    async def do(self, acts: ClusterOperations) -> None:
+    async def execute(self, operations: ClusterOperations) -> None:
         for node in self.nodes:
             if self.fault:
-                await acts.fault(node, self.fault)
+                await operations.fault(node, self.fault)
             else:
-                await acts.heal(node)
+                await operations.heal(node)
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,8 +120,8 @@ class Advance:
     def text(self) -> str:
         return f"advance {format_duration(self.seconds)}"
 
-    async def do(self, acts: ClusterOperations) -> None:
-        await acts.advance(self.seconds)
+    async def execute(self, operations: ClusterOperations) -> None:
+        await operations.advance(self.seconds)
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,9 +138,9 @@ class Wait:
     def text(self) -> str:
         return f"wait for {self.reference}: {self.condition}"
 
-    async def do(self, acts: ClusterOperations) -> None:
+    async def execute(self, operations: ClusterOperations) -> None:
         try:
-            await acts.wait_for(
+            await operations.wait_for(
                 self.reference, self.condition, self.namespace, timeout=self.seconds, labels=self.labels
             )
         except TimeoutError as error:
@@ -156,12 +156,12 @@ class Assert:
     def text(self) -> str:
         return "assert " + ", ".join(check.text for check in self.checks)
 
-    async def do(self, acts: ClusterOperations) -> None:
+    async def execute(self, operations: ClusterOperations) -> None:
         """All are looked at, and told together."""
         problems = []
         for check in self.checks:
             try:
-                await check.look(acts, self.namespace)
+                await check.look(operations, self.namespace)
             except (StepFailedError, AssertionError) as error:
                 problems.append(str(error))
         if problems:
@@ -174,12 +174,12 @@ class Check(Protocol):
     @property
     def text(self) -> str: ...
 
-    async def look(self, acts: ClusterOperations, namespace: str) -> None:
+    async def look(self, operations: ClusterOperations, namespace: str) -> None:
         """Raises StepFailedError or AssertionError."""
 
 
 @dataclass(frozen=True, slots=True)
-class Has:
+class ObjectCheck:
     """An object has these fields (`cluster.sync.matching` has the rules)."""
 
     reference: str
@@ -189,21 +189,21 @@ class Has:
     def text(self) -> str:
         return self.reference
 
-    async def look(self, acts: ClusterOperations, namespace: str) -> None:
-        await acts.assert_object(self.reference, self.expected, namespace)
+    async def look(self, operations: ClusterOperations, namespace: str) -> None:
+        await operations.assert_object(self.reference, self.expected, namespace)
 
 
 @dataclass(frozen=True, slots=True)
-class Absent:
+class AbsenceCheck:
     reference: str
 
     @property
     def text(self) -> str:
         return f"no {self.reference}"
 
-    async def look(self, acts: ClusterOperations, namespace: str) -> None:
+    async def look(self, operations: ClusterOperations, namespace: str) -> None:
         try:
-            await acts.get(self.reference, namespace)
+            await operations.get(self.reference, namespace)
         except ApiError as error:
             if error.code == 404:
                 return
@@ -212,7 +212,7 @@ class Absent:
 
 
 @dataclass(frozen=True, slots=True)
-class Many:
+class ListCheck:
     """Objects of a type.  count: how many, None for any number.  on, not_on: the nodes where pods are, or are not.
 
     phase: of each; "" for any.
@@ -230,8 +230,8 @@ class Many:
     def text(self) -> str:
         return f"{self.kind} {self.labels}".strip()
 
-    async def look(self, acts: ClusterOperations, namespace: str) -> None:
-        found = await acts.list(self.kind, namespace, labels=self.labels)
+    async def look(self, operations: ClusterOperations, namespace: str) -> None:
+        found = await operations.list(self.kind, namespace, labels=self.labels)
         problems = []
         if self.count is not None and len(found) != self.count:
             problems.append(f"there are {len(found)}, and {self.count} are expected")
@@ -244,9 +244,9 @@ class Many:
             if self.phase and phase != self.phase:
                 problems.append(f"{name} is {phase or 'in no phase'}, {where}; {self.phase} is expected")
             if self.expected is not None:
-                differs = [*differences(self.expected, obj)]
+                differs = [*find_differences(self.expected, obj)]
                 problems += [f"{name}:" for _ in differs[:1]]
-                problems += [f"  {line}" for line in told(differs)]
+                problems += [f"  {line}" for line in format_differences(differs)]
         if problems:
             raise StepFailedError(
                 "\n".join([f"{self.text}: not as expected", *(f"  {problem}" for problem in problems)])
@@ -254,7 +254,7 @@ class Many:
 
 
 @dataclass(frozen=True, slots=True)
-class Happened:
+class EventCheck:
     """An event of this reason, about an object or anything."""
 
     reason: str
@@ -265,8 +265,8 @@ class Happened:
     def text(self) -> str:
         return f"event {self.reason}"
 
-    async def look(self, acts: ClusterOperations, namespace: str) -> None:
-        events = await acts.events(self.about, None if not self.about else namespace)
+    async def look(self, operations: ClusterOperations, namespace: str) -> None:
+        events = await operations.events(self.about, None if not self.about else namespace)
         number = sum(one.get("count") or 1 for one in events if one.get("reason") == self.reason)
         about = f" about {self.about}" if self.about else ""
         if self.count is None and not number:
@@ -278,10 +278,10 @@ class Happened:
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """at: seconds since the beginning; None: when the one before is done.  where: its place in the file."""
+    """at: seconds since the beginning; None: when the one before is done.  location: its place in the file."""
 
     action: Action
-    where: str
+    location: str
     at: float | None = None
     name: str = ""
 

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from kube32_sim.cli import main
-from kube32_sim.cli.arguments import COMMANDS, PROGRAM
-from kube32_sim.options import LOOPS
+from kube32_sim.cli.arguments import COMMANDS, PROGRAM_ENV_VAR
+from kube32_sim.options import CONTROLLER_NAMES
 from kube32_sim.version import VERSION
 from tests.support.servers import command_environment
 from tests.support.waiting import PATIENCE
@@ -75,7 +75,7 @@ COMMANDS = "serve, kubelet, preview, clock, snapshot, fork, diff"
 def test_what_was_probably_meant(
     typed: str, problem: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.delenv(PROGRAM, raising=False)
+    monkeypatch.delenv(PROGRAM_ENV_VAR, raising=False)
     assert told(typed, capsys) == problem
 
 
@@ -83,7 +83,7 @@ def test_what_was_probably_meant(
 def test_started_by_run_py_it_knows_the_commands_of_that(
     typed: str, meant: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setenv(PROGRAM, "python3 run.py")
+    monkeypatch.setenv(PROGRAM_ENV_VAR, "python3 run.py")
     problem = f'invalid value "{typed}" for COMMAND: must be one of {KNOWN}, test'
     assert told(typed, capsys) == f'{problem}; did you mean "{meant}"?'
 
@@ -206,7 +206,7 @@ def test_a_bad_option_is_named_below_the_usage_of_its_command(
 def test_usage_calls_the_program_as_it_was_started(
     command: list[str], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setenv(PROGRAM, "python3 run.py")
+    monkeypatch.setenv(PROGRAM_ENV_VAR, "python3 run.py")
     with pytest.raises(SystemExit):
         main.run([*command, "--help"])
     text = capsys.readouterr().out
@@ -249,7 +249,7 @@ def test_a_taken_port(tmp_path: Path) -> None:
 
 def test_the_loops_named_in_a_refusal_are_all(capsys: pytest.CaptureFixture[str]) -> None:
     text = refused(["serve", "--controllers", "x"], capsys)
-    assert all(loop in text for loop in LOOPS)
+    assert all(loop in text for loop in CONTROLLER_NAMES)
 
 
 def test_of_much_that_is_wrong_the_first_lines_are_told(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -257,5 +257,5 @@ def test_of_much_that_is_wrong_the_first_lines_are_told(tmp_path: Path, capsys: 
     file.write_text("---\n".join(["apiVersion: v1\nkind: Pod\nmetadata: {}\n"] * 200), encoding="utf-8")
     assert main.run(["preview", "-f", str(file), "--nodes", str(file)]) == 1
     lines = capsys.readouterr().err.splitlines()
-    assert len(lines) == main.MOST_LINES + 1
+    assert len(lines) == main.MAX_ERROR_LINES + 1
     assert lines[-1].startswith("kube32-sim: and ")

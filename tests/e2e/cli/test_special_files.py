@@ -15,7 +15,7 @@ import pytest
 from kube32_sim.apimachinery.util import special_files
 from kube32_sim.apiserver.authentication.authenticator import TokenFileError, read_tokens
 from kube32_sim.client.kubeconfig import Access, KubeconfigError, write_kubeconfig
-from kube32_sim.features.snapshot.files import is_stream, writing
+from kube32_sim.features.snapshot.files import is_stream, open_writer
 from kube32_sim.options import CommandError
 
 ACCESS = Access("http://127.0.0.1:1")
@@ -56,7 +56,7 @@ def test_a_link_to_a_file_stays_one(tmp_path: Path) -> None:
     for name in ("config", "state.jsonl"):
         (tmp_path / name).symlink_to(tmp_path / "folder" / name)
     write_kubeconfig(tmp_path / "config", ACCESS)
-    with writing(str(tmp_path / "state.jsonl")) as writer:
+    with open_writer(str(tmp_path / "state.jsonl")) as writer:
         writer.write({"a": 1})
     assert (tmp_path / "folder" / "state.jsonl").read_bytes() == b'{"a":1}\n'
     assert (tmp_path / "folder" / "config").exists()
@@ -66,7 +66,7 @@ def test_a_link_to_a_file_stays_one(tmp_path: Path) -> None:
 def test_a_snapshot_goes_into_a_pipe(fifo: Path) -> None:
     reader = os.open(fifo, os.O_RDONLY | os.O_NONBLOCK)
     assert is_stream(str(fifo))
-    with writing(str(fifo)) as writer:
+    with open_writer(str(fifo)) as writer:
         writer.write({"a": 1})
     assert os.read(reader, 100) == b'{"a":1}\n'
     os.close(reader)
@@ -74,7 +74,7 @@ def test_a_snapshot_goes_into_a_pipe(fifo: Path) -> None:
 
 
 def test_a_pipe_that_nobody_reads_is_told(fifo: Path) -> None:
-    with pytest.raises(CommandError, match="fifo: nobody reads from it"), writing(str(fifo)):
+    with pytest.raises(CommandError, match="fifo: nobody reads from it"), open_writer(str(fifo)):
         pass
     assert [path.name for path in fifo.parent.iterdir()] == ["fifo"]
 
@@ -120,6 +120,6 @@ def test_tokens_come_out_of_a_pipe_that_is_open(tmp_path: Path) -> None:
 
 
 def test_tokens_of_a_pipe_into_which_nobody_writes(fifo: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(special_files, "PATIENCE", 0.05)
+    monkeypatch.setattr(special_files, "TIMEOUT_SECONDS", 0.05)
     with pytest.raises(TokenFileError, match=f"--token-file {fifo}: nothing came out of it"):
         read_tokens(fifo)

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from kube32_sim.cli import main
-from kube32_sim.cli.commands.why import MOST_NODES, _waiting
+from kube32_sim.cli.commands.why import MAX_NODES, _format_node_reasons
 from tests.support.servers import Server, running_server
 
 Said = tuple[int, str, str]
@@ -93,8 +93,8 @@ def test_no_simulator(why: Callable[..., Said]) -> None:
 
 
 def test_of_many_nodes_reasons_are_counted() -> None:
-    nodes = [{"name": f"n{number}", "reason": "full" if number else "odd"} for number in range(MOST_NODES + 1)]
-    *_, first, second, more = _waiting({"nodes": nodes, "nodesLeftOut": 5})
+    nodes = [{"name": f"n{number}", "reason": "full" if number else "odd"} for number in range(MAX_NODES + 1)]
+    *_, first, second, more = _format_node_reasons({"nodes": nodes, "nodesLeftOut": 5})
     assert (first.split(), second.split()) == (["10", "nodes:", "full"], ["1", "nodes:", "odd"])
     assert more.strip() == "and 5 more"
 

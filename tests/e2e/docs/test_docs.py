@@ -17,9 +17,9 @@ import pytest
 from kube32_sim.apis.sim import annotations as steering
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.client import NODES, PODS
-from kube32_sim.kubelet.node_object import amounts, node_labels
-from kube32_sim.kubelet.node_types import HARDWARE, KIB, NodeType, boards, machines
-from kube32_sim.options import LOOPS
+from kube32_sim.kubelet.node_object import format_amounts, node_labels
+from kube32_sim.kubelet.node_types import HARDWARE_PREFIX, KIB, NodeType, load_board_types, load_machine_types
+from kube32_sim.options import CONTROLLER_NAMES
 from tests.support import objects
 from tests.support.documents import blocks, commands, timeless
 from tests.support.http import Http
@@ -113,12 +113,12 @@ def test_the_generated_reference_is_that_of_the_code() -> None:
 
 
 def test_all_loops_are_told() -> None:
-    assert ", ".join(f"`{loop}`" for loop in LOOPS) in " ".join(REFERENCE.split())
+    assert ", ".join(f"`{loop}`" for loop in CONTROLLER_NAMES) in " ".join(REFERENCE.split())
 
 
 def figures(profile: NodeType) -> list[str]:
     """What a board has, as its Node tells it."""
-    capacity, rest = amounts(profile.capacity()), amounts(profile.allocatable())
+    capacity, rest = format_amounts(profile.capacity()), format_amounts(profile.allocatable())
     counted = [capacity[f"esp32.io/{name}"] for name in ("gpio", "i2c", "uart", "adc", "rmt-tx", "rmt-rx")]
     memory = [capacity["memory"], rest["memory"], capacity.get("esp32.io/psram", "–"), capacity["ephemeral-storage"]]
     assert profile.chip is not None
@@ -137,12 +137,12 @@ def spans(numbers: Sequence[int]) -> str:
 
 
 def board_tables() -> list[str]:
-    shown = list(boards().values())
+    shown = list(load_board_types().values())
     header = "board; chip; cpu; memory; allocatable; psram; flash; gpio; i2c; uart; adc; rmt-tx; rmt-rx"
     chips = [(board.name, board.chip) for board in shown if board.chip]
     pins = [[f"`{name}`", spans(sorted(chip.pins)), ", ".join(chip.hardware)] for name, chip in chips]
     labels = list(node_labels("NAME", shown[0]))
-    kept = [label for label in labels if not label.startswith(HARDWARE)]
+    kept = [label for label in labels if not label.startswith(HARDWARE_PREFIX)]
     rows = [[f"`{label}`", *(f"`{node_labels('its name', b)[label]}`" for b in shown)] for label in kept]
     return [
         table(header, [figures(board) for board in shown]),
@@ -155,12 +155,12 @@ def board_tables() -> list[str]:
 def test_boards_are_told_as_they_are(number: int) -> None:
     expected = board_tables()[number]
     assert expected in REFERENCE, expected
-    assert all(board.memory % KIB == 0 for board in boards().values())
+    assert all(board.memory % KIB == 0 for board in load_board_types().values())
 
 
 def test_the_ordinary_node_is_told_as_it_is() -> None:
-    (machine,) = machines().values()
-    shown = {"capacity": amounts(machine.capacity()), "allocatable": amounts(machine.allocatable())}
+    (machine,) = load_machine_types().values()
+    shown = {"capacity": format_amounts(machine.capacity()), "allocatable": format_amounts(machine.allocatable())}
     rows = [[f"`{name}`", *(f"`{found[name]}`" for found in shown.values())] for name in shown["capacity"]]
     expected = table("resource; " + "; ".join(shown), rows)
     assert expected in REFERENCE, expected
@@ -171,8 +171,8 @@ def test_the_ordinary_node_is_told_as_it_is() -> None:
 
 def test_all_annotations_that_steer_are_told() -> None:
     told = [(kind, name.strip("`")) for name, kind, *_ in cells(REFERENCE, "annotation")]
-    assert told == [(kind, name) for kind, names in steering.KNOWN.items() for name in names]
-    assert all(f"`{fault}`" in REFERENCE for fault in steering.FAULTS)
+    assert told == [(kind, name) for kind, names in steering.KNOWN_ANNOTATIONS.items() for name in names]
+    assert all(f"`{fault}`" in REFERENCE for fault in steering.FAULT_KINDS)
 
 
 def test_the_examples_of_the_reference(kubectl: Kubectl) -> None:

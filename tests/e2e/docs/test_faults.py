@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.features.faults.scenario import decoded, read
+from kube32_sim.features.faults.scenario import decode_scenario, read
 from tests.support.documents import blocks, commands, run, timeless, user_environment
 from tests.support.servers import CLONE, Server
 
@@ -29,7 +29,7 @@ def test_faults(start_server: Callable[..., AbstractContextManager[Server]], tmp
 
 @pytest.mark.parametrize("name", ["flaky-api.yaml", "busy-api.yaml"])
 def test_the_examples_are_good(name: str) -> None:
-    assert read(decoded((EXAMPLES / name).read_bytes())["spec"])[1] == []
+    assert read(decode_scenario((EXAMPLES / name).read_bytes())["spec"])[1] == []
 
 
 def test_the_page_shows_the_example() -> None:

@@ -33,7 +33,7 @@ def test_every_kind_with_all_its_fields(kubectl: Kubectl) -> None:
 def test_a_kind_of_every_group_in_the_old_form(kubectl: Kubectl) -> None:
     table = builtin_table()
     for group, versions in groups_in_order(table).items():
-        row = table.rows(group, versions[0])[-1]
+        row = table.resource_types(group, versions[0])[-1]
         text = kubectl.quietly("explain", row.plural, f"--api-version={row.api_version}", "--recursive", *OLD_FORM)
         assert text.startswith(f"KIND:     {row.kind}\nVERSION:  {row.api_version}\n"), row
         assert "\n   metadata\t<Object>\n" in text

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kube32_sim.testing.scenarios.parser import ScenarioValidationError, scenario
+from kube32_sim.testing.scenarios.parser import ScenarioValidationError, parse_scenario
 from tests.support.documents import blocks, commands, run, user_environment
 from tests.support.plugin import Suite
 from tests.support.servers import CLONE
@@ -74,7 +74,7 @@ def test_the_page_tells_all_actions_and_checks() -> None:
 def _refusal(step: str) -> str:
     value = yaml.safe_load(ONE.replace("{advance: 1s}", step) % ("x", 0))
     with pytest.raises(ScenarioValidationError) as caught:
-        scenario(value, Path("none"))
+        parse_scenario(value, Path("none"))
     return str(caught.value)
 
 

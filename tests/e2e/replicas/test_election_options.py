@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.options import Election, OptionError, ServeOptions
+from kube32_sim.options import LeaderElectionOptions, OptionError, ServeOptions
 
 ETCD = "etcd://127.0.0.1:2379"
 
@@ -27,13 +27,16 @@ ETCD = "etcd://127.0.0.1:2379"
 def test_durations_that_cannot_be(durations: tuple[float, float, float], complaint: str) -> None:
     names = ("leader_elect_lease_duration", "leader_elect_renew_deadline", "leader_elect_retry_period")
     with pytest.raises(ValueError, match=complaint.replace("(", r"\(")):
-        Election(**dict(zip(names, durations, strict=True)))  # type: ignore[arg-type]
+        LeaderElectionOptions(**dict(zip(names, durations, strict=True)))  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize(
     ("values", "complaint"),
     [
-        ({"election": Election(leader_elect=True)}, "--leader-elect requires --store etcd://HOST:PORT, not memory"),
+        (
+            {"election": LeaderElectionOptions(leader_elect=True)},
+            "--leader-elect requires --store etcd://HOST:PORT, not memory",
+        ),
         ({"store": ETCD, "clock": "virtual"}, "--clock virtual cannot be shared by etcd replicas"),
         ({"store": ETCD, "seed": 1}, "--seed cannot be used with etcd"),
     ],
@@ -48,4 +51,4 @@ def test_refused_by_name(values: dict[str, Any], complaint: str) -> None:
     [("memory", None, False), ("memory", False, False), (ETCD, None, True), (ETCD, True, True), (ETCD, False, False)],
 )
 def test_who_elects(store: str, wanted: bool | None, elects: bool) -> None:
-    assert ServeOptions(store=store, election=Election(leader_elect=wanted)).elects is elects
+    assert ServeOptions(store=store, election=LeaderElectionOptions(leader_elect=wanted)).elects is elects

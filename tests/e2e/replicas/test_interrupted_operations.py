@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from kube32_sim.apis.apiextensions.naming import is_true
+from kube32_sim.apis.apiextensions.naming import is_condition_true
 from kube32_sim.apiserver.registry import custom_types
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
@@ -30,12 +30,12 @@ async def pair(
     etcd: Etcd, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
 ) -> AsyncIterator[list[Cluster]]:
     """The leader and another."""
-    monkeypatch.setattr(custom_types, "LOOK_EVERY", 0.1)
+    monkeypatch.setattr(custom_types, "CHECK_INTERVAL", 0.1)
     options = ServeOptions(port=0, nodes=0, store=f"{etcd.url}/{request.node.name}", election=ELECTION)
     async with Cluster(options) as leader:
         assert leader.candidate is not None
         elector = leader.candidate.elector
-        await eventually(lambda: elector.leading, "the first leads")
+        await eventually(lambda: elector.is_leader, "the first leads")
         other = Cluster(options)
         await other.start()
         try:
@@ -67,7 +67,7 @@ async def test_a_definition_whose_objects_have_to_go_first(pair: list[Cluster]) 
 async def test_a_definition_that_nobody_looked_at(pair: list[Cluster]) -> None:
     """It is stored, and the server that stored it ended before it could say whether its names are accepted."""
     leader, other = pair
-    other.hooks._followers.clear()
+    other.hooks._post_write_hooks.clear()
     await other.client.create(DEFINITIONS, "", definition())
     await eventually(lambda: served() in _rows(leader) and served() in _rows(other), "both serve the type")
 
@@ -83,7 +83,7 @@ async def test_names_are_given_once(pair: list[Cluster]) -> None:
 
         def accepted(cluster: Cluster, names: list[str]) -> list[str]:
             found = [cluster.store.get(STORED, name) for name in names]
-            return [one.name for one in found if one is not None and is_true(one.object(), "NamesAccepted")]
+            return [one.name for one in found if one is not None and is_condition_true(one.object(), "NamesAccepted")]
 
         names = [one["metadata"]["name"] for one in made]
         for cluster in pair:
@@ -98,5 +98,5 @@ def _told(cluster: Cluster, names: list[str]) -> bool:
 
 
 def _rows(cluster: Cluster) -> set[Resource]:
-    rows = cluster.registry.table.rows(served().group)
+    rows = cluster.registry.table.resource_types(served().group)
     return {Resource(row.group, row.version, row.plural) for row in rows}

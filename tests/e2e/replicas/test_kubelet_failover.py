@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.client import failover
-from kube32_sim.kubelet.kubelet import RENEWALS, HeartbeatConfig
+from kube32_sim.kubelet.kubelet import RENEWALS_PER_LEASE, HeartbeatConfig
 from tests.support.etcd import Etcd, fresh_prefix
 from tests.support.http import Http
 from tests.support.objects import pod
@@ -61,8 +61,8 @@ def renewals(client: Http) -> dict[str, str]:
 
 
 def test_failover_timeout_leaves_time_to_renew_the_default_lease() -> None:
-    lease = HeartbeatConfig().lease
-    assert 2 * lease / RENEWALS + failover.PATIENCE < lease
+    lease = HeartbeatConfig().lease_seconds
+    assert 2 * lease / RENEWALS_PER_LEASE + failover.FAILOVER_TIMEOUT < lease
 
 
 @pytest.mark.slow

@@ -45,7 +45,7 @@ async def test_nothing_is_made_twice_and_nothing_is_garbage(etcd: Etcd) -> None:
     async with Cluster(nodes=0, **common) as leader, Cluster(nodes=0, **common) as other:
         first = leader.candidate
         assert first is not None
-        await eventually(lambda: first.elector.leading, "the first leads")
+        await eventually(lambda: first.elector.is_leader, "the first leads")
         seen: set[str] = set()
         leader.store.subscribe(lambda event: seen.add(event.stored.uid), [("", "pods")])
         await load_objects(other, objects, header)

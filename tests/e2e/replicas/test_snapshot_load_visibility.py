@@ -32,7 +32,7 @@ SERVICE: dict[str, Any] = {
 async def test_who_decided_before_the_load_is_outrun(etcd: Etcd, obj: dict[str, Any]) -> None:
     common = {"nodes": 0, "store": f"{etcd.url}/heeded-{obj['kind']}"}
     subject = f"{obj['kind'].lower()}s"
-    async with Cluster(**common) as one, Cluster(**common) as other, other.store.deciding(subject):
+    async with Cluster(**common) as one, Cluster(**common) as other, other.store.guard(subject):
         await load_objects(one, [obj])
         with pytest.raises(TransactionConflictError):
             await other.store.create(("", "configmaps"), "default/late", config_map("late"))

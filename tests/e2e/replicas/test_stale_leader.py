@@ -33,9 +33,9 @@ async def test_it_writes_nothing(etcd: Etcd, monkeypatch: pytest.MonkeyPatch, ca
     async with Cluster(options(etcd, "deposed")) as old:
         assert old.candidate is not None
         blind = old.candidate.elector
-        await eventually(lambda: blind.leading, "the first leads")
+        await eventually(lambda: blind.is_leader, "the first leads")
         await eventually(lambda: old.store.count(("", "nodes")) == 1, "its board is there")
-        tried, looks, blocked = LeaderElector._try, asyncio.Event(), asyncio.Event()
+        tried, looks, blocked = LeaderElector._try_acquire_or_renew, asyncio.Event(), asyncio.Event()
 
         async def never(elector: LeaderElector, patience: float) -> bool:
             if elector is blind:
@@ -43,14 +43,14 @@ async def test_it_writes_nothing(etcd: Etcd, monkeypatch: pytest.MonkeyPatch, ca
                 await looks.wait()
             return await tried(elector, patience)
 
-        monkeypatch.setattr(LeaderElector, "_try", never)
+        monkeypatch.setattr(LeaderElector, "_try_acquire_or_renew", never)
         await eventually(blocked.is_set, "the first stops renewing")
         await old.client.patch(LEASES, "kube-system", "kube32-sim", {"spec": {"leaseDurationSeconds": 1}})
         async with Cluster(options(etcd, "deposed")) as new:
             assert new.candidate is not None
             second = new.candidate.elector
-            await eventually(lambda: second.leading, "the second leads")
-            assert blind.leading
+            await eventually(lambda: second.is_leader, "the second leads")
+            assert blind.is_leader
             made: list[str] = []
             new.store.subscribe(lambda event: made.append(event.stored.name) if event.type == "ADDED" else None, [PODS])
             labels = {"app": "web"}
@@ -65,7 +65,7 @@ async def test_it_writes_nothing(etcd: Etcd, monkeypatch: pytest.MonkeyPatch, ca
 
             await eventually(available, "the second's loops and boards do the work")
             await eventually(lambda: "no longer the leader" in caplog.text, "the first has tried")
-            assert blind.leading
+            assert blind.is_leader
             assert len(made) == 5
             looks.set()
-            await eventually(lambda: not blind.leading, "it looks, and stops")
+            await eventually(lambda: not blind.is_leader, "it looks, and stops")

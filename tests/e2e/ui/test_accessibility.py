@@ -16,7 +16,7 @@ from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi
 from tests.support.http import Http
 
-COLOURS = (ui.FOLDER / "colours.css").read_text(encoding="utf-8")
+COLOURS = (ui.STATIC_DIR / "colours.css").read_text(encoding="utf-8")
 TEXTS = ("text", "soft", "accent", "good", "waiting", "bad")
 """Colours of text, on each of the three grounds."""
 SHAPES = ("edge", "bar", "bar-full", "good", "waiting", "bad", "done", "focus")
@@ -71,7 +71,7 @@ def test_colours_keep_their_contrast(theme: int) -> None:
 
 
 def test_only_one_file_names_colours() -> None:
-    others = (ui.FOLDER / "page.css").read_text(encoding="utf-8")
+    others = (ui.STATIC_DIR / "page.css").read_text(encoding="utf-8")
     assert not re.search(r"#[0-9a-fA-F]{3,8}\b(?![^;{]*\{)|rgb\(|hsl\(", others)
 
 

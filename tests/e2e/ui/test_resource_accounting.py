@@ -46,7 +46,7 @@ class Modules:
 
 @contextmanager
 def running_modules() -> Iterator[Modules]:
-    command = [programs.node(), "--no-warnings", str(Path(__file__).with_name("evaluate.mjs")), str(ui.FOLDER)]
+    command = [programs.node(), "--no-warnings", str(Path(__file__).with_name("evaluate.mjs")), str(ui.STATIC_DIR)]
     with subprocess.Popen(command, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         yield Modules(process)
         assert process.stdin is not None

@@ -12,12 +12,12 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.rbac.bootstrap import bootstrap_objects
 from kube32_sim.apiserver import bootstrap as bootstrapping
 from kube32_sim.apiserver.bootstrap import (
-    API_SERVER,
+    API_SERVER_MANAGER,
     API_SERVICES,
     FLOW_SCHEMAS,
     PRIORITY_LEVELS,
-    own_address,
-    own_slice,
+    build_endpoint_slice,
+    get_advertise_address,
 )
 from kube32_sim.client import DEPLOYMENTS, EVENTS, NAMESPACES, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
@@ -61,7 +61,7 @@ async def test_the_object_of_an_address_says_what_one_says_that_a_client_makes(b
 async def test_roles_are_what_a_client_who_creates_them_gets(bare: Cluster) -> None:
     """To the byte: fields come in the same order."""
     async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", authorization_mode="AlwaysAllow")) as without:
-        client = without.client.of(API_SERVER)
+        client = without.client.with_identity(API_SERVER_MANAGER)
         for made in bootstrap_objects():
             resource = Resource("rbac.authorization.k8s.io", "v1", made.plural)
             theirs = await client.create(resource, made.namespace, made.obj)
@@ -131,8 +131,8 @@ async def test_the_service_of_the_api_server_leads_to_it(controllers: str) -> No
     ],
 )
 def test_where_a_server_is_that_listens_on_a_host(host: str, address: str) -> None:
-    assert own_address(host) == address
-    assert own_slice(address, 6443)["addressType"] == ("IPv6" if ":" in address else "IPv4")
+    assert get_advertise_address(host) == address
+    assert build_endpoint_slice(address, 6443)["addressType"] == ("IPv6" if ":" in address else "IPv4")
 
 
 async def test_events_are_their_programs_own(virtual_cluster: Cluster) -> None:
@@ -148,7 +148,7 @@ async def test_events_are_their_programs_own(virtual_cluster: Cluster) -> None:
 
 async def test_later_starts_of_a_process_store_the_same_roles(monkeypatch: pytest.MonkeyPatch) -> None:
     """The first keeps nothing, the second keeps who manages what, the third goes by it."""
-    monkeypatch.setattr(bootstrapping, "_BEGUN", bootstrapping._Begun())
+    monkeypatch.setattr(bootstrapping, "_MANAGED_FIELDS_CACHE", bootstrapping._ManagedFieldsCache())
     kept, stored = [], []
     for _ in range(3):
         async with Cluster(nodes=0, controllers="none", clock="virtual") as cluster:
@@ -156,7 +156,7 @@ async def test_later_starts_of_a_process_store_the_same_roles(monkeypatch: pytes
                 cluster.store.list(("rbac.authorization.k8s.io", kind)) for kind in ("clusterroles", "rolebindings")
             ]
             stored.append([each.raw for found in roles for each in found])
-        kept.append(len(bootstrapping._BEGUN.entries))
+        kept.append(len(bootstrapping._MANAGED_FIELDS_CACHE.entries))
     assert stored[0] == stored[1] == stored[2]
     assert kept[0] == 0 < kept[1] == kept[2]
     async with Cluster(nodes=0, controllers="none") as cluster:

@@ -363,10 +363,12 @@ async def test_with_the_loop_switched_off_they_are_objects_like_others(resource:
 class Counting:
     def __init__(self, cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
         self.calls: Counter[str] = Counter()
-        for name in ("entries_of", "endpoints_of", "slices_of"):
+        for name in ("pod_endpoints", "build_endpoints", "build_slices"):
             monkeypatch.setattr(computed_endpoints, name, self._counted(name, getattr(computed_endpoints, name)))
         monkeypatch.setattr(
-            computed_endpoints.Selecting, "hear", self._counted("hear", computed_endpoints.Selecting.hear)
+            computed_endpoints.ServiceState,
+            "handle_event",
+            self._counted("hear", computed_endpoints.ServiceState.handle_pod_event),
         )
         cluster.store.subscribe(self._wrote, [("", "endpoints"), computed_endpoints.SLICES])
 
@@ -392,7 +394,7 @@ async def test_nobody_looks_nobody_computes(cluster: Cluster, monkeypatch: pytes
         await run_pod(cluster, f"p{number}", f"10.0.0.{number}")
     assert set(counting.taken()) <= {"hear"}
     assert len((await endpoints(cluster, "s"))[0]) == 20
-    assert counting.taken() == {"entries_of": 20, "endpoints_of": 1, "bytes": pytest.approx(4500, rel=0.5)}
+    assert counting.taken() == {"pod_endpoints": 20, "build_endpoints": 1, "bytes": pytest.approx(4500, rel=0.5)}
     await endpoints(cluster, "s")
     assert counting.taken() == {}
 
@@ -406,9 +408,9 @@ async def test_a_pod_costs_its_own_services_only(cluster: Cluster, monkeypatch: 
     counting.taken()
     await run_pod(cluster, "p", "10.0.0.1", app="x", n="7", more="labels")
     taken = counting.taken()
-    assert taken["entries_of"] == 2 * 3  # three changes of the pod, which two services select
+    assert taken["pod_endpoints"] == 2 * 3  # three changes of the pod, which two services select
     await cluster.client.list(ENDPOINTS, "default")
-    assert counting.taken()["endpoints_of"] == 2
+    assert counting.taken()["build_endpoints"] == 2
 
 
 @pytest.mark.slow
@@ -425,13 +427,13 @@ async def test_a_thousand_pods_behind_one_watched_service(
     (event,) = await watcher.told()
     assert len(event.object["endpoints"]) <= 100
     taken = counting.taken()
-    assert (taken["entries_of"], taken["slices_of"], taken["endpoints_of"]) == (1, 1, 0)
+    assert (taken["pod_endpoints"], taken["build_slices"], taken["build_endpoints"]) == (1, 1, 0)
     assert taken["bytes"] < 40_000  # the one slice
     for number in range(10):
         await tell(cluster, f"p{number}", message="nothing that matters")
     assert await watcher.told() == []
     taken = counting.taken()
-    assert (taken["entries_of"], taken["slices_of"], taken["bytes"]) == (10, 0, 0)
+    assert (taken["pod_endpoints"], taken["build_slices"], taken["bytes"]) == (10, 0, 0)
 
 
 async def test_they_are_as_old_as_their_service_whenever_somebody_first_looks(cluster: Cluster) -> None:

@@ -10,7 +10,7 @@ import pytest
 from kube32_sim.cli import main
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import DEFAULT_LIMITS, Limits, flag, taken
+from kube32_sim.options import DEFAULT_LIMITS, Limits, flag_name, pop_dataclass
 from kube32_sim.storage.interface import CompactedError
 from tests.support.objects import MAPS
 from tests.support.servers import CLONE
@@ -21,13 +21,13 @@ UNITS = {"KiB": 1 << 10, "MiB": 1 << 20, "s": 1, "min": 60}
 
 @pytest.mark.parametrize("name", NAMES)
 def test_none_may_be_nothing(name: str) -> None:
-    with pytest.raises(ValueError, match=rf'^invalid value "0" for {flag(name)}: must be at least '):
+    with pytest.raises(ValueError, match=rf'^invalid value "0" for {flag_name(name)}: must be at least '):
         Limits(**{name: 0})
 
 
 def test_the_command_line_has_the_same_defaults() -> None:
     values = vars(build_parser().parse_args(["serve"]))
-    assert taken(Limits, values) == DEFAULT_LIMITS
+    assert pop_dataclass(Limits, values) == DEFAULT_LIMITS
     assert not values.keys() & set(NAMES)
 
 
@@ -53,6 +53,6 @@ async def test_the_history_is_as_long_as_it_was_said() -> None:
 @pytest.mark.parametrize("name", NAMES)
 def test_the_document_tells_of_each(name: str) -> None:
     rows = (CLONE / "docs/limits.md").read_text(encoding="utf-8").splitlines()
-    (row,) = (row for row in rows if f"`{flag(name)}`" in row)
+    (row,) = (row for row in rows if f"`{flag_name(name)}`" in row)
     number, unit = re.fullmatch(r"([\d.,]+)(?: to \d+)?(?: (\w+))?", row.split("|")[2].strip()).groups()  # type: ignore[union-attr]
     assert float(number.replace(",", "")) * UNITS.get(unit or "", 1) == getattr(DEFAULT_LIMITS, name)

@@ -13,7 +13,7 @@ from aiohttp.test_utils import TestServer
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS, Resource, UnreachableError, WatchEvent
-from kube32_sim.client.http import HttpClient, path_of
+from kube32_sim.client.http import HttpClient, build_path
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
@@ -188,9 +188,11 @@ async def test_what_is_sent(serve: Serve) -> None:
 
 
 def test_paths() -> None:
-    assert path_of(DEPLOYMENTS, "default", "web", "scale") == "/apis/apps/v1/namespaces/default/deployments/web/scale"
-    assert path_of(NODES, "", "a/b?") == "/api/v1/nodes/a%2Fb%3F"
-    assert path_of(Resource("", "v1", "pods")) == "/api/v1/pods"
+    assert (
+        build_path(DEPLOYMENTS, "default", "web", "scale") == "/apis/apps/v1/namespaces/default/deployments/web/scale"
+    )
+    assert build_path(NODES, "", "a/b?") == "/api/v1/nodes/a%2Fb%3F"
+    assert build_path(Resource("", "v1", "pods")) == "/api/v1/pods"
 
 
 CONFIG_MAPS = Resource("", "v1", "configmaps")

@@ -19,7 +19,7 @@ from kube32_sim.cli import main
 from kube32_sim.client import UnreachableError
 from kube32_sim.client.exec_credentials import ExecPlugin, ExecPluginError
 from kube32_sim.client.http import HttpClient
-from kube32_sim.client.kubeconfig import Access, find_access, kubeconfig_document, read_access, write_kubeconfig
+from kube32_sim.client.kubeconfig import Access, build_kubeconfig, find_access, read_access, write_kubeconfig
 from tests.support.certificates import WHOAMI, Maker
 
 API_VERSION = "client.authentication.k8s.io/v1beta1"
@@ -166,7 +166,7 @@ def test_plugin_receives_cluster_info(plugin: FakePlugin) -> None:
 
 def test_context_selects_cluster_user_and_namespace(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))
-    document = kubeconfig_document(Access("http://current"))
+    document = build_kubeconfig(Access("http://current"))
     document["clusters"].append({"name": "c", "cluster": {"server": "https://prod"}})
     document["users"].append({"name": "u", "user": {"token": "t", "exec": {"command": "unused"}}})
     document["contexts"].append({"name": "prod", "context": {"cluster": "c", "user": "u", "namespace": "n"}})

@@ -12,16 +12,21 @@ import pytest_asyncio
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.clock import parse_time
-from kube32_sim.apimachinery.util.ids import Ids
+from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.client import LEASES
-from kube32_sim.client.runtime.leader_election import BORROWS, LeaderCallbacks, LeaderElector, Rules
+from kube32_sim.client.runtime.leader_election import (
+    BORROWER_SUFFIX,
+    LeaderCallbacks,
+    LeaderElectionConfig,
+    LeaderElector,
+)
 from kube32_sim.cluster import leadership
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from kube32_sim.storage.fencing import LEADING
+from kube32_sim.storage.fencing import CURRENT_TERM
 from tests.support.waiting import eventually
 
-RULES = Rules()
+RULES = LeaderElectionConfig()
 STORED = ("coordination.k8s.io", "leases")
 SHORTLY = RULES.retry_period * 2.2
 """The longest that a candidate waits between two looks."""
@@ -35,7 +40,7 @@ class Term:
 
     async def start(self) -> None:
         assert not self._under_way, "two lead at the same time"
-        self._under_way[self._who] = LEADING.get()
+        self._under_way[self._who] = CURRENT_TERM.get()
 
     async def stop(self) -> None:
         self._under_way.pop(self._who, None)
@@ -92,7 +97,7 @@ class World:
             return Term(self.terms, who)
 
         client = self.clients[who] = client or Cut(self.cluster.client)
-        clock, ids = self.cluster.clock, Ids(len(self._started))
+        clock, ids = self.cluster.clock, IdGenerator(len(self._started))
         elector = LeaderElector(client, clock, ids, RULES, who, duties, self.told.append)
         elector.start()
         self._started.append(elector)
@@ -118,7 +123,7 @@ async def world() -> AsyncIterator[World]:
 
 async def test_the_first_leads_and_renews(world: World) -> None:
     first = await world.candidate("first")
-    assert (list(world.terms), first.leading) == (["first"], True)
+    assert (list(world.terms), first.is_leader) == (["first"], True)
     made = await world.lease()
     assert made.pop("acquireTime") == made.pop("renewTime")
     assert made == {"holderIdentity": "first", "leaseDurationSeconds": 15, "leaseTransitions": 0}
@@ -127,7 +132,7 @@ async def test_the_first_leads_and_renews(world: World) -> None:
     for _ in range(40):
         await world.cluster.advance(5)
         assert list(world.terms) == ["first"]
-    assert (second.leading, second.leader) == (False, "first")
+    assert (second.is_leader, second.leader) == (False, "first")
     later = await world.lease()
     assert parse_time(later["renewTime"]) >= world.cluster.clock.now() - RULES.retry_period
     assert parse_time(later["acquireTime"]) <= world.cluster.clock.now() - 200
@@ -158,7 +163,7 @@ async def test_a_renewal_that_came_between_does_not_keep_it(world: World) -> Non
 
 
 async def test_a_lease_that_was_taken_in_the_moment_of_the_end_is_let_go(world: World) -> None:
-    elector = LeaderElector(Silent(world.cluster.client), world.cluster.clock, Ids(0), RULES, "silent", _never)
+    elector = LeaderElector(Silent(world.cluster.client), world.cluster.clock, IdGenerator(0), RULES, "silent", _never)
     elector.start()
     await eventually(lambda: world.cluster.store.get(STORED, f"{RULES.namespace}/{RULES.name}"), "the lease is taken")
     assert (await world.lease())["holderIdentity"] == "silent"
@@ -173,11 +178,11 @@ async def _never() -> LeaderCallbacks:
 async def test_who_is_told_need_not_look(world: World) -> None:
     first = await world.candidate("first")
     second = await world.candidate("second")
-    second.heard({"metadata": {}, "spec": {"holderIdentity": "first"}})
+    second.handle_lease_update({"metadata": {}, "spec": {"holderIdentity": "first"}})
     await world.cluster.settle()
     assert list(world.terms) == ["first"]
     await first.stop()
-    second.heard(await world.cluster.client.get(LEASES, RULES.namespace, RULES.name))
+    second.handle_lease_update(await world.cluster.client.get(LEASES, RULES.namespace, RULES.name))
     await world.cluster.settle()
     assert list(world.terms) == ["second"]
 
@@ -206,7 +211,9 @@ async def test_a_leader_that_cannot_renew_stops_before_another_begins(world: Wor
 async def test_another_leads_as_soon_as_the_lease_has_run_out(world: World) -> None:
     await world.candidate("first")
     second = await world.candidate("second")
-    world.cluster.store.subscribe(lambda event: second.heard(event.stored.object()), [(LEASES.group, LEASES.plural)])
+    world.cluster.store.subscribe(
+        lambda event: second.handle_lease_update(event.stored.object()), [(LEASES.group, LEASES.plural)]
+    )
     await world.cluster.advance(20)
     world.clients["first"].off = True
     renewed = parse_time((await world.lease())["renewTime"])
@@ -263,12 +270,12 @@ async def test_a_term_that_fails_is_begun_again(world: World, at: str) -> None:
             await super().start()
 
     async def duties() -> LeaderCallbacks:
-        tries.append(LEADING.get())
+        tries.append(CURRENT_TERM.get())
         if at == "make" and len(tries) < 3:
             raise ApiError(503, "ServiceUnavailable", "etcd does not answer")
         return Failing(world.terms, "it")
 
-    elector = LeaderElector(world.cluster.client, world.cluster.clock, Ids(0), RULES, "it", duties)
+    elector = LeaderElector(world.cluster.client, world.cluster.clock, IdGenerator(0), RULES, "it", duties)
     elector.start()
     await world.cluster.advance(4 * SHORTLY)
     assert (list(world.terms), len(tries)) == (["it"], 3)
@@ -281,10 +288,10 @@ async def test_whose_terms_keep_failing_lets_another_lead(world: World) -> None:
     tries: list[str] = []
 
     async def duties() -> LeaderCallbacks:
-        tries.append(LEADING.get())
+        tries.append(CURRENT_TERM.get())
         raise OSError("no")
 
-    elector = LeaderElector(world.cluster.client, world.cluster.clock, Ids(0), RULES, "it", duties)
+    elector = LeaderElector(world.cluster.client, world.cluster.clock, IdGenerator(0), RULES, "it", duties)
     elector.start()
     await world.cluster.clock.settle()
     await world.candidate("other")
@@ -297,12 +304,12 @@ async def test_whose_terms_keep_failing_tries_again_if_nobody_else_leads(world: 
     tries: list[str] = []
 
     async def duties() -> LeaderCallbacks:
-        tries.append(LEADING.get())
+        tries.append(CURRENT_TERM.get())
         if len(tries) <= 3:
             raise OSError("no")
         return Term(world.terms, "it")
 
-    elector = LeaderElector(world.cluster.client, world.cluster.clock, Ids(0), RULES, "it", duties)
+    elector = LeaderElector(world.cluster.client, world.cluster.clock, IdGenerator(0), RULES, "it", duties)
     elector.start()
     await world.cluster.advance(3 * RULES.retry_period)
     assert (len(tries), (await world.lease()).get("holderIdentity")) == (3, None)
@@ -338,7 +345,7 @@ async def test_all_of_a_term_is_stopped_whatever_becomes_of_a_part(
     async def duties() -> LeaderCallbacks:
         return leadership.LeaderTerm(loops, boards, recorder, *more)  # type: ignore[arg-type]
 
-    elector = LeaderElector(world.cluster.client, world.cluster.clock, Ids(0), RULES, "it", duties)
+    elector = LeaderElector(world.cluster.client, world.cluster.clock, IdGenerator(0), RULES, "it", duties)
     elector.start()
     await world.cluster.clock.settle()
     await elector.stop()
@@ -350,7 +357,7 @@ def borrower(world: World, who: str) -> LeaderElector:
     async def none() -> LeaderCallbacks:
         raise AssertionError("who borrows has no duties")
 
-    return LeaderElector(world.cluster.client, world.cluster.clock, Ids(7), RULES, who + BORROWS, none)
+    return LeaderElector(world.cluster.client, world.cluster.clock, IdGenerator(7), RULES, who + BORROWER_SUFFIX, none)
 
 
 async def test_who_borrows_the_lease_has_it_at_once_and_gives_it_back(world: World) -> None:
@@ -358,14 +365,14 @@ async def test_who_borrows_the_lease_has_it_at_once_and_gives_it_back(world: Wor
     term = world.terms["first"]
 
     async def work() -> tuple[str, str]:
-        return LEADING.get(), (await world.lease())["holderIdentity"]
+        return CURRENT_TERM.get(), (await world.lease())["holderIdentity"]
 
     lent, holder = await borrower(world, "load").borrow(work)
-    assert holder == f"load{BORROWS}"
+    assert holder == f"load{BORROWER_SUFFIX}"
     assert lent not in ("", term)
     assert "holderIdentity" not in await world.lease()
     await world.cluster.advance(2 * SHORTLY)
-    assert first.leading
+    assert first.is_leader
     assert world.terms["first"] not in (term, lent)
 
 
@@ -377,12 +384,12 @@ async def test_a_lease_that_others_have_had_meanwhile_begins_a_new_term(world: W
     free = {name: value for name, value in lease["spec"].items() if name != "holderIdentity"}
     await world.cluster.client.update(LEASES, RULES.namespace, {**lease, "spec": free})
     await world.cluster.advance(SHORTLY)
-    assert first.leading
+    assert first.is_leader
     assert world.terms["first"] != term
     term = world.terms["first"]
     await world.cluster.client.delete(LEASES, RULES.namespace, RULES.name)
     await world.cluster.advance(SHORTLY)
-    assert first.leading
+    assert first.is_leader
     assert world.terms["first"] != term
 
 

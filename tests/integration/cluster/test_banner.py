@@ -10,10 +10,10 @@ import pytest
 from cryptography import x509
 
 from kube32_sim.apimachinery.util import hosts as interfaces
-from kube32_sim.apimachinery.util.hosts import address_of, bracketed
+from kube32_sim.apimachinery.util.hosts import format_url_host, parse_address
 from kube32_sim.apiserver.server import tls
 from kube32_sim.cli import banner
-from kube32_sim.cli.arguments import PROGRAM
+from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
 from kube32_sim.client import NODES
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
@@ -24,13 +24,13 @@ KUBECONFIG = Path("/k")
 
 @pytest.fixture(autouse=True)
 def machine(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delenv(PROGRAM, raising=False)
-    monkeypatch.setattr(banner, "own_addresses", lambda: ["192.0.2.7", "2001:db8::7"])
+    monkeypatch.delenv(PROGRAM_ENV_VAR, raising=False)
+    monkeypatch.setattr(banner, "local_addresses", lambda: ["192.0.2.7", "2001:db8::7"])
 
 
 def greeted(**options: Any) -> list[str]:
     made = ServeOptions(**options)
-    return banner.greeting(made, f"http{'s' * made.tls}://{bracketed(made.host)}:1", 1, KUBECONFIG)
+    return banner.format_banner(made, f"http{'s' * made.tls}://{format_url_host(made.host)}:1", 1, KUBECONFIG)
 
 
 def test_on_this_machine_only() -> None:
@@ -72,14 +72,14 @@ def test_the_page_is_where_this_machine_reaches_it() -> None:
 def test_what_somebody_elses_certificate_is_good_for_he_knows(monkeypatch: pytest.MonkeyPatch) -> None:
     files = {"tls_cert": Path("c"), "tls_key": Path("k")}
     assert greeted(host="0.0.0.0", **files)[3] == "Others reach it by what its certificate is good for, on port 1"
-    monkeypatch.setattr(banner, "own_addresses", list)
+    monkeypatch.setattr(banner, "local_addresses", list)
     line = greeted(host="0.0.0.0", token_file=Path("t"))[3]
     assert line == "Others reach it at  an address of this machine, port 1"
 
 
 async def test_a_server_on_every_address_is_known_by_each(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(interfaces, "own_addresses", lambda: ["192.0.2.7", "2001:db8::7"])
-    monkeypatch.setattr(interfaces, "own_name", lambda: "bench")
+    monkeypatch.setattr(interfaces, "local_addresses", lambda: ["192.0.2.7", "2001:db8::7"])
+    monkeypatch.setattr(interfaces, "local_hostname", lambda: "bench")
     chains: list[bytes] = []
     make = tls.self_signed_context
 
@@ -100,24 +100,26 @@ async def test_a_server_on_every_address_is_known_by_each(monkeypatch: pytest.Mo
 
 
 def authority_names(hosts: Any, now: float, authority: Any) -> bytes:
-    from kube32_sim.apiserver.server.certificate_authority import server_certificate
+    from kube32_sim.apiserver.server.certificate_authority import issue_server_certificate
 
-    return server_certificate(hosts, now, authority)[0]
+    return issue_server_certificate(hosts, now, authority)[0]
 
 
 def test_addresses_of_the_machine_are_others_to_reach(monkeypatch: pytest.MonkeyPatch) -> None:
     found = ["192.0.2.9", "127.0.0.1", "fe80::1", "192.0.2.8", "192.0.2.9"]
-    monkeypatch.setattr(interfaces, "_on_the_way_out", lambda: iter(found[:3]))
-    monkeypatch.setattr(interfaces, "_of_interfaces", lambda: iter(found[3:]))
-    assert interfaces.own_addresses() == ["192.0.2.9", "192.0.2.8"]
+    monkeypatch.setattr(interfaces, "_outbound_addresses", lambda: iter(found[:3]))
+    monkeypatch.setattr(interfaces, "_interface_addresses", lambda: iter(found[3:]))
+    assert interfaces.local_addresses() == ["192.0.2.9", "192.0.2.8"]
 
 
 def test_the_system_tells_addresses_without_asking_anybody() -> None:
-    assert all(address_of(address) for address in (*interfaces._on_the_way_out(), *interfaces._of_interfaces()))
-    assert "127.0.0.1" in interfaces._of_interfaces() or not hasattr(socket, "AF_PACKET")
+    assert all(
+        parse_address(address) for address in (*interfaces._outbound_addresses(), *interfaces._interface_addresses())
+    )
+    assert "127.0.0.1" in interfaces._interface_addresses() or not hasattr(socket, "AF_PACKET")
 
 
 @pytest.mark.parametrize(("name", "told"), [("Bench", "bench"), ("localhost", ""), ("a b", ""), ("", "")])
 def test_a_name_that_others_can_use(name: str, told: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(socket, "gethostname", lambda: name)
-    assert interfaces.own_name() == told
+    assert interfaces.local_hostname() == told

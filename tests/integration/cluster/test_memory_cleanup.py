@@ -6,10 +6,10 @@ from dataclasses import replace
 
 import pytest
 
-from kube32_sim.apimachinery.resources import MOST_GONE
-from kube32_sim.apimachinery.util.clock import CALLED_OFF, EPOCH, TimerQueue, VirtualClock
+from kube32_sim.apimachinery.resources import MAX_REMOVED_TYPES
+from kube32_sim.apimachinery.util.clock import EPOCH, SWEEP_THRESHOLD, TimerQueue, VirtualClock
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.client.runtime.recorder import TTL, Recorder
+from kube32_sim.client.runtime.recorder import TTL, EventRecorder
 from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.memory import MemoryStore
 from tests.support.events import Kept, emit
@@ -23,7 +23,7 @@ async def test_what_is_called_off_does_not_lie_about_until_its_time() -> None:
         clock.call_at(EPOCH + 1e6 + number, lambda: fired.append("never"))()
         if number % 100 == 0:
             clock.call_at(EPOCH + 2e6 - number, lambda number=number: fired.append(number))  # type: ignore[misc]
-    assert len(clock._due) <= 100 + CALLED_OFF + 1
+    assert len(clock._due) <= 100 + SWEEP_THRESHOLD + 1
     await clock.advance(3e6)
     assert fired == list(range(9900, -1, -100))
     assert not clock._due
@@ -44,27 +44,27 @@ def test_callbacks_come_in_order_of_their_moments_and_once() -> None:
 async def test_of_types_that_have_gone_only_the_last_are_remembered() -> None:
     table, clock = builtin_table(), VirtualClock()
     store = MemoryStore(table, clock, history_events=1)
-    row = table.by_storage(MAPS)
-    for number in range(MOST_GONE + 10):
-        made = replace(row, group=f"g{number}", storage=(f"g{number}", "things"), plural="things", kind="Thing")
+    row = table.by_group_resource(MAPS)
+    for number in range(MAX_REMOVED_TYPES + 10):
+        made = replace(row, group=f"g{number}", group_resource=(f"g{number}", "things"), plural="things", kind="Thing")
         table.add(made)
         obj = {"metadata": {"name": "one", "uid": f"u{number}"}}
-        await store.create(made.storage, "one", obj)
-        await store.delete(made.storage, "one", lambda _: None)
+        await store.create(made.group_resource, "one", obj)
+        await store.delete(made.group_resource, "one", lambda _: None)
         table.remove(made)
     with pytest.raises(KeyError):
-        table.by_storage(("g0", "things"))
-    assert table.by_storage(("g200", "things")).custom is None
-    assert len(store.storages()) == 1, "the one of which the history tells"
-    again = replace(row, group="g200", storage=("g200", "things"), plural="things", kind="Thing")
+        table.by_group_resource(("g0", "things"))
+    assert table.by_group_resource(("g200", "things")).custom is None
+    assert len(store.group_resources()) == 1, "the one of which the history tells"
+    again = replace(row, group="g200", group_resource=("g200", "things"), plural="things", kind="Thing")
     table.add(again)
     with pytest.raises(CompactedError):
-        store.events_since(again.storage, 1)
+        store.events_since(again.group_resource, 1)
 
 
 async def test_events_that_were_told_long_ago_are_not_remembered() -> None:
     clock = VirtualClock()
-    recorder = Recorder(Kept(), clock)
+    recorder = EventRecorder(Kept(), clock)
     for number in range(100):
         recorder.record(emit(str(number)))
     await clock.advance(TTL / 2)

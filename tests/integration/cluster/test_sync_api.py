@@ -21,8 +21,8 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import PODS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import read_access
-from kube32_sim.cluster.sync import BlockingCluster, lease, release
-from kube32_sim.cluster.sync.event_loop import NAME
+from kube32_sim.cluster.sync import BlockingCluster, acquire_loop, release_loop
+from kube32_sim.cluster.sync.event_loop import THREAD_NAME
 from kube32_sim.options import OptionError, ServeOptions
 from tests.support.crds import definition
 from tests.support.servers import command_environment
@@ -50,14 +50,14 @@ WEB: dict[str, Any] = {
 
 
 def threads() -> list[str]:
-    return [thread.name for thread in threading.enumerate() if thread.name == NAME]
+    return [thread.name for thread in threading.enumerate() if thread.name == THREAD_NAME]
 
 
 @pytest.fixture(scope="module")
 def loop() -> Iterator[None]:
-    lease()
+    acquire_loop()
     yield
-    release()
+    release_loop()
 
 
 @pytest.fixture

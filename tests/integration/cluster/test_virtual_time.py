@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from kube32_sim.apimachinery.util.clock import END, EPOCH, ClockNotVirtualError, rfc3339
+from kube32_sim.apimachinery.util.clock import EPOCH, MAX_TIME, ClockNotVirtualError, rfc3339
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import pod
@@ -56,8 +56,8 @@ async def test_what_is_no_duration_moves_nothing(virtual_cluster: Cluster, durat
 
 async def test_time_ends_with_the_year_9999(virtual_cluster: Cluster) -> None:
     with pytest.raises(ValueError, match="a clock goes no further than 9999-12-31T23:59:59Z"):
-        await virtual_cluster.advance(END)
-    assert rfc3339(END) == "9999-12-31T23:59:59Z"
+        await virtual_cluster.advance(MAX_TIME)
+    assert rfc3339(MAX_TIME) == "9999-12-31T23:59:59Z"
     assert passed(virtual_cluster) == 0
 
 
@@ -142,8 +142,8 @@ async def test_a_limit_is_a_duration(virtual_cluster: Cluster, limit: Any) -> No
 async def test_nobody_waits_beyond_the_end_of_time() -> None:
     async with Cluster(nodes=0, controllers="none", clock="virtual") as cluster:
         with pytest.raises(TimeoutError):
-            await cluster.run_until(lambda: False, END)
-        assert cluster.clock.now() == END
+            await cluster.run_until(lambda: False, MAX_TIME)
+        assert cluster.clock.now() == MAX_TIME
         await cluster.client.create(PODS, "default", pod("p"))
 
 

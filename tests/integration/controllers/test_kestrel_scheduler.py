@@ -273,7 +273,7 @@ async def test_a_dry_run_evicts_nobody(world: World) -> None:
     containers = [{"name": "c", "image": "i", "resources": {"requests": {"cpu": "2"}}}]
     body = {"metadata": {"name": "urgent"}, "spec": {"containers": containers, "priorityClassName": "high"}}
     registry = world.cluster.registry
-    asked = WriteRequest(registry.table.by_storage(("", "pods")), "default", dry_run=True)
+    asked = WriteRequest(registry.table.by_group_resource(("", "pods")), "default", dry_run=True)
     made = (await registry.create(asked, body)).object()
     assert made["status"]["nominatedNodeName"] == "n1"
     await world.cluster.advance("2s")

@@ -13,7 +13,7 @@ from kube32_controllers.serviceaccount import SERVICE_ACCOUNTS, ServiceAccountCo
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, EVENTS, JOBS, NAMESPACES, NODES, PODS, Resource
-from kube32_sim.client.runtime.runner import Runner
+from kube32_sim.client.runtime.runner import ControllerRunner
 from tests.support.control_plane import control_plane
 from tests.support.objects import deployment, job
 
@@ -85,7 +85,7 @@ async def world(*nodes):
         garbage = GarbageCollector(plane.store, builtin_table())
         namespaces = NamespaceController(plane.store, builtin_table())
         for loop in (garbage, namespaces):
-            runner = Runner(loop, loop.source, plane.client, plane.recorder, plane.clock, None)
+            runner = ControllerRunner(loop, loop.source, plane.client, plane.recorder, plane.clock, None)
             runner.start()
             plane._running.append(runner)
         here = World(plane)

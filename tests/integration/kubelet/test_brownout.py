@@ -6,12 +6,12 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.ids import Ids
+from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.client import EVENTS, LEASES, NODES, PODS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.kubelet import BOOT_SECONDS, HeartbeatConfig, Kubelet
-from kube32_sim.kubelet.node_types import profiles
+from kube32_sim.kubelet.node_types import builtin_node_types
 from tests.support.waiting import eventually
 
 FAULT = "sim.kube32.io/fault"
@@ -171,7 +171,7 @@ async def test_off_while_it_boots_is_off() -> None:
 
 async def test_an_agent_that_is_started_anew_is_no_reboot() -> None:
     async with Cluster(nodes=0, clock="virtual") as cluster:
-        made = Kubelet(cluster.client, cluster.clock, Ids(1), "esp32-0", profiles()["esp32-s3"])
+        made = Kubelet(cluster.client, cluster.clock, IdGenerator(1), "esp32-0", builtin_node_types()["esp32-s3"])
         made.start()
         await cluster.settle()
         await annotate(cluster, "brownout")
@@ -179,7 +179,7 @@ async def test_an_agent_that_is_started_anew_is_no_reboot() -> None:
         await annotate(cluster, None)
         boot = await boot_id(cluster)
         await made.stop()
-        again = Kubelet(cluster.client, cluster.clock, Ids(1), "esp32-0", profiles()["esp32-s3"])
+        again = Kubelet(cluster.client, cluster.clock, IdGenerator(1), "esp32-0", builtin_node_types()["esp32-s3"])
         again.start()
         await cluster.advance(30)
         assert await boot_id(cluster) == boot
@@ -188,7 +188,14 @@ async def test_an_agent_that_is_started_anew_is_no_reboot() -> None:
 
 async def test_a_board_over_http_resets_too() -> None:
     async with Cluster(nodes=0) as cluster, HttpClient(cluster.access, program="kubelet") as client:
-        board = Kubelet(client, cluster.clock, Ids(1), "esp32-0", profiles()["esp32-s3"], HeartbeatConfig(report=1.0))
+        board = Kubelet(
+            client,
+            cluster.clock,
+            IdGenerator(1),
+            "esp32-0",
+            builtin_node_types()["esp32-s3"],
+            HeartbeatConfig(report_interval=1.0),
+        )
         board.start()
         await board.registered.wait()
         await run_pod(cluster, "p")

@@ -38,7 +38,7 @@ class SetBack(VirtualClock):
 def heartbeats(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("kube32_sim.cluster.dependencies.VirtualClock", SetBack)
     if request.param == "no pulses":
-        monkeypatch.setattr(LocalClient, "pulse", lambda *_: None)
+        monkeypatch.setattr(LocalClient, "heartbeat_writer", lambda *_: None)
 
 
 def set_back(cluster: Cluster) -> None:

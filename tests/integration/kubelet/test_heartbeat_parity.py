@@ -182,7 +182,7 @@ class Story:
         for storage in STORAGES:
             for selection in ways:
                 lines: list[str] = []
-                self.cluster.hub.join(storage, selection, Lines(), lines.extend, lambda: None).go_live()
+                self.cluster.hub.add_watcher(storage, selection, Lines(), lines.extend, lambda: None).go_live()
                 self.watched.append(lines)
 
     async def look(self, http: aiohttp.ClientSession) -> None:
@@ -200,7 +200,7 @@ class Story:
 
     def end(self) -> None:
         store = self.cluster.store
-        for storage in sorted(store.storages()):
+        for storage in sorted(store.group_resources()):
             self.told += [f"{storage} {stored.key} {stored.raw.decode()}" for stored in store.list(storage)]
 
 
@@ -216,7 +216,7 @@ async def told(seed: int) -> list[str]:
 async def test_with_pulses_and_without_them_everything_is_the_same(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """But for resourceVersions: of two boards that report at the same instant either may come first."""
     quick = await told(seed)
-    monkeypatch.setattr(LocalClient, "pulse", lambda *_: None)
+    monkeypatch.setattr(LocalClient, "heartbeat_writer", lambda *_: None)
     slow = await told(seed)
     different = next((place for place, pair in enumerate(zip(quick, slow, strict=False)) if pair[0] != pair[1]), None)
     assert different is None, (quick[different - 1], quick[different], slow[different])

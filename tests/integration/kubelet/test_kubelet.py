@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.util.clock import VirtualClock, parse_time
 from kube32_sim.client import EVENTS, LEASES, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.kubelet import Kubelet
-from kube32_sim.kubelet.node_types import profiles
+from kube32_sim.kubelet.node_types import builtin_node_types
 from kube32_sim.options import ServeOptions
 
 NODE = "bench-0"
@@ -26,7 +26,7 @@ class Bench:
         self.board = self.new_board()
 
     def new_board(self) -> Kubelet:
-        return Kubelet(self.client, self.clock, self.ids, NODE, profiles()["esp32-s3"])
+        return Kubelet(self.client, self.clock, self.ids, NODE, builtin_node_types()["esp32-s3"])
 
     async def run_pod(self, name: str, annotations: dict[str, str] | None = None, **spec: Any) -> None:
         """Create a pod bound to the board, and let what follows happen.  annotations: without their prefix."""

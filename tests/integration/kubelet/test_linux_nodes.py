@@ -14,13 +14,13 @@ from kube32_sim.features.preview.placements import CandidatePod, ClusterState
 from kube32_sim.features.preview.placer import create_placer
 from kube32_sim.features.preview.profiles import create_simulation
 from kube32_sim.kubelet import addresses
-from kube32_sim.kubelet.admission import admit, free
-from kube32_sim.kubelet.node_object import node_object
-from kube32_sim.kubelet.node_types import boards, machines
+from kube32_sim.kubelet.admission import admit, compute_allocatable
+from kube32_sim.kubelet.node_object import build_node
+from kube32_sim.kubelet.node_types import load_board_types, load_machine_types
 from kube32_sim.options import LINUX
 from tests.support.objects import pod
 
-MACHINE = machines()[LINUX]
+MACHINE = load_machine_types()[LINUX]
 MI = 1024 * 1024
 
 
@@ -56,7 +56,7 @@ async def memory_left(cluster: Cluster, node: str = "linux-0") -> int:
 
 
 def test_a_machine_has_nothing_of_a_board() -> None:
-    node = node_object("linux-0", MACHINE, MACHINE.allocatable(), 0.0)
+    node = build_node("linux-0", MACHINE, MACHINE.allocatable(), 0.0)
     amounts = {"cpu": "4", "memory": "16Gi", "ephemeral-storage": "100Gi", "pods": "110"}
     assert node["status"]["capacity"] == amounts
     assert node["status"]["allocatable"] == amounts | {"memory": "15Gi"}
@@ -67,18 +67,18 @@ def test_a_machine_has_nothing_of_a_board() -> None:
 
 
 def test_a_machine_says_that_it_is_linux_and_simulated() -> None:
-    info = node_object("linux-0", MACHINE, {}, 0.0)["status"]["nodeInfo"]
+    info = build_node("linux-0", MACHINE, {}, 0.0)["status"]["nodeInfo"]
     assert (info["operatingSystem"], info["architecture"]) == ("linux", "amd64")
     assert all("kube32-sim" in info[key] for key in ("osImage", "kernelVersion", "containerRuntimeVersion"))
     assert "ESP" not in str(info)
 
 
 def test_addresses_are_apart_from_those_of_boards() -> None:
-    number = addresses.node_number("linux-16383")
+    number = addresses.node_cidr_index("linux-16383")
     assert ipaddress.ip_address(addresses.node_ip(number)) in ipaddress.ip_network("172.16.0.0/16")
     pods = ipaddress.ip_network(addresses.pod_cidr(number))
     assert pods.subnet_of(ipaddress.ip_network("100.64.0.0/10"))
-    assert ipaddress.ip_address(addresses.pod_ip(number, set())) in pods
+    assert ipaddress.ip_address(addresses.allocate_pod_ip(number, set())) in pods
 
 
 @pytest.mark.parametrize(
@@ -92,7 +92,7 @@ def test_a_machine_refuses_what_only_boards_have(resource: str) -> None:
 
 
 def test_allocatable_does_not_depend_on_running_pods() -> None:
-    rest = free(MACHINE, [{"memory": 100 * MI, "cpu": 2}])
+    rest = compute_allocatable(MACHINE, [{"memory": 100 * MI, "cpu": 2}])
     assert rest == MACHINE.allocatable()
 
 
@@ -160,13 +160,13 @@ async def test_a_refusal_on_an_ordinary_node_is_told_in_the_pods_status() -> Non
 
 def machine(memory: int) -> JsonObject:
     """Build an ordinary node with this much allocatable memory."""
-    node = node_object("linux-0", MACHINE, MACHINE.allocatable() | {"memory": memory}, 0.0)
+    node = build_node("linux-0", MACHINE, MACHINE.allocatable() | {"memory": memory}, 0.0)
     return {**node, "metadata": {**node["metadata"], "resourceVersion": "5"}}
 
 
 def board(name: str = "esp32-0") -> JsonObject:
-    profile = boards()["esp32-s3"]
-    node = node_object(name, profile, profile.allocatable(), 0.0)
+    profile = load_board_types()["esp32-s3"]
+    node = build_node(name, profile, profile.allocatable(), 0.0)
     return {**node, "metadata": {**node["metadata"], "resourceVersion": "5"}}
 
 

@@ -9,9 +9,9 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.kubelet.imported_nodes import description
-from kube32_sim.kubelet.node_object import node_object, resources_gone
-from kube32_sim.kubelet.node_types import profiles
+from kube32_sim.kubelet.imported_nodes import format_runs_as
+from kube32_sim.kubelet.node_object import build_node, stale_resources_patch
+from kube32_sim.kubelet.node_types import builtin_node_types
 from tests.support.objects import pod
 from tests.support.restart import Outliving
 
@@ -46,7 +46,9 @@ async def test_it_says_what_a_new_one_would_and_keeps_what_others_gave_it(
         for field in ("capacity", "allocatable"):
             assert found[field] == wanted[field] | MINE
         assert found["nodeInfo"] == wanted["nodeInfo"]
-        assert description(await cluster.client.get(NODES, "", NAME)) == after  # though its providerID is the first's
+        assert (
+            format_runs_as(await cluster.client.get(NODES, "", NAME)) == after
+        )  # though its providerID is the first's
         again = await kept.restart(board=after)
         assert await told(again) == found
 
@@ -68,7 +70,7 @@ async def test_pods_are_not_bound_to_what_it_has_no_more_and_those_that_run_run_
 
 
 def test_an_ordinary_node_has_nothing_of_a_board() -> None:
-    board, linux = profiles()["esp32-s3-psram8"], profiles()["linux"]
-    node = node_object("n", board, board.allocatable(), 0)
-    gone = resources_gone(node, linux)["capacity"]
+    board, linux = builtin_node_types()["esp32-s3-psram8"], builtin_node_types()["linux"]
+    node = build_node("n", board, board.allocatable(), 0)
+    gone = stale_resources_patch(node, linux)["capacity"]
     assert gone == dict.fromkeys(board.capacity().keys() - linux.capacity().keys())

@@ -12,13 +12,13 @@ from cryptography.hazmat.primitives import hashes, serialization
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock, VirtualClock
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.apis.core.service_account_tokens import OF_THIS_PROCESS
-from kube32_sim.apiserver.server.certificate_authority import server_certificate
+from kube32_sim.apis.core.service_account_tokens import PROCESS_SIGNING_KEY
+from kube32_sim.apiserver.server.certificate_authority import issue_server_certificate
 from kube32_sim.client import Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.credentials import own_authority, reached
+from kube32_sim.cluster.credentials import ensure_ca, last_revision
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.objects import Event
 from tests.support.objects import MAPS
@@ -51,7 +51,7 @@ async def test_a_kubeconfig_and_mounted_tokens_are_good_after_a_restart(tmp_path
         first = kept.cluster
         await first.client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
         token, before, key = await token_of(first, "robot"), first.access, first.registry.signing_key.id
-        assert key != OF_THIS_PROCESS.id  # which would be another's after a restart of the process
+        assert key != PROCESS_SIGNING_KEY.id  # which would be another's after a restart of the process
         second = await kept.restart(manner)
         assert second.registry.signing_key.id == key
         assert await who(Access(second.url, before.token, before.ca)) == "system:admin"
@@ -105,12 +105,12 @@ def store() -> MemoryStore:
 async def test_an_authority_is_renewed_in_time_for_the_same_key() -> None:
     """Who has the certificate of before goes on trusting the server for as long as that is good itself."""
     kept, now = store(), RealClock().now()
-    first = await own_authority(kept, now)
-    assert await own_authority(kept, now + 8 * YEAR) == first
-    later = await own_authority(kept, now + 9.5 * YEAR)
+    first = await ensure_ca(kept, now)
+    assert await ensure_ca(kept, now + 8 * YEAR) == first
+    later = await ensure_ca(kept, now + 9.5 * YEAR)
     assert (later.key, later.certificate != first.certificate) == (first.key, True)
-    assert await own_authority(kept, now + 9.6 * YEAR) == later
-    chain, _ = server_certificate("127.0.0.1", now + 9.5 * YEAR, later)
+    assert await ensure_ca(kept, now + 9.6 * YEAR) == later
+    chain, _ = issue_server_certificate("127.0.0.1", now + 9.5 * YEAR, later)
     leaf = x509.load_pem_x509_certificate(chain)
     for authority in (first, later):
         leaf.verify_directly_issued_by(x509.load_pem_x509_certificate(authority.certificate))
@@ -120,17 +120,19 @@ async def test_an_authority_is_renewed_in_time_for_the_same_key() -> None:
 
 async def test_stored_ca_without_key_usage_is_reissued_with_the_same_key() -> None:
     now = RealClock().now()
-    original = await own_authority(store(), now)
+    original = await ensure_ca(store(), now)
     ca = x509.load_pem_x509_certificate(original.certificate)
     builder = x509.CertificateBuilder(
         ca.issuer, ca.subject, ca.public_key(), 1, ca.not_valid_before_utc, ca.not_valid_after_utc
     )
     legacy = builder.sign(serialization.load_pem_private_key(original.key, None), hashes.SHA256())
     upgraded = store()
-    await upgraded.keep("authority", lambda: original.key)
-    await upgraded.keep("authority-certificate-1", lambda: legacy.public_bytes(serialization.Encoding.PEM))
+    await upgraded.get_or_create_private("authority", lambda: original.key)
+    await upgraded.get_or_create_private(
+        "authority-certificate-1", lambda: legacy.public_bytes(serialization.Encoding.PEM)
+    )
 
-    reissued = await own_authority(upgraded, now)
+    reissued = await ensure_ca(upgraded, now)
 
     assert reissued.key == original.key
     extensions = x509.load_pem_x509_certificate(reissued.certificate).extensions
@@ -151,7 +153,9 @@ async def test_names_and_uids_of_a_restart_are_new_and_the_same_every_time(tmp_p
         async with Outliving(directory, nodes=0) as kept:
             cluster = kept.cluster
             made += [
-                (each.uid, each.key) for storage in cluster.store.storages() for each in cluster.store.list(storage)
+                (each.uid, each.key)
+                for storage in cluster.store.group_resources()
+                for each in cluster.store.list(storage)
             ]
             for _ in range(3):
                 cluster.store.subscribe(note)
@@ -173,6 +177,6 @@ async def test_names_and_uids_of_a_restart_are_new_and_the_same_every_time(tmp_p
 
 async def test_where_nothing_was_stored_nothing_was_reached() -> None:
     kept = store()
-    assert reached(kept) == 0
+    assert last_revision(kept) == 0
     await kept.create(("", "namespaces"), "a", {"metadata": {"name": "a", "uid": "u"}})
-    assert reached(kept) == kept.revision > 0
+    assert last_revision(kept) == kept.revision > 0

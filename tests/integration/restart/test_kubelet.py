@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock, parse_time
-from kube32_sim.apimachinery.util.ids import Ids
+from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.client import EVENTS, LEASES, NODES, PODS, SERVICES, Client
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
@@ -189,7 +189,7 @@ async def test_boards_of_another_process_go_on_when_that_is_started_anew() -> No
     async with Cluster(nodes=0, port=0) as cluster, HttpClient(cluster.access) as http:
 
         async def boards() -> KubeletGroup:
-            made = KubeletGroup(lambda _: http, RealClock(), Ids(), [("mine", "esp32-s3")])
+            made = KubeletGroup(lambda _: http, RealClock(), IdGenerator(), [("mine", "esp32-s3")])
             await made.start()
             return made
 

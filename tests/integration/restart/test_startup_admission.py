@@ -53,7 +53,7 @@ async def test_a_webhook_that_is_away(tmp_path: Path, caplog: pytest.LogCaptureF
         assert line.startswith("2 of 2 boards cannot register yet, and try again: esp32-0: ")
         assert "away.example.com" in line
         (local,) = (part for part in cluster._stack if isinstance(part, LocalKubelets))
-        boards = local._made()._boards
+        boards = local._ensure_group()._kubelets
         assert not any(board.registered.is_set() for board in boards)
         await cluster.client.delete(VALIDATING, "", "away")
         await eventually(lambda: all(board.registered.is_set() for board in boards), "they have come nevertheless")
@@ -82,7 +82,7 @@ async def test_a_policy(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> Non
 async def test_a_webhook_that_never_answers(
     tmp_path: Path, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(process, "PATIENCE", 0.1)
+    monkeypatch.setattr(process, "REGISTRATION_TIMEOUT", 0.1)
     silent = asyncio.Event()
 
     async def answer(_: Any) -> dict[str, Any]:
@@ -107,7 +107,7 @@ async def test_a_leader_of_several(etcd: Etcd, caplog: pytest.LogCaptureFixture)
     async with Cluster(nodes=1, **options) as cluster:
         await eventually(lambda: bool(told(caplog)), "what refuses them is told")
         assert cluster.candidate is not None
-        assert cluster.candidate.elector.leading
+        assert cluster.candidate.elector.is_leader
         await cluster.client.delete(VALIDATING, "", "away")
         nodes = ("", "nodes")
         await eventually(lambda: cluster.store.count(nodes) == 1, "the board has come nevertheless")
@@ -117,7 +117,7 @@ async def test_a_leader_of_several(etcd: Etcd, caplog: pytest.LogCaptureFixture)
 async def test_boards_of_another_process(caplog: pytest.LogCaptureFixture) -> None:
     async with Cluster(nodes=0, clock="real") as cluster:
         await refuse(cluster, rule(["nodes"], ["CREATE"]))
-        boards = asyncio.create_task(process.run_boards([cluster.access], ["desk"], "esp32-s3", HeartbeatConfig()))
+        boards = asyncio.create_task(process.run_kubelets([cluster.access], ["desk"], "esp32-s3", HeartbeatConfig()))
         await eventually(lambda: bool(told(caplog)), "what refuses them is told")
         await cluster.client.delete(VALIDATING, "", "away")
         await eventually(lambda: cluster.store.count(("", "nodes")) == 1, "the board has come nevertheless")

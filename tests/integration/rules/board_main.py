@@ -5,6 +5,6 @@ from kube32_sim.kubelet import kubelet, process
 from tests.support.waiting import NEVER
 
 if __name__ == "__main__":
-    kubelet.RENEWALS = NEVER
-    process.RENEWALS = 1  # The request timeout is the lease duration divided by this.
+    kubelet.RENEWALS_PER_LEASE = NEVER
+    process.RENEWALS_PER_LEASE = 1  # The request timeout is the lease duration divided by this.
     main()

@@ -13,8 +13,8 @@ import yaml
 
 from kube32_sim.cli import main
 from kube32_sim.options import CommandError
-from kube32_sim.testing.scenarios.parser import files_of, read
-from kube32_sim.testing.scenarios.runner import Report, run
+from kube32_sim.testing.scenarios.parser import find_scenario_files, read_scenarios
+from kube32_sim.testing.scenarios.runner import ScenarioReport, run
 from tests.support.servers import CLONE
 
 POD = {
@@ -36,8 +36,8 @@ def write(folder: Path, *steps: Any, cluster: dict[str, Any] | None = None, **mo
     return path
 
 
-async def done(folder: Path, *steps: Any, **more: Any) -> Report:
-    (scenario,) = read(write(folder, *steps, **more))
+async def done(folder: Path, *steps: Any, **more: Any) -> ScenarioReport:
+    (scenario,) = read_scenarios(write(folder, *steps, **more))
     return await run(scenario)
 
 
@@ -87,30 +87,30 @@ async def test_every_action(tmp_path: Path) -> None:
         {"advance": "1m"},
         {"assert": [{"absent": "pod/web"}, {"pods": "*", "count": 0}]},
     )
-    assert [(one.step.where, one.problem) for one in report.failed] == []
-    assert report.left_out == 0
-    assert report.outcomes[-1].after == pytest.approx(150)
+    assert [(one.step.location, one.problem) for one in report.failed] == []
+    assert report.skipped == 0
+    assert report.outcomes[-1].elapsed == pytest.approx(150)
 
 
 async def test_on_needs_no_quotes(tmp_path: Path) -> None:
     path = write(tmp_path, {"create": POD}, {"assert": {"pods": "app=web", "notOn": "esp32-0"}})
     path.write_text(path.read_text(encoding="utf-8").replace("notOn:", "on:"), encoding="utf-8")
-    (scenario,) = read(path)
+    (scenario,) = read_scenarios(path)
     assert not (await run(scenario)).failed
 
 
 async def test_a_scenario_runs_the_same_every_time(tmp_path: Path) -> None:
-    (scenario,) = read(EXAMPLES / "lost-board.scenario.yaml")
+    (scenario,) = read_scenarios(EXAMPLES / "lost-board.scenario.yaml")
     one, other = await run(scenario), await run(scenario)
-    assert [(each.after, each.problem) for each in one.outcomes] == [
-        (each.after, each.problem) for each in other.outcomes
+    assert [(each.elapsed, each.problem) for each in one.outcomes] == [
+        (each.elapsed, each.problem) for each in other.outcomes
     ]
     assert not one.failed
 
 
 @pytest.mark.parametrize("path", sorted(EXAMPLES.glob("*.yaml")), ids=lambda path: path.name)
 async def test_examples_go_as_they_say(path: Path) -> None:
-    for scenario in read(path):
+    for scenario in read_scenarios(path):
         assert not (await run(scenario)).failed
 
 
@@ -159,7 +159,7 @@ async def test_what_cannot_be_done_is_told(step: dict[str, Any], told: str, tmp_
 
 async def test_the_steps_after_one_that_fails_are_left_out(tmp_path: Path) -> None:
     report = await done(tmp_path, {"delete": "pod/none"}, {"create": POD}, {"advance": "1m"})
-    assert (len(report.outcomes), report.left_out) == (1, 2)
+    assert (len(report.outcomes), report.skipped) == (1, 2)
 
 
 async def test_a_time_that_has_passed_is_told(tmp_path: Path) -> None:
@@ -207,7 +207,7 @@ async def test_a_time_that_has_passed_is_told(tmp_path: Path) -> None:
 )
 def test_what_is_wrong_is_named_by_its_path(steps: list[Any], told: str, tmp_path: Path) -> None:
     with pytest.raises(CommandError, match=told):
-        read(write(tmp_path, *steps))
+        read_scenarios(write(tmp_path, *steps))
 
 
 @pytest.mark.parametrize(
@@ -223,7 +223,7 @@ def test_what_is_wrong_is_named_by_its_path(steps: list[Any], told: str, tmp_pat
 )
 def test_wrong_options_of_the_cluster_are_named(cluster: dict[str, Any], told: str, tmp_path: Path) -> None:
     with pytest.raises(CommandError, match=told):
-        read(write(tmp_path, {"advance": "1s"}, cluster=cluster))
+        read_scenarios(write(tmp_path, {"advance": "1s"}, cluster=cluster))
 
 
 @pytest.mark.parametrize(
@@ -244,16 +244,16 @@ def test_what_is_no_scenario_is_told(text: str, told: str, tmp_path: Path) -> No
     path = tmp_path / "x.scenario.yaml"
     path.write_text(text.replace("OWN", OWN), encoding="utf-8")
     with pytest.raises(CommandError, match=told):
-        read(path)
+        read_scenarios(path)
 
 
 def test_directories_stand_for_the_scenarios_in_them(tmp_path: Path) -> None:
     (tmp_path / "inner").mkdir()
     path = write(tmp_path / "inner", {"advance": "1s"})
     (tmp_path / "other.yaml").write_text("{}", encoding="utf-8")
-    assert files_of([str(tmp_path), str(path)]) == [path]
+    assert find_scenario_files([str(tmp_path), str(path)]) == [path]
     with pytest.raises(CommandError, match="there is no scenario in it"):
-        files_of([str(CLONE / "manifests")])
+        find_scenario_files([str(CLONE / "manifests")])
 
 
 # the command

@@ -51,7 +51,7 @@ class Storm:
         cluster.store.subscribe(self._note)
 
     def _note(self, event: Event) -> None:
-        self.log.append(f"{event.type} {event.stored.storage} {event.stored.key} {event.stored.raw.decode()}")
+        self.log.append(f"{event.type} {event.stored.group_resource} {event.stored.key} {event.stored.raw.decode()}")
 
     async def blow(self, steps: int) -> None:
         for _ in range(steps):
@@ -191,7 +191,7 @@ class Storm:
             await self.client.delete(CRDS, "", stored.name)
             plural = spec["names"]["plural"]
             resource = served(plural, next(each["name"] for each in spec["versions"] if each["served"]))
-            for held in list(store.list((GROUP, plural))) if (GROUP, plural) in store.storages() else []:
+            for held in list(store.list((GROUP, plural))) if (GROUP, plural) in store.group_resources() else []:
                 await self.client.patch(
                     resource, held.namespace, held.name, {"metadata": {"finalizers": None}, "spec": None}
                 )
@@ -209,7 +209,11 @@ async def storm_of(seed: int, steps: int) -> Storm:
         storm = Storm(cluster, seed)
         await storm.blow(steps)
         await storm.clear_up()
-        left = [storage for storage in cluster.store.storages() if storage[0] == GROUP and cluster.store.count(storage)]
+        left = [
+            storage
+            for storage in cluster.store.group_resources()
+            if storage[0] == GROUP and cluster.store.count(storage)
+        ]
         assert left == []
         assert cluster.store.count((CRDS.group, CRDS.plural)) == 0
         assert [row for row in cluster.registry.table if row.group == GROUP] == []

@@ -10,9 +10,9 @@ from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural import StructuralSchema
-from kube32_sim.apis.apiextensions.structural.fast_validation import Checker
-from kube32_sim.apis.apiextensions.structural.validation import explain
-from kube32_sim.apis.apiextensions.structural.values import copied, same
+from kube32_sim.apis.apiextensions.structural.fast_validation import FastValidator
+from kube32_sim.apis.apiextensions.structural.validation import validate_value
+from kube32_sim.apis.apiextensions.structural.values import deep_copy, deep_equal
 from tests.support.properties import trying
 
 names = st.sampled_from(["a", "b", "c", "k"])
@@ -93,11 +93,11 @@ objects = st.builds(lambda spec: {"metadata": {"name": "a"}, "spec": spec}, anyt
 @trying(100)
 @given(roots, objects)
 def test_pruning_is_done_once_and_changes_nothing_it_was_given(schema: JsonObject, obj: JsonObject) -> None:
-    compiled, before = StructuralSchema(schema), copied(obj)
+    compiled, before = StructuralSchema(schema), deep_copy(obj)
     made, _ = compiled.prune(obj)
-    assert same(obj, before)
+    assert deep_equal(obj, before)
     again, unknown = compiled.prune(made)
-    assert same(again, made)
+    assert deep_equal(again, made)
     assert unknown == []
 
 
@@ -109,25 +109,25 @@ def test_what_is_pruned_and_defaulted_stays_as_it_is(schema: JsonObject, obj: Js
     compiled.default(made)
     stored = json.loads(json.dumps(made))
     compiled.default(made)
-    assert same(made, stored)
+    assert deep_equal(made, stored)
     pruned, _ = compiled.prune(stored)
     compiled.default(pruned)
-    twice = copied(pruned)
+    twice = deep_copy(pruned)
     compiled.default(twice)
-    assert same(twice, pruned)
+    assert deep_equal(twice, pruned)
 
 
 @trying(100)
 @given(roots, objects)
 def test_nothing_is_shared_with_the_schema_or_the_object(schema: JsonObject, obj: JsonObject) -> None:
-    compiled, before = StructuralSchema(schema), copied(schema)
+    compiled, before = StructuralSchema(schema), deep_copy(schema)
     made, _ = compiled.prune(obj)
     compiled.default(made)
     _spoil(made["spec"]) if "spec" in made else None
-    assert same(schema, before)
+    assert deep_equal(schema, before)
     fresh, _ = StructuralSchema(before).prune(obj)
     again, _ = compiled.prune(obj)
-    assert same(fresh, again)
+    assert deep_equal(fresh, again)
 
 
 def _spoil(value: Any) -> None:
@@ -143,7 +143,7 @@ def _spoil(value: Any) -> None:
 @trying(250)
 @given(schemas, anything)
 def test_the_quick_check_refuses_what_can_be_explained(schema: JsonObject, value: Any) -> None:
-    assert Checker(schema).valid(value) == (not explain(schema, value).faults)
+    assert FastValidator(schema).is_valid(value) == (not validate_value(schema, value).violations)
 
 
 @trying(100)
@@ -153,4 +153,4 @@ def test_an_object_that_did_not_change_is_valid(schema: JsonObject, obj: JsonObj
     assume(not any(kind in json.dumps(schema) for kind in ("preserve-unknown-fields", "list-map-keys")))
     compiled = StructuralSchema(schema)
     made, _ = compiled.prune(obj)
-    assert compiled.validate(made, copied(made)) == []
+    assert compiled.validate(made, deep_copy(made)) == []

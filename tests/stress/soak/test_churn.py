@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.cli.process import _event_loop
+from kube32_sim.cli.process import _loop_factory
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.churn import Round
 from tests.support.memory_usage import Census, census, grown, in_use, resident
@@ -53,8 +53,8 @@ async def at_rest(cluster: Cluster) -> Census:
     """The census when events have expired, the history and the journal have been forgotten, and all is written."""
     await cluster.advance("2h")
     cluster.store.compact(cluster.store.revision)
-    cluster.journal.forget()
-    await cluster.store.keep_time(cluster.clock.now())
+    cluster.journal.clear()
+    await cluster.store.persist_time(cluster.clock.now())
     return census()
 
 
@@ -102,5 +102,5 @@ def test_a_week_of_churn_ends_with_the_memory_it_began_with(store: str, tmp_path
 
 
 if __name__ == "__main__":
-    with asyncio.Runner(loop_factory=_event_loop()) as runner:
+    with asyncio.Runner(loop_factory=_loop_factory()) as runner:
         runner.run(week(sys.argv[1], Path(sys.argv[2])))

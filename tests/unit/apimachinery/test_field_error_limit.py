@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import (
-    MOST_FAILURE_TEXT,
-    MOST_FAILURES,
+    MAX_ERROR_TEXT_LENGTH,
+    MAX_FIELD_ERRORS,
     FieldError,
-    failures_of,
+    collect_field_errors,
     invalid_value,
     required,
 )
 
 
 def test_failures_are_all_told_where_they_are_few() -> None:
-    few = [required(f"spec.x[{index}]") for index in range(MOST_FAILURES - 1)]
-    assert failures_of(lambda: [required(each.field) for each in few]) == few
+    few = [required(f"spec.x[{index}]") for index in range(MAX_FIELD_ERRORS - 1)]
+    assert collect_field_errors(lambda: [required(each.field) for each in few]) == few
 
 
 def test_validation_stops_at_so_many() -> None:
@@ -23,19 +23,19 @@ def test_validation_stops_at_so_many() -> None:
     def validate() -> list[FieldError]:
         nonlocal looked_at
         found = []
-        for index in range(10 * MOST_FAILURES):
+        for index in range(10 * MAX_FIELD_ERRORS):
             looked_at += 1
             found.append(required(f"spec.x[{index}]"))
         return found
 
-    found = failures_of(validate)
-    assert looked_at == MOST_FAILURES
-    assert len(found) == MOST_FAILURES + 1
+    found = collect_field_errors(validate)
+    assert looked_at == MAX_FIELD_ERRORS
+    assert len(found) == MAX_FIELD_ERRORS + 1
     assert found[-1].message == "Too many failures: the rest was not looked at"
-    assert failures_of(lambda: [required("x")]) == [required("x")]
+    assert collect_field_errors(lambda: [required("x")]) == [required("x")]
 
 
 def test_validation_stops_where_failures_show_too_much() -> None:
     shown = ["x" * 100] * 100
-    found = failures_of(lambda: [invalid_value("spec.x", shown, "no") for _ in range(MOST_FAILURES - 1)])
-    assert sum(len(each.message) for each in found) < MOST_FAILURE_TEXT + 20_000
+    found = collect_field_errors(lambda: [invalid_value("spec.x", shown, "no") for _ in range(MAX_FIELD_ERRORS - 1)])
+    assert sum(len(each.message) for each in found) < MAX_ERROR_TEXT_LENGTH + 20_000

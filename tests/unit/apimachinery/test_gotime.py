@@ -20,7 +20,7 @@ from kube32_sim.apimachinery.gotime import TimeError
     ],
 )
 def test_time_is_written_in_utc_with_seconds(text: str, written: str | None) -> None:
-    assert gotime.canonical(text) == written
+    assert gotime.canonicalize(text) == written
 
 
 @pytest.mark.parametrize(
@@ -41,14 +41,14 @@ def test_time_is_written_in_utc_with_seconds(text: str, written: str | None) -> 
 )
 def test_what_is_no_time(text: str, message: str) -> None:
     with pytest.raises(TimeError) as raised:
-        gotime.canonical(text)
+        gotime.canonicalize(text)
     assert str(raised.value) == message
 
 
 def test_micro_times_have_six_decimals() -> None:
-    assert gotime.canonical_micro("2024-01-01T00:00:00.123456Z") == "2024-01-01T00:00:00.123456Z"
-    assert gotime.canonical_micro("2024-01-01T01:00:00.000001+01:00") == "2024-01-01T00:00:00.000001Z"
+    assert gotime.canonicalize_micro("2024-01-01T00:00:00.123456Z") == "2024-01-01T00:00:00.123456Z"
+    assert gotime.canonicalize_micro("2024-01-01T01:00:00.000001+01:00") == "2024-01-01T00:00:00.000001Z"
     with pytest.raises(TimeError) as raised:
-        gotime.canonical_micro("2024-01-01T00:00:00Z")
+        gotime.canonicalize_micro("2024-01-01T00:00:00Z")
     layout = "2006-01-02T15:04:05.000000Z07:00"
     assert str(raised.value) == f'parsing time "2024-01-01T00:00:00Z" as "{layout}": cannot parse "Z" as ".000000"'

@@ -24,7 +24,7 @@ assert PODS is not None
 
 def listing(text: str, *, watch: bool = False) -> options.ListOptions:
     assert ROW is not None
-    return options.list_options(parse_query(text), ROW, watch=watch)
+    return options.parse_list_options(parse_query(text), ROW, watch=watch)
 
 
 def refusal(call: Callable[[], Any]) -> tuple[int, str]:
@@ -55,16 +55,16 @@ def test_watch_options() -> None:
     assert (wanted.watch, wanted.send_initial_events, wanted.allow_bookmarks) == (True, True, True)
     assert listing("sendInitialEvents=false&resourceVersionMatch=NotOlderThan", watch=True).send_initial_events is False
     assert ROW is not None
-    one = options.list_options({}, ROW, watch=True, name="two")
+    one = options.parse_list_options({}, ROW, watch=True, name="two")
     assert one.fields.exact("metadata.name") == "two"
-    same = options.list_options({"fieldSelector": ["metadata.name=two"]}, ROW, watch=True, name="two")
+    same = options.parse_list_options({"fieldSelector": ["metadata.name=two"]}, ROW, watch=True, name="two")
     assert same.fields.text == one.fields.text
 
 
 @pytest.mark.parametrize("text", ["metadata.name=three", "metadata.name!=two", "metadata.namespace=d"])
 def test_a_path_of_one_object_and_a_selector_of_another_do_not_go_together(text: str) -> None:
     with pytest.raises(ApiError) as caught:
-        options.list_options({"fieldSelector": [text]}, ROW, watch=True, name="two")
+        options.parse_list_options({"fieldSelector": [text]}, ROW, watch=True, name="two")
     assert (caught.value.code, caught.value.message) == (
         400,
         "fieldSelector metadata.name doesn't match requested name",
@@ -139,44 +139,44 @@ def test_bad_list_parameters(text: str, message: str) -> None:
 
 
 def test_write_options() -> None:
-    assert options.create_options({}) == options.WriteOptions()
+    assert options.parse_create_options({}) == options.WriteOptions()
     asked = parse_query("dryRun=All&dryRun=All&fieldManager=me&fieldValidation=Strict")
-    assert options.update_options(asked) == options.WriteOptions(True, "me", "Strict")
+    assert options.parse_update_options(asked) == options.WriteOptions(True, "me", "Strict")
     forced = parse_query("fieldManager=me&force=true")
-    assert options.patch_options(forced, apply=True) == options.WriteOptions(field_manager="me", force=True)
+    assert options.parse_patch_options(forced, apply=True) == options.WriteOptions(field_manager="me", force=True)
 
 
 @pytest.mark.parametrize(
     ("read", "text", "message"),
     [
         (
-            options.create_options,
+            options.parse_create_options,
             "dryRun=all",
             'CreateOptions.meta.k8s.io "" is invalid: dryRun: Unsupported value: ["all"]: supported values: "All"',
         ),
         (
-            options.create_options,
+            options.parse_create_options,
             "dryRun=",
             'CreateOptions.meta.k8s.io "" is invalid: dryRun: Unsupported value: [""]: supported values: "All"',
         ),
         (
-            options.update_options,
+            options.parse_update_options,
             "fieldValidation=strict",
             'UpdateOptions.meta.k8s.io "" is invalid: fieldValidation: Unsupported value: "strict": supported values: '
             '"", "Ignore", "Strict", "Warn"',
         ),
         (
-            options.patch_options,
+            options.parse_patch_options,
             "force=true",
             'PatchOptions.meta.k8s.io "" is invalid: force: Forbidden: may not be specified for non-apply patch',
         ),
         (
-            lambda query: options.patch_options(query, apply=True),
+            lambda query: options.parse_patch_options(query, apply=True),
             "",
             'PatchOptions.meta.k8s.io "" is invalid: fieldManager: Required value: is required for apply patch',
         ),
         (
-            options.patch_options,
+            options.parse_patch_options,
             f"fieldManager={'m' * 129}",
             'PatchOptions.meta.k8s.io "" is invalid: fieldManager: Too long: may not be more than 128 bytes',
         ),
@@ -188,7 +188,7 @@ def test_invalid_write_options(read: Callable[[Query], Any], text: str, message:
 
 def test_delete_options() -> None:
     query = parse_query("gracePeriodSeconds=0&propagationPolicy=Foreground&dryRun=All")
-    assert options.delete_options(query) == options.DeleteOptions(True, 0, "Foreground")
+    assert options.parse_delete_options(query) == options.DeleteOptions(True, 0, "Foreground")
     body = {
         "kind": "DeleteOptions",
         "apiVersion": "apps/v1",
@@ -196,10 +196,10 @@ def test_delete_options() -> None:
         "gracePeriodSeconds": -5,
     }
     wanted = options.DeleteOptions(grace=-5, uid="u", resource_version="5")
-    assert options.delete_options(query, body) == wanted, "a body takes the place of the parameters"
-    assert options.delete_options({}, {"orphanDependents": True}).propagation == "Orphan"
-    assert options.delete_options({}, {"orphanDependents": False}).propagation == "Background"
-    assert options.delete_options({}, {}) == options.DeleteOptions()
+    assert options.parse_delete_options(query, body) == wanted, "a body takes the place of the parameters"
+    assert options.parse_delete_options({}, {"orphanDependents": True}).propagation == "Orphan"
+    assert options.parse_delete_options({}, {"orphanDependents": False}).propagation == "Background"
+    assert options.parse_delete_options({}, {}) == options.DeleteOptions()
 
 
 @pytest.mark.parametrize(
@@ -235,7 +235,7 @@ def test_delete_options() -> None:
     ],
 )
 def test_bad_delete_options(body: dict[str, Any], code: int, message: str) -> None:
-    assert refusal(lambda: options.delete_options({}, body)) == (code, message)
+    assert refusal(lambda: options.parse_delete_options({}, body)) == (code, message)
 
 
 JSON_VALUES = st.recursive(
@@ -251,21 +251,26 @@ FIELDS = st.sampled_from(
 @given(st.dictionaries(FIELDS, JSON_VALUES | st.fixed_dictionaries({"uid": JSON_VALUES})))
 def test_any_body_is_understood_or_refused(body: dict[str, Any]) -> None:
     with contextlib.suppress(ApiError):
-        options.delete_options({}, body)
+        options.parse_delete_options({}, body)
 
 
 @given(st.dictionaries(st.sampled_from(["limit", "resourceVersion", "dryRun", "force", "watch"]), st.lists(st.text())))
 def test_any_parameters_are_understood_or_refused(query: dict[str, list[str]]) -> None:
     assert ROW is not None
-    for read in (options.create_options, options.patch_options, options.delete_options, options.get_options):
+    for read in (
+        options.parse_create_options,
+        options.parse_patch_options,
+        options.parse_delete_options,
+        options.parse_get_options,
+    ):
         with contextlib.suppress(ApiError):
             read(query)
     with contextlib.suppress(ApiError):
-        options.list_options(query, ROW)
+        options.parse_list_options(query, ROW)
 
 
 def logs(text: str) -> options.LogOptions:
-    return options.log_options(parse_query(text), "p")
+    return options.parse_log_options(parse_query(text), "p")
 
 
 def test_log_options() -> None:
@@ -305,9 +310,9 @@ def test_log_options_that_are_refused(query: str, code: int, message: str) -> No
 )
 def test_names_of_managers_are_printable(manager: str, whys: list[str]) -> None:
     if not whys:
-        assert options.update_options({"fieldManager": [manager]}).field_manager == manager
+        assert options.parse_update_options({"fieldManager": [manager]}).field_manager == manager
         return
     with pytest.raises(ApiError) as caught:
-        options.update_options({"fieldManager": [manager]})
+        options.parse_update_options({"fieldManager": [manager]})
     causes = (caught.value.details or {})["causes"]
     assert [cause["message"].rpartition(": ")[2] for cause in causes] == whys

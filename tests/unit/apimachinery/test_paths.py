@@ -1,4 +1,4 @@
-"""Request paths: what they are about, and that `path_of` is the way back."""
+"""Request paths: what they are about, and that `build_path` is the way back."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.paths import RequestInfo, not_found_is_plain, parse, parse_query, path_of, resolve
+from kube32_sim.apimachinery.paths import RequestInfo, build_path, not_found_is_plain, parse, parse_query, resolve
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apis.builtin import builtin_table
 
@@ -150,10 +150,10 @@ def test_methods_not_allowed(method: str, path: str) -> None:
 
 def test_resolve_finds_row_and_subresource() -> None:
     target = resolve(TABLE, parse("POST", "/api/v1/namespaces/d/pods/x/eviction"))
-    assert target.row.kind == "Pod"
+    assert target.resource_type.kind == "Pod"
     assert target.subresource is not None
     assert target.subresource.kind == "Eviction"
-    assert resolve(TABLE, parse("GET", "/api/v1/watch/namespaces/d/pods/x")).row.plural == "pods"
+    assert resolve(TABLE, parse("GET", "/api/v1/watch/namespaces/d/pods/x")).resource_type.plural == "pods"
 
 
 @pytest.mark.parametrize(
@@ -184,7 +184,7 @@ def test_query_parameters() -> None:
 @pytest.mark.parametrize("row", list(TABLE), ids=lambda row: f"{row.plural}.{row.version}.{row.group}")
 def test_path_of_is_the_inverse_of_parse(row: ResourceType) -> None:
     namespace = "ns" if row.namespaced else ""
-    info = parse("GET", path_of(row, namespace, "x", "status"))
+    info = parse("GET", build_path(row, namespace, "x", "status"))
     assert info == RequestInfo(
         "resource",
         "get",

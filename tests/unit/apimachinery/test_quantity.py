@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube32_sim.apimachinery import quantity
-from kube32_sim.apimachinery.quantity import FORMAT_WRONG, NUMERIC_WRONG, SUFFIX_WRONG, QuantityError
+from kube32_sim.apimachinery.quantity import INVALID_FORMAT_MSG, INVALID_NUMBER_MSG, INVALID_SUFFIX_MSG, QuantityError
 
 
 @pytest.mark.parametrize(
@@ -43,7 +43,7 @@ from kube32_sim.apimachinery.quantity import FORMAT_WRONG, NUMERIC_WRONG, SUFFIX
     ],
 )
 def test_text_value_and_canonical_form(text: str, canonical: str, value: int) -> None:
-    assert quantity.canonical(text) == canonical
+    assert quantity.canonicalize(text) == canonical
     assert quantity.value(text) == value
 
 
@@ -57,27 +57,27 @@ def test_parts_of_a_unit(text: str, nanos: int) -> None:
 
 
 def test_amounts_by_resource_are_sorted() -> None:
-    assert quantity.parse_all(None) == {}
-    assert list(quantity.parse_all({"memory": "1Ki", "cpu": "1"})) == ["cpu", "memory"]
+    assert quantity.parse_resource_list(None) == {}
+    assert list(quantity.parse_resource_list({"memory": "1Ki", "cpu": "1"})) == ["cpu", "memory"]
 
 
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("", FORMAT_WRONG),
-        ("12Zb", FORMAT_WRONG),
-        ("abc", FORMAT_WRONG),
-        ("1 ", FORMAT_WRONG),
-        ("1\n", FORMAT_WRONG),
-        ("1.2.3", FORMAT_WRONG),
-        ("١", FORMAT_WRONG),
-        ("1e", SUFFIX_WRONG),
-        ("1kk", SUFFIX_WRONG),
-        ("1i", SUFFIX_WRONG),
-        ("1-3", SUFFIX_WRONG),
-        ("1e" + "9" * 30, SUFFIX_WRONG),
-        ("1e99999999", NUMERIC_WRONG),
-        ("9" * 5000, NUMERIC_WRONG),
+        ("", INVALID_FORMAT_MSG),
+        ("12Zb", INVALID_FORMAT_MSG),
+        ("abc", INVALID_FORMAT_MSG),
+        ("1 ", INVALID_FORMAT_MSG),
+        ("1\n", INVALID_FORMAT_MSG),
+        ("1.2.3", INVALID_FORMAT_MSG),
+        ("١", INVALID_FORMAT_MSG),
+        ("1e", INVALID_SUFFIX_MSG),
+        ("1kk", INVALID_SUFFIX_MSG),
+        ("1i", INVALID_SUFFIX_MSG),
+        ("1-3", INVALID_SUFFIX_MSG),
+        ("1e" + "9" * 30, INVALID_SUFFIX_MSG),
+        ("1e99999999", INVALID_NUMBER_MSG),
+        ("9" * 5000, INVALID_NUMBER_MSG),
     ],
 )
 def test_what_is_no_quantity(text: str, message: str) -> None:
@@ -91,7 +91,7 @@ def test_the_canonical_text_means_the_same(number: int, suffix: str) -> None:
     first = quantity.parse(f"{number}{suffix}")
     again = quantity.parse(first.text)
     assert again.nanos == first.nanos
-    assert quantity.canonical(first.text) == first.text
+    assert quantity.canonicalize(first.text) == first.text
 
 
 @given(st.text(alphabet="0123456789.eEinumkKMGTP+-", max_size=12))

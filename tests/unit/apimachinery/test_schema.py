@@ -54,10 +54,10 @@ def test_what_a_plain_list_says() -> None:
 
 def test_references_resolve() -> None:
     affinity = schema.properties(POD_SPEC)["affinity"]
-    assert schema.reference(affinity) == "io.k8s.api.core.v1.Affinity"
-    assert "nodeAffinity" in schema.resolved(affinity)["properties"]
-    assert schema.resolved({"type": "string"}) == {"type": "string"}
-    assert schema.short_name("io.k8s.api.core.v1.Affinity") == "v1.Affinity"
+    assert schema.ref_key(affinity) == "io.k8s.api.core.v1.Affinity"
+    assert "nodeAffinity" in schema.resolve_ref(affinity)["properties"]
+    assert schema.resolve_ref({"type": "string"}) == {"type": "string"}
+    assert schema.go_type_name("io.k8s.api.core.v1.Affinity") == "v1.Affinity"
 
 
 def test_an_unknown_definition_is_a_key_error() -> None:

@@ -9,8 +9,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.field_selectors import parse_fields, select_fields
-from kube32_sim.apimachinery.selectors import EVERYTHING, NOTHING, label_selector, label_set, parse_labels
+from kube32_sim.apimachinery.field_selectors import field_selector_for, parse_field_selector
+from kube32_sim.apimachinery.selectors import (
+    EVERYTHING,
+    NOTHING,
+    label_selector,
+    parse_label_selector,
+    selector_from_set,
+)
 from kube32_sim.apis.builtin import builtin_table
 
 TABLE = builtin_table()
@@ -50,15 +56,15 @@ OBJECTS = {
     ],
 )
 def test_label_selectors(text: str, names: str) -> None:
-    selector = parse_labels(text)
+    selector = parse_label_selector(text)
     assert "".join(name for name, labels in OBJECTS.items() if selector.matches(labels)) == names
-    assert selector.everything is (text == "")
+    assert selector.matches_all is (text == "")
 
 
 @pytest.mark.parametrize(("text", "names"), [("n>3", "a"), ("n<5", "bc"), ("n>3,n<5", ""), ("n > 1", "ab")])
 def test_numeric_operators(text: str, names: str) -> None:
     objects = {"a": {"n": "5"}, "b": {"n": "3"}, "c": {"n": "-7"}, "d": {"n": "many"}, "e": {}}
-    selector = parse_labels(text)
+    selector = parse_label_selector(text)
     assert "".join(name for name, labels in objects.items() if selector.matches(labels)) == names
 
 
@@ -98,13 +104,13 @@ KEY_RULE = (
 )
 def test_label_selector_errors(text: str, message: str) -> None:
     with pytest.raises(ApiError) as caught:
-        parse_labels(text)
+        parse_label_selector(text)
     assert (caught.value.code, caught.value.reason, caught.value.message) == (400, "BadRequest", message)
 
 
 def test_label_value_errors_name_the_key() -> None:
     with pytest.raises(ApiError, match=r'values\[0\]\[env\]: Invalid value: "b@d": a valid label must be'):
-        parse_labels("env=b@d")
+        parse_label_selector("env=b@d")
 
 
 @pytest.mark.parametrize(
@@ -118,8 +124,8 @@ def test_label_value_errors_name_the_key() -> None:
     ],
 )
 def test_canonical_text(text: str, canonical: str) -> None:
-    assert parse_labels(text).text == canonical
-    assert parse_labels(canonical).text == canonical
+    assert parse_label_selector(text).text == canonical
+    assert parse_label_selector(canonical).text == canonical
 
 
 def test_object_form() -> None:
@@ -134,13 +140,13 @@ def test_object_form() -> None:
     assert label_selector({}) is EVERYTHING
     assert label_selector(None) is NOTHING
     assert not NOTHING.matches({})
-    assert not NOTHING.everything
+    assert not NOTHING.matches_all
     assert label_selector({"matchExpressions": [{"key": "a", "operator": "Near"}]}) is NOTHING
-    assert label_set({"a": "b"}).text == "a=b"
+    assert selector_from_set({"a": "b"}).text == "a=b"
 
 
 def test_field_selectors() -> None:
-    selector = parse_fields("spec.nodeName=n1,status.phase!=Running,metadata.name==x")
+    selector = parse_field_selector("spec.nodeName=n1,status.phase!=Running,metadata.name==x")
     assert selector.requirements == (
         ("metadata.name", "=", "x"),
         ("spec.nodeName", "=", "n1"),
@@ -151,10 +157,10 @@ def test_field_selectors() -> None:
     assert selector.exact("spec.nodeName") == "n1"
     assert selector.exact("status.phase") is None
     assert selector.without("spec.nodeName").text == "metadata.name=x,status.phase!=Running"
-    contradiction = parse_fields("metadata.name=p1,metadata.name=p2")
+    contradiction = parse_field_selector("metadata.name=p1,metadata.name=p2")
     assert contradiction.without("metadata.name").text == "metadata.name=p2"
-    assert parse_fields("spec.nodeName=").matches({})
-    assert parse_fields("").everything
+    assert parse_field_selector("spec.nodeName=").matches({})
+    assert parse_field_selector("").matches_all
 
 
 @pytest.mark.parametrize(
@@ -167,7 +173,7 @@ def test_field_selectors() -> None:
     ],
 )
 def test_field_values_may_be_escaped(text: str, requirement: tuple[str, str, str]) -> None:
-    assert parse_fields(text).requirements == (requirement,)
+    assert parse_field_selector(text).requirements == (requirement,)
 
 
 @pytest.mark.parametrize(
@@ -182,7 +188,7 @@ def test_field_values_may_be_escaped(text: str, requirement: tuple[str, str, str
 )
 def test_field_values_with_special_characters(text: str, message: str) -> None:
     with pytest.raises(ApiError) as caught:
-        parse_fields(text)
+        parse_field_selector(text)
     assert (caught.value.code, caught.value.message) == (400, message)
 
 
@@ -209,7 +215,7 @@ def test_field_selector_errors(plural: str, text: str, message: str) -> None:
     row = TABLE.by_path("", "v1", plural)
     assert row is not None
     with pytest.raises(ApiError) as caught:
-        select_fields(text, row)
+        field_selector_for(text, row)
     assert (caught.value.code, caught.value.message) == (400, message)
 
 
@@ -218,15 +224,15 @@ def test_field_labels_of_a_view_are_those_of_the_stored_form() -> None:
     pods = TABLE.by_path("", "v1", "pods")
     assert events is not None
     assert pods is not None
-    assert select_fields("regarding.name=p,reportingController=c", events).requirements == (
+    assert field_selector_for("regarding.name=p,reportingController=c", events).requirements == (
         ("involvedObject.name", "=", "p"),
         ("reportingComponent", "=", "c"),
     )
-    assert select_fields("spec.host=n", pods).exact("spec.nodeName") == "n"
+    assert field_selector_for("spec.host=n", pods).exact("spec.nodeName") == "n"
 
 
 @given(st.text(alphabet="ab=!(),<> in\tnot@-."))
 def test_any_text_selects_or_is_refused(text: str) -> None:
-    for parse in (parse_labels, parse_fields):
+    for parse in (parse_label_selector, parse_field_selector):
         with contextlib.suppress(ApiError):
             parse(text).matches({})

@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.meta import at, field_reader, field_text, object_key
+from kube32_sim.apimachinery.meta import field_reader, format_field_value, get_nested, object_key
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.schema import all_definitions, key_for, kinds
 from kube32_sim.apis import sim
-from kube32_sim.apis.builtin import builtin_table, deprecation, plural_of
+from kube32_sim.apis.builtin import builtin_table, deprecation_warning, pluralize_kind
 
 TABLE = builtin_table()
 
@@ -49,10 +49,10 @@ def test_every_row_has_its_definition() -> None:
 
 
 def test_two_views_share_one_storage() -> None:
-    assert TABLE.by_storage(("", "events")) is row("", "events")
-    assert row("events.k8s.io", "events").storage == ("", "events")
-    assert TABLE.by_storage(("autoscaling", "horizontalpodautoscalers")).version == "v2"
-    assert row("autoscaling", "horizontalpodautoscalers").storage == ("autoscaling", "horizontalpodautoscalers")
+    assert TABLE.by_group_resource(("", "events")) is row("", "events")
+    assert row("events.k8s.io", "events").group_resource == ("", "events")
+    assert TABLE.by_group_resource(("autoscaling", "horizontalpodautoscalers")).version == "v2"
+    assert row("autoscaling", "horizontalpodautoscalers").group_resource == ("autoscaling", "horizontalpodautoscalers")
     assert not row("authorization.k8s.io", "subjectaccessreviews").stored
 
 
@@ -78,13 +78,13 @@ def test_pods() -> None:
     ],
 )
 def test_plurals(kind: str, plural: str) -> None:
-    assert plural_of(kind) == plural
+    assert pluralize_kind(kind) == plural
 
 
 def test_deprecated_types_say_so() -> None:
     text = "v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice"
-    assert deprecation(row("", "endpoints")) == text
-    assert deprecation(row("", "pods")) is None
+    assert deprecation_warning(row("", "endpoints")) == text
+    assert deprecation_warning(row("", "pods")) is None
 
 
 def test_tables_are_independent() -> None:
@@ -120,6 +120,6 @@ def test_field_values() -> None:
 def test_small_helpers() -> None:
     assert object_key(row("", "pods"), "ns", "p") == "ns/p"
     assert object_key(row("", "nodes"), "", "n") == "n"
-    assert at({"a": {"b": 1}}, "a.b") == 1
-    assert at({"a": []}, "a.b") is None
-    assert [field_text(v) for v in ("x", True, 5, None, [])] == ["x", "true", "5", "", ""]
+    assert get_nested({"a": {"b": 1}}, "a.b") == 1
+    assert get_nested({"a": []}, "a.b") is None
+    assert [format_field_value(v) for v in ("x", True, 5, None, [])] == ["x", "true", "5", "", ""]

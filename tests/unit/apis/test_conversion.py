@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.apis.conversion import from_view, to_view
+from kube32_sim.apis.conversion import from_storage_version, to_storage_version
 
 TABLE = builtin_table()
 PREFIX = "autoscaling.alpha.kubernetes.io/"
@@ -55,10 +55,10 @@ NEW_EVENT: dict[str, Any] = {
 
 def test_events() -> None:
     before = copy.deepcopy(CORE_EVENT)
-    assert to_view(NEW_EVENTS, CORE_EVENT) == NEW_EVENT
-    assert from_view(NEW_EVENTS, NEW_EVENT) == CORE_EVENT
+    assert from_storage_version(NEW_EVENTS, CORE_EVENT) == NEW_EVENT
+    assert to_storage_version(NEW_EVENTS, NEW_EVENT) == CORE_EVENT
     assert before == CORE_EVENT
-    assert from_view(NEW_EVENTS, {"metadata": {}}) == {
+    assert to_storage_version(NEW_EVENTS, {"metadata": {}}) == {
         "metadata": {},
         "involvedObject": {},
         "source": {},
@@ -69,8 +69,8 @@ def test_events() -> None:
 
 def test_the_stored_form_is_its_own_view() -> None:
     core = row("", "v1", "events")
-    assert to_view(core, CORE_EVENT) is CORE_EVENT
-    assert from_view(core, CORE_EVENT) is CORE_EVENT
+    assert from_storage_version(core, CORE_EVENT) is CORE_EVENT
+    assert to_storage_version(core, CORE_EVENT) is CORE_EVENT
 
 
 def resource(name: str, utilization: int) -> dict[str, Any]:
@@ -109,7 +109,7 @@ HPA: dict[str, Any] = {
 
 def test_autoscalers_in_version_1() -> None:
     before = copy.deepcopy(HPA)
-    old = to_view(OLD_HPA, HPA)
+    old = from_storage_version(OLD_HPA, HPA)
     assert before == HPA
     assert old["spec"]["targetCPUUtilizationPercentage"] == 80
     assert "metrics" not in old["spec"]
@@ -133,7 +133,7 @@ def test_autoscalers_in_version_1() -> None:
 
 
 def test_nothing_is_lost_on_the_way_through_version_1() -> None:
-    assert from_view(OLD_HPA, to_view(OLD_HPA, HPA)) == HPA
+    assert to_storage_version(OLD_HPA, from_storage_version(OLD_HPA, HPA)) == HPA
 
 
 @pytest.mark.parametrize(
@@ -155,7 +155,7 @@ def test_annotations_that_are_no_metrics_are_dropped(text: str) -> None:
         "spec": {"maxReplicas": 1, "targetCPUUtilizationPercentage": 30},
         "status": {},
     }
-    new = from_view(OLD_HPA, old)
+    new = to_storage_version(OLD_HPA, old)
     assert new["metadata"] == {"name": "h"}
     assert new["spec"] == {"maxReplicas": 1, "metrics": [resource("cpu", 30)]}
 
@@ -179,4 +179,4 @@ def test_any_annotation_is_survived(name: str, text: str) -> None:
         "spec": {"maxReplicas": 1},
         "status": {},
     }
-    to_view(OLD_HPA, from_view(OLD_HPA, old))
+    from_storage_version(OLD_HPA, to_storage_version(OLD_HPA, old))

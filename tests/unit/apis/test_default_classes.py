@@ -6,7 +6,12 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apis.default_classes import DEFAULT_STORAGE, OLD_STORAGE_CLASS, is_default, storage_class_of
+from kube32_sim.apis.default_classes import (
+    BETA_STORAGE_CLASS_ANNOTATION,
+    DEFAULT_STORAGE_CLASS_KEYS,
+    get_storage_class,
+    is_default,
+)
 
 
 @pytest.mark.parametrize(
@@ -15,14 +20,19 @@ from kube32_sim.apis.default_classes import DEFAULT_STORAGE, OLD_STORAGE_CLASS, 
         (None, {}, ""),
         (None, {"storageClassName": None}, ""),
         ({"a": "b"}, {"storageClassName": "fast"}, "fast"),
-        ({OLD_STORAGE_CLASS: "slow"}, {"storageClassName": "fast"}, "slow"),
-        ({OLD_STORAGE_CLASS: ""}, {"storageClassName": "fast"}, ""),
+        ({BETA_STORAGE_CLASS_ANNOTATION: "slow"}, {"storageClassName": "fast"}, "slow"),
+        ({BETA_STORAGE_CLASS_ANNOTATION: ""}, {"storageClassName": "fast"}, ""),
     ],
 )
 def test_the_annotation_comes_first(annotations: dict[str, str] | None, spec: dict[str, Any], name: str) -> None:
-    assert storage_class_of({"metadata": {"annotations": annotations}, "spec": spec}) == name
+    assert get_storage_class({"metadata": {"annotations": annotations}, "spec": spec}) == name
 
 
 def test_a_default_says_true() -> None:
-    marked = [{"metadata": {"annotations": {DEFAULT_STORAGE[1]: said}}} for said in ("true", "True", "")]
-    assert [is_default(obj, DEFAULT_STORAGE) for obj in [*marked, {"metadata": {}}]] == [True, False, False, False]
+    marked = [{"metadata": {"annotations": {DEFAULT_STORAGE_CLASS_KEYS[1]: said}}} for said in ("true", "True", "")]
+    assert [is_default(obj, DEFAULT_STORAGE_CLASS_KEYS) for obj in [*marked, {"metadata": {}}]] == [
+        True,
+        False,
+        False,
+        False,
+    ]

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from base64 import b64encode
 
-from kube32_sim.apis.admissionregistration.expressions import Scope
+from kube32_sim.apis.admissionregistration.expressions import ExpressionCompiler
 from kube32_sim.apis.core.config_validation import secret_warnings
 from kube32_sim.apis.core.pod.validation.env import validate_env
-from kube32_sim.apis.core.pod.validation.volume_sources import BAD_INITIATOR
+from kube32_sim.apis.core.pod.validation.volume_sources import BAD_INITIATOR_MSG
 from tests.support.pod_validation import refused
 
 
 def test_names_of_initiators_without_an_end() -> None:
     source = {"targetPortal": "1.2.3.4", "iqn": "iqn.2001-04.a" * 80_000, "lun": 1}
-    assert BAD_INITIATOR in refused(volumes=[{"name": "v", "iscsi": source}])[0]
+    assert BAD_INITIATOR_MSG in refused(volumes=[{"name": "v", "iscsi": source}])[0]
 
 
 def test_blocks_of_a_certificate_without_an_end() -> None:
@@ -41,6 +41,6 @@ def test_the_key_of_a_subscript_begins_at_the_first_bracket() -> None:
 
 
 def test_expressions_of_long_words_and_gaps() -> None:
-    scope = Scope(composed=True)
-    assert "undeclared reference to 'x'" in scope.compile(f"'{'a' * 90_000}!' == x.y").fault
-    assert scope.compile("variables." + " " * 90_000 + "?").fault
+    scope = ExpressionCompiler(composed=True)
+    assert "undeclared reference to 'x'" in scope.compile(f"'{'a' * 90_000}!' == x.y").compile_error
+    assert scope.compile("variables." + " " * 90_000 + "?").compile_error

@@ -10,10 +10,10 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.schema import json_type, properties, reference
+from kube32_sim.apimachinery.schema import json_type, properties, ref_key
 from kube32_sim.apimachinery.serializer.decode import decode_value
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.registry.service_allocation import Allocators, allocate
+from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators, allocate
 from tests.support.strategies import NOW, TABLE, UID, context_of
 
 ROWS = [row for row in TABLE if row.stored]
@@ -70,7 +70,7 @@ class Maker:
         }
 
     def value(self, schema: JsonObject, depth: int) -> Any:
-        key = reference(schema)
+        key = ref_key(schema)
         if key is not None:
             return self.struct(key, depth)
         kind = json_type(schema)
@@ -142,7 +142,7 @@ def test_defaults_change_nothing_the_second_time(row: ResourceType) -> None:
 
 def test_any_service_is_allocated_or_refused() -> None:
     row = next(row for row in ROWS if row.kind == "Service")
-    maker, allocators = Maker(3), Allocators()
+    maker, allocators = Maker(3), ServiceAllocators()
     codes: list[int] = []
     for _ in range(60):
         service = written(row, made(row, maker))

@@ -13,7 +13,7 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError, conflict
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.client import LEASES, PODS, UnreachableError, WatchEvent
-from kube32_sim.client.failover import LONG_PATIENCE, PATIENCE, FailoverClient
+from kube32_sim.client.failover import FAILOVER_TIMEOUT, OUTAGE_FAILOVER_TIMEOUT, FailoverClient
 from kube32_sim.client.http import HttpClient
 
 LEASE = {"metadata": {"name": "board", "resourceVersion": "5"}}
@@ -112,7 +112,7 @@ async def test_what_the_server_refuses_is_an_answer() -> None:
     for _ in range(5):
         with pytest.raises(ApiError):
             await row.update()
-        await row.clock.advance(PATIENCE)
+        await row.clock.advance(FAILOVER_TIMEOUT)
     assert row.played[1].asked == 0
 
 
@@ -121,11 +121,11 @@ async def test_one_that_cannot_write_for_a_while_is_left_though_it_can_read() ->
     row.played[0].writes = AWAY
     with pytest.raises(ApiError):
         await row.update()
-    await row.clock.advance(PATIENCE / 2)
+    await row.clock.advance(FAILOVER_TIMEOUT / 2)
     assert await row.get() == "http://0"
     with pytest.raises(ApiError):
         await row.update()
-    await row.clock.advance(PATIENCE / 2)
+    await row.clock.advance(FAILOVER_TIMEOUT / 2)
     assert await row.update() == "http://1"
 
 
@@ -135,10 +135,10 @@ async def test_a_short_trouble_is_forgotten() -> None:
         row.played[0].writes = AWAY
         with pytest.raises(ApiError):
             await row.update()
-        await row.clock.advance(PATIENCE / 2)
+        await row.clock.advance(FAILOVER_TIMEOUT / 2)
         row.played[0].writes = None
         assert await row.update() == "http://0"
-        await row.clock.advance(PATIENCE)
+        await row.clock.advance(FAILOVER_TIMEOUT)
 
 
 async def test_one_that_is_silent_is_left_when_the_time_of_a_call_is_over() -> None:
@@ -156,7 +156,7 @@ async def test_where_none_can_write_they_are_not_asked_in_turns(caplog: pytest.L
     for played in row.played:
         played.writes = AWAY
     seconds = 0.0
-    while seconds < LONG_PATIENCE:
+    while seconds < OUTAGE_FAILOVER_TIMEOUT:
         with pytest.raises(ApiError, match="etcd does not answer"):
             await row.update()
         await row.clock.advance(1)

@@ -11,9 +11,9 @@ import yaml
 from kube32_sim.client.kubeconfig import (
     Access,
     KubeconfigError,
+    absolute_path,
     find_access,
     find_servers,
-    full_path,
     read_access,
     write_kubeconfig,
 )
@@ -67,7 +67,7 @@ def test_the_way_there_is_told_without_detours(tmp_path: Path) -> None:
     (tmp_path / "a").mkdir()
     (tmp_path / "link").symlink_to(tmp_path / "target")
     assert write_kubeconfig(tmp_path / "a" / ".." / "new", Access("http://x")) == tmp_path / "new"
-    assert full_path(tmp_path / "a" / ".." / "link") == tmp_path / "link"
+    assert absolute_path(tmp_path / "a" / ".." / "link") == tmp_path / "link"
 
 
 def test_an_empty_file_is_overwritten(tmp_path: Path) -> None:

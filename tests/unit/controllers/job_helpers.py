@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from kube32_controllers.job.controller import plan_job
-from kube32_controllers.job.pods import INDEX, TRACKING
+from kube32_controllers.job.controller import reconcile_job
+from kube32_controllers.job.pods import INDEX_ANNOTATION, TRACKING_FINALIZER
 
 from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.client import JOBS
@@ -29,9 +29,9 @@ def make_job(**spec):
 def job_pod(job, phase="Running", *, index=None, held=True, **how):
     pod = make_pod(job, "Job", phase=phase, nodeName="a", **how)
     if held:
-        pod["metadata"]["finalizers"] = [TRACKING]
+        pod["metadata"]["finalizers"] = [TRACKING_FINALIZER]
     if index is not None:
-        pod["metadata"]["annotations"] = {INDEX: str(index)}
+        pod["metadata"]["annotations"] = {INDEX_ANNOTATION: str(index)}
     return pod
 
 
@@ -51,7 +51,7 @@ def merge(target, patch):
 
 def step(job, pods, now=NOW):
     """A pass whose effects on Job and pods are carried out; answers the plan.  Deleted pods start to terminate."""
-    plan = plan_job(job, pods, now)
+    plan = reconcile_job(job, pods, now)
     by_name = {pod["metadata"]["name"]: pod for pod in pods}
     for action in plan.actions:
         if isinstance(action, Patch) and action.resource == JOBS:

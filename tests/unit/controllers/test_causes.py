@@ -1,16 +1,16 @@
 """Why loops act, as their plans say: the reason, the object on account of which, and the state of it that was seen."""
 
 import pytest
-from kube32_controllers.daemonset import plan_daemonset
-from kube32_controllers.deployment.controller import DeploymentController, plan_deployment
-from kube32_controllers.job.controller import plan_job
-from kube32_controllers.namespace import Content, plan_namespace
-from kube32_controllers.node_lifecycle.controller import Observed, reconcile
+from kube32_controllers.daemonset import reconcile_daemonset
+from kube32_controllers.deployment.controller import DeploymentController, reconcile_deployment
+from kube32_controllers.job.controller import reconcile_job
+from kube32_controllers.namespace import RemainingObjects, reconcile_namespace
+from kube32_controllers.node_lifecycle.controller import NodeObservation, reconcile_node
 from kube32_controllers.node_lifecycle.taint_eviction import evict_actions
-from kube32_controllers.pod_garbage_collector import plan_finished, plan_orphans, plan_unscheduled
+from kube32_controllers.pod_garbage_collector import gc_orphaned, gc_terminated, gc_unscheduled_terminating
 from kube32_controllers.scheduler import bind_actions, unschedulable_actions
 
-from kube32_sim.apimachinery.util.causes import Cause, Placement, Ref
+from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, Placement
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Patch, Update
@@ -18,7 +18,7 @@ from tests.support.scheduling_objects import node
 from tests.support.scheduling_objects import pod as lone_pod
 from tests.support.workload_objects import NOW, deployment_pod, make_deployment, make_node, make_pod
 
-WEB = Ref("Deployment", "default", "web", "uid-web", 5)
+WEB = ObjectRef("Deployment", "default", "web", "uid-web", 5)
 
 
 def causes(plan, kind):
@@ -38,7 +38,7 @@ def test_a_cause_does_not_make_it_another_action():
 
 
 def test_a_new_deployment_grows_and_says_on_account_of_which_state_of_it():
-    first, *others = causes(plan_deployment(make_deployment(3), [], NOW), Create)
+    first, *others = causes(reconcile_deployment(make_deployment(3), [], NOW), Create)
     assert (first.by, first.reason, first.about) == ("deployment-controller", "ScaledUp", WEB)
     assert first.message == "Deployment web wants 3 pods and has 0"
     assert others == [first, first]
@@ -47,7 +47,7 @@ def test_a_new_deployment_grows_and_says_on_account_of_which_state_of_it():
 def test_a_pod_that_is_missing_is_no_growth():
     deployment = make_deployment(2, settled=True)
     deployment["status"]["replicas"] = 2
-    plan = plan_deployment(deployment, [deployment_pod(deployment, ready=True)], NOW)
+    plan = reconcile_deployment(deployment, [deployment_pod(deployment, ready=True)], NOW)
     assert reasons(plan, Create) == ["Missing"]
 
 
@@ -55,13 +55,13 @@ def test_a_rollout_deletes_the_old_and_makes_the_new():
     deployment = make_deployment(2, image="app:2", settled=True)
     old = [deployment_pod(deployment, "app:1", ready=True) for _ in range(2)]
     deployment["spec"]["strategy"]["rollingUpdate"] = {"maxUnavailable": 1}
-    plan = plan_deployment(deployment, old, NOW)
+    plan = reconcile_deployment(deployment, old, NOW)
     assert (reasons(plan, Delete), reasons(plan, Create)) == (["OldTemplate"], ["RolledOut"])
 
 
 def test_surplus_pods_are_scaled_down():
     deployment = make_deployment(1, settled=True)
-    plan = plan_deployment(deployment, [deployment_pod(deployment, ready=True) for _ in range(3)], NOW)
+    plan = reconcile_deployment(deployment, [deployment_pod(deployment, ready=True) for _ in range(3)], NOW)
     assert reasons(plan, Delete) == ["ScaledDown"] * 2
     assert causes(plan, Delete)[0].message == "Deployment web wants 1 pod and has 3"
 
@@ -69,7 +69,7 @@ def test_surplus_pods_are_scaled_down():
 def test_ended_pods_of_older_templates_are_cleared():
     deployment = make_deployment(1, image="app:2", settled=True)
     pods = [deployment_pod(deployment, "app:2", ready=True), deployment_pod(deployment, "app:1", phase="Failed")]
-    assert reasons(plan_deployment(deployment, pods, NOW), Delete) == ["Cleared"]
+    assert reasons(reconcile_deployment(deployment, pods, NOW), Delete) == ["Cleared"]
 
 
 def test_pods_of_a_deployment_that_is_gone_say_which_it_was():
@@ -91,8 +91,8 @@ def daemonset():
 
 
 def test_a_daemon_pod_is_for_a_node():
-    (cause,) = causes(plan_daemonset(daemonset(), [], [make_node("n0")], NOW), Create)
-    assert (cause.reason, cause.also) == ("Missing", (Ref("Node", "", "n0"),))
+    (cause,) = causes(reconcile_daemonset(daemonset(), [], [make_node("n0")], NOW), Create)
+    assert (cause.reason, cause.also) == ("Missing", (ObjectRef("Node", "", "n0"),))
     assert cause.message == "DaemonSet web wants a pod on node n0 and has none there"
 
 
@@ -114,7 +114,7 @@ def test_daemon_pods_go_for_four_reasons():
         daemon_pod(owner, "app:1", ready=True, nodeName="gone"),
         daemon_pod(owner, "app:1", phase="Failed", age=500, nodeName="n2"),
     ]
-    plan = plan_daemonset(owner, pods, [make_node(f"n{number}") for number in range(3)], NOW)
+    plan = reconcile_daemonset(owner, pods, [make_node(f"n{number}") for number in range(3)], NOW)
     found = {action.name: action.cause.reason for action in plan.actions if isinstance(action, Delete)}
     names = [pod["metadata"]["name"] for pod in pods]
     assert found == {names[2]: "TooMany", names[3]: "NotWanted", names[4]: "Finished"} | (
@@ -137,7 +137,7 @@ def job_pod(owner, **how):
 
 def test_job_pods_are_made_for_what_is_missing():
     owner = job()
-    first, second = causes(plan_job(owner, [], NOW), Create)
+    first, second = causes(reconcile_job(owner, [], NOW), Create)
     assert first == second
     assert (first.reason, first.about.kind) == ("Missing", "Job")
     assert first.message == "Job web wants 2 pods to run and has 0 (0 succeeded, 0 failed)"
@@ -153,7 +153,7 @@ def test_job_pods_are_made_for_what_is_missing():
 )
 def test_job_pods_go_for_a_reason(spec, phases, reason):
     owner = job(**spec)
-    plan = plan_job(owner, [job_pod(owner, phase=phase, ready=phase == "Running") for phase in phases], NOW)
+    plan = reconcile_job(owner, [job_pod(owner, phase=phase, ready=phase == "Running") for phase in phases], NOW)
     assert reasons(plan, Delete) == [reason]
 
 
@@ -161,7 +161,7 @@ def test_job_pods_go_for_a_reason(spec, phases, reason):
 
 
 def test_a_lost_node_says_when_its_lease_ran_out_and_then_is_tainted():
-    update, patch, _ = reconcile(Observed(node("n"), NOW - 1, None), 15.0, NOW).actions
+    update, patch, _ = reconcile_node(NodeObservation(node("n"), NOW - 1, None), 15.0, NOW).actions
     assert (update.cause.reason, patch.cause.reason) == ("LeaseExpired", "Tainted")
     assert update.cause.message == "the lease of node n ran out at 2025-12-31T23:59:59Z and was not renewed"
     assert update.cause.about.uid == "uid-n"
@@ -169,25 +169,25 @@ def test_a_lost_node_says_when_its_lease_ran_out_and_then_is_tainted():
 
 def test_an_evicted_pod_names_its_node():
     update, _ = evict_actions(lone_pod("p", node_name="n"), "n", NOW)
-    assert (update.cause.reason, update.cause.about) == ("Evicted", Ref("Node", "", "n"))
+    assert (update.cause.reason, update.cause.about) == ("Evicted", ObjectRef("Node", "", "n"))
 
 
 def test_pod_garbage_collection_says_what_was_wrong():
     bound = lone_pod("p", node_name="n")
-    (gone,) = causes(plan_orphans([bound], NOW - 50, NOW), Delete)
+    (gone,) = causes(gc_orphaned([bound], NOW - 50, NOW), Delete)
     assert (gone.reason, gone.about.name) == ("NodeGone", "n")
     going = lone_pod("q")
     going["metadata"] |= {"deletionTimestamp": "2026-01-01T00:00:00Z", "deletionGracePeriodSeconds": 30}
-    assert reasons(plan_unscheduled(going), Delete) == ["NeverBound"]
-    assert reasons(plan_finished([lone_pod("r", phase="Failed")], 0), Delete) == ["TooManyEnded"]
+    assert reasons(gc_unscheduled_terminating(going), Delete) == ["NeverBound"]
+    assert reasons(gc_terminated([lone_pod("r", phase="Failed")], 0), Delete) == ["TooManyEnded"]
 
 
 def test_a_namespace_takes_its_content_along():
     metadata = {"name": "shop", "uid": "uid-shop", "resourceVersion": "9", "deletionTimestamp": "2026-01-01T00:00:00Z"}
     namespace = {"metadata": metadata, "spec": {"finalizers": ["kubernetes"]}, "status": {}}
-    row = builtin_table().by_storage(("", "pods"))
-    (cause,) = causes(plan_namespace(namespace, [Content(row, [lone_pod("p")])], NOW), Delete)
-    assert (cause.reason, cause.about) == ("NamespaceDeleted", Ref("Namespace", "", "shop", "uid-shop", 9))
+    row = builtin_table().by_group_resource(("", "pods"))
+    (cause,) = causes(reconcile_namespace(namespace, [RemainingObjects(row, [lone_pod("p")])], NOW), Delete)
+    assert (cause.reason, cause.about) == ("NamespaceDeleted", ObjectRef("Namespace", "", "shop", "uid-shop", 9))
 
 
 # the scheduler
@@ -209,5 +209,5 @@ def test_only_the_first_refusal_is_told_of():
 
 
 def test_what_only_reports_has_no_cause():
-    plan = plan_deployment(make_deployment(1), [], NOW)
+    plan = reconcile_deployment(make_deployment(1), [], NOW)
     assert causes(plan, Patch) == [None]

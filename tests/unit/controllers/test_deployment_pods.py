@@ -4,7 +4,7 @@ import re
 
 import pytest
 from kube32_controllers.daemonset import DaemonSetController
-from kube32_controllers.deployment.controller import DeploymentController, plan_deployment
+from kube32_controllers.deployment.controller import DeploymentController, reconcile_deployment
 from kube32_controllers.job.controller import JobController
 from kube32_controllers.util.pod_control import template_hash
 
@@ -31,7 +31,7 @@ def pods_of(deployment, count, **how):
 
 def test_missing_pods_are_created_from_the_template_with_a_pod_template_hash_label():
     deployment = make_deployment(2)
-    first, second = of(plan_deployment(deployment, [], NOW), Create)
+    first, second = of(reconcile_deployment(deployment, [], NOW), Create)
     value = template_hash(deployment["spec"]["template"])
     assert first.resource == PODS
     assert first.namespace == "default"
@@ -62,7 +62,7 @@ def test_missing_pods_are_created_from_the_template_with_a_pod_template_hash_lab
 def test_annotations_and_finalizers_of_the_template_reach_the_pod():
     deployment = make_deployment(1)
     deployment["spec"]["template"]["metadata"].update(annotations={"a": "b"}, finalizers=["x.example/y"])
-    (create,) = of(plan_deployment(deployment, [], NOW), Create)
+    (create,) = of(reconcile_deployment(deployment, [], NOW), Create)
     assert create.obj["metadata"]["annotations"] == {"a": "b"}
     assert create.obj["metadata"]["finalizers"] == ["x.example/y"]
 
@@ -75,14 +75,14 @@ def test_the_hash_is_a_function_of_the_template_in_the_safe_alphabet():
 
 
 def test_the_first_pass_tells_of_the_scaling():
-    assert messages(plan_deployment(make_deployment(3), [], NOW)) == [
+    assert messages(reconcile_deployment(make_deployment(3), [], NOW)) == [
         ("ScalingReplicaSet", "Scaled up deployment web from 0 to 3")
     ]
 
 
 def test_a_replacement_is_told_as_a_created_pod_not_as_scaling():
     deployment = make_deployment(2, settled=True)
-    plan = plan_deployment(deployment, pods_of(deployment, 1, ready=True), NOW)
+    plan = reconcile_deployment(deployment, pods_of(deployment, 1, ready=True), NOW)
     (create,) = of(plan, Create)
     assert messages(plan) == []
     assert (create.succeeded.reason, create.succeeded.message) == ("SuccessfulCreate", "Created pod: {name}")
@@ -92,11 +92,11 @@ def test_a_replacement_is_told_as_a_created_pod_not_as_scaling():
 def test_nothing_is_written_when_nothing_changes():
     deployment = make_deployment(1)
     pods = pods_of(deployment, 1, ready=True)
-    (report,) = plan_deployment(deployment, pods, NOW).actions
+    (report,) = reconcile_deployment(deployment, pods, NOW).actions
     assert (report.name, report.subresource) == ("web", "status")
     deployment["metadata"]["annotations"] = report.patch["metadata"]["annotations"]
     deployment["status"] = report.patch["status"]
-    assert plan_deployment(deployment, pods, NOW + 5).actions == ()
+    assert reconcile_deployment(deployment, pods, NOW + 5).actions == ()
 
 
 def test_terminating_and_finished_pods_do_not_count():
@@ -106,7 +106,7 @@ def test_terminating_and_finished_pods_do_not_count():
         deployment_pod(deployment, ready=True, deleting=True),
         deployment_pod(deployment, phase="Failed"),
     ]
-    plan = plan_deployment(deployment, pods, NOW)
+    plan = reconcile_deployment(deployment, pods, NOW)
     assert len(of(plan, Create)) == 1
     assert deleted(plan) == []
 
@@ -117,7 +117,7 @@ def test_pods_of_another_controller_are_left_alone():
     other["metadata"]["ownerReferences"].append(
         {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": "uid-web"}
     )
-    assert deleted(plan_deployment(deployment, [other], NOW)) == []
+    assert deleted(reconcile_deployment(deployment, [other], NOW)) == []
 
 
 def test_surplus_goes_not_ready_first_then_stale_then_newest():
@@ -133,20 +133,20 @@ def test_surplus_goes_not_ready_first_then_stale_then_newest():
     order = ["stale-pending", "pending-new", "pending-old", "stale-ready", "ready-new", "ready-old"]
     for replicas in range(6):
         deployment["spec"]["replicas"] = replicas
-        assert deleted(plan_deployment(deployment, pods, NOW)) == order[: 6 - replicas]
+        assert deleted(reconcile_deployment(deployment, pods, NOW)) == order[: 6 - replicas]
 
 
 def test_scaling_down_is_told():
     deployment = make_deployment(1, settled=True)
     deployment["metadata"]["generation"] = 2
-    plan = plan_deployment(deployment, pods_of(deployment, 3, ready=True), NOW)
+    plan = reconcile_deployment(deployment, pods_of(deployment, 3, ready=True), NOW)
     assert messages(plan) == [("ScalingReplicaSet", "Scaled down deployment web from 3 to 1")]
 
 
 def test_one_stale_pod_per_pass_and_its_successor_in_the_same_pass():
     deployment = make_deployment(4, image="app:2")
     settle(deployment)
-    plan = plan_deployment(deployment, pods_of(deployment, 4, ready=True), NOW)
+    plan = reconcile_deployment(deployment, pods_of(deployment, 4, ready=True), NOW)
     assert len(deleted(plan)) == 1
     (create,) = of(plan, Create)
     assert create.obj["spec"]["containers"][0]["image"] == "app:2"
@@ -159,15 +159,15 @@ def test_one_stale_pod_per_pass_and_its_successor_in_the_same_pass():
 def test_a_ready_stale_pod_waits_while_availability_cannot_spare_it():
     deployment = make_deployment(4, image="app:2", settled=True)
     pods = [*pods_of(deployment, 3, ready=True), deployment_pod(deployment, "app:2")]
-    assert deleted(plan_deployment(deployment, pods, NOW)) == []
+    assert deleted(reconcile_deployment(deployment, pods, NOW)) == []
     pods[-1] = deployment_pod(deployment, "app:2", ready=True)
-    assert len(deleted(plan_deployment(deployment, pods, NOW))) == 1
+    assert len(deleted(reconcile_deployment(deployment, pods, NOW))) == 1
 
 
 def test_a_not_ready_stale_pod_goes_always_and_first():
     deployment = make_deployment(4, image="app:2", settled=True)
     pods = [*pods_of(deployment, 2, ready=True), *pods_of(deployment, 2)]
-    assert deleted(plan_deployment(deployment, pods, NOW)) == [pods[2]["metadata"]["name"]]
+    assert deleted(reconcile_deployment(deployment, pods, NOW)) == [pods[2]["metadata"]["name"]]
 
 
 @pytest.mark.parametrize(
@@ -189,51 +189,51 @@ def test_max_unavailable_is_rounded_down_and_at_least_one(replicas, max_unavaila
     deployment = make_deployment(replicas, image="app:2", settled=True)
     deployment["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"] = max_unavailable
     fresh = [deployment_pod(deployment, "app:2") for _ in range(replicas - available)]
-    plan = plan_deployment(deployment, fresh + pods_of(deployment, available, ready=True), NOW)
+    plan = reconcile_deployment(deployment, fresh + pods_of(deployment, available, ready=True), NOW)
     assert bool(deleted(plan)) is goes
 
 
 def test_min_ready_seconds_delays_availability_and_the_rollout():
     deployment = make_deployment(2, image="app:2", settled=True, minReadySeconds=30)
     pods = [deployment_pod(deployment, ready=True), deployment_pod(deployment, "app:2", ready=True, age=10)]
-    plan = plan_deployment(deployment, pods, NOW)
+    plan = reconcile_deployment(deployment, pods, NOW)
     assert deleted(plan) == []
     assert plan.requeue_at == NOW + 20
-    assert len(deleted(plan_deployment(deployment, pods, NOW + 20))) == 1
+    assert len(deleted(reconcile_deployment(deployment, pods, NOW + 20))) == 1
 
 
 def test_recreate_deletes_all_old_pods_and_waits_until_they_are_gone():
     deployment = make_deployment(2, image="app:2", settled=True, strategy={"type": "Recreate"})
     pods = pods_of(deployment, 2, ready=True)
-    plan = plan_deployment(deployment, pods, NOW)
+    plan = reconcile_deployment(deployment, pods, NOW)
     assert deleted(plan) == [pod["metadata"]["name"] for pod in pods]
     assert of(plan, Create) == []
     leaving = pods_of(deployment, 1, ready=True, deleting=True)
-    assert of(plan_deployment(deployment, leaving, NOW), Create) == []
-    assert len(of(plan_deployment(deployment, [], NOW), Create)) == 2
+    assert of(reconcile_deployment(deployment, leaving, NOW), Create) == []
+    assert len(of(reconcile_deployment(deployment, [], NOW), Create)) == 2
 
 
 def test_paused_holds_the_rollout_but_not_the_scaling():
     deployment = make_deployment(3, image="app:2", paused=True)
     settle(deployment)
     pods = pods_of(deployment, 2, ready=True)
-    plan = plan_deployment(deployment, pods, NOW)
+    plan = reconcile_deployment(deployment, pods, NOW)
     assert deleted(plan) == []
     (create,) = of(plan, Create)
     assert create.obj["spec"]["containers"][0]["image"] == "app:1"
     assert create.obj["metadata"]["labels"] == pods[0]["metadata"]["labels"]
     assert not [patch for patch in of(plan, Patch) if "metadata" in patch.patch]
     deployment["spec"]["replicas"] = 1
-    assert len(deleted(plan_deployment(deployment, pods, NOW))) == 1
+    assert len(deleted(reconcile_deployment(deployment, pods, NOW))) == 1
 
 
 def test_while_paused_pods_that_fail_at_once_are_replaced_ever_more_slowly_too():
     deployment = make_deployment(1, image="app:2", paused=True)
     settle(deployment)
     failed = [deployment_pod(deployment, phase="Failed", age=0), deployment_pod(deployment, phase="Failed", age=60)]
-    plan = plan_deployment(deployment, failed, NOW)
+    plan = reconcile_deployment(deployment, failed, NOW)
     assert (deleted(plan), of(plan, Create), plan.requeue_at) == ([], [], NOW + 60)
-    (create,) = of(plan_deployment(deployment, failed, NOW + 60), Create)
+    (create,) = of(reconcile_deployment(deployment, failed, NOW + 60), Create)
     assert create.obj["metadata"]["labels"] == failed[0]["metadata"]["labels"]
 
 
@@ -241,24 +241,24 @@ def test_while_paused_a_successor_has_nothing_that_only_a_pod_acquires():
     deployment = make_deployment(2, image="app:2", paused=True)
     settle(deployment)
     acquired = {"nodeName": "n", "priority": 7, "preemptionPolicy": "Never", "ephemeralContainers": [{"name": "d"}]}
-    (create,) = of(plan_deployment(deployment, [deployment_pod(deployment, **acquired)], NOW), Create)
+    (create,) = of(reconcile_deployment(deployment, [deployment_pod(deployment, **acquired)], NOW), Create)
     assert create.obj["spec"] == {"containers": [{"name": "app", "image": "app:1"}]}
 
 
 def test_a_deployment_created_paused_has_no_pods():
-    assert of(plan_deployment(make_deployment(3, paused=True), [], NOW), Create) == []
+    assert of(reconcile_deployment(make_deployment(3, paused=True), [], NOW), Create) == []
 
 
 def test_revision_counts_templates_not_scalings():
     deployment = make_deployment(3)
-    (first,) = of(plan_deployment(deployment, [], NOW), Patch)
+    (first,) = of(reconcile_deployment(deployment, [], NOW), Patch)
     assert first.patch["metadata"]["annotations"]["deployment.kubernetes.io/revision"] == "1"
     deployment["metadata"]["annotations"] = first.patch["metadata"]["annotations"]
     deployment["status"] = first.patch["status"]
     deployment["spec"]["replicas"] = 5
-    assert not [patch for patch in of(plan_deployment(deployment, [], NOW), Patch) if "metadata" in patch.patch]
+    assert not [patch for patch in of(reconcile_deployment(deployment, [], NOW), Patch) if "metadata" in patch.patch]
     deployment["spec"]["template"]["spec"]["containers"][0]["image"] = "app:2"
-    (second,) = of(plan_deployment(deployment, [], NOW), Patch)
+    (second,) = of(reconcile_deployment(deployment, [], NOW), Patch)
     assert second.patch["metadata"]["annotations"]["deployment.kubernetes.io/revision"] == "2"
 
 
@@ -266,7 +266,7 @@ def test_annotations_that_a_new_deployment_was_copied_with_are_no_rollout():
     deployment = make_deployment(1, settled=True)
     deployment["metadata"]["annotations"]["deployment.kubernetes.io/revision"] = "7"
     deployment["status"] = {}
-    (patch,) = of(plan_deployment(deployment, [], NOW), Patch)
+    (patch,) = of(reconcile_deployment(deployment, [], NOW), Patch)
     assert patch.patch["metadata"]["annotations"]["deployment.kubernetes.io/revision"] == "1"
     assert patch.patch["metadata"]["uid"] == "uid-web", "for another of that name it is refused"
 
@@ -275,27 +275,27 @@ def test_annotations_that_a_new_deployment_was_copied_with_are_no_rollout():
 def test_a_revision_that_is_no_number_counts_as_none(revision):
     deployment = make_deployment(1, image="app:2", settled=True)
     deployment["metadata"]["annotations"]["deployment.kubernetes.io/revision"] = revision
-    (patch,) = of(plan_deployment(deployment, [], NOW), Patch)
+    (patch,) = of(reconcile_deployment(deployment, [], NOW), Patch)
     assert patch.patch["metadata"]["annotations"]["deployment.kubernetes.io/revision"] == "1"
 
 
 def test_pods_that_fail_at_once_are_replaced_ever_more_slowly():
     deployment = make_deployment(1, settled=True)
     failed = [deployment_pod(deployment, phase="Failed", age=0)]
-    plan = plan_deployment(deployment, failed, NOW)
+    plan = reconcile_deployment(deployment, failed, NOW)
     assert of(plan, Create) == []
     assert plan.requeue_at == NOW + 1
-    assert len(of(plan_deployment(deployment, failed, NOW + 1), Create)) == 1
+    assert len(of(reconcile_deployment(deployment, failed, NOW + 1), Create)) == 1
     failed.append(deployment_pod(deployment, phase="Failed", age=60))
-    assert plan_deployment(deployment, failed, NOW).requeue_at == NOW + 60
+    assert reconcile_deployment(deployment, failed, NOW).requeue_at == NOW + 60
     failed.append(deployment_pod(deployment, phase="Failed", age=590))
-    assert plan_deployment(deployment, failed, NOW).requeue_at == NOW + 300
+    assert reconcile_deployment(deployment, failed, NOW).requeue_at == NOW + 300
 
 
 def test_a_failing_pod_does_not_hold_up_the_replacement_of_another():
     deployment = make_deployment(3, settled=True)
     pods = [deployment_pod(deployment, ready=True), deployment_pod(deployment, phase="Failed", age=0)]
-    assert len(of(plan_deployment(deployment, pods, NOW), Create)) == 1
+    assert len(of(reconcile_deployment(deployment, pods, NOW), Create)) == 1
 
 
 def test_finished_pods_of_older_templates_and_beyond_ten_are_cleared_away():
@@ -303,13 +303,13 @@ def test_finished_pods_of_older_templates_and_beyond_ten_are_cleared_away():
     old = deployment_pod(deployment, "app:0", phase="Failed")
     ended = [deployment_pod(deployment, phase="Failed", age=age) for age in range(100, 112)]
     names = [pod["metadata"]["name"] for pod in (old, *ended[10:])]
-    assert deleted(plan_deployment(deployment, [*ended, old], NOW)) == names
+    assert deleted(reconcile_deployment(deployment, [*ended, old], NOW)) == names
 
 
 def test_a_deployment_that_is_being_deleted_only_reports():
     deployment = make_deployment(3, image="app:2", settled=True)
     deployment["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
-    (patch,) = plan_deployment(deployment, [], NOW).actions
+    (patch,) = reconcile_deployment(deployment, [], NOW).actions
     assert list(patch.patch) == ["status"], "no new revision either"
 
 

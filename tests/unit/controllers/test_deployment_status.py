@@ -1,7 +1,7 @@
 """Status and conditions of a Deployment: what `kubectl rollout status` and `kubectl wait` go by."""
 
 import pytest
-from kube32_controllers.deployment.controller import plan_deployment
+from kube32_controllers.deployment.controller import reconcile_deployment
 
 from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.client.runtime.controller import Patch
@@ -11,7 +11,7 @@ from tests.support.workload_objects import NOW, deployment_pod, make_deployment
 def step(deployment, pods, now=NOW):
     """Apply what a pass writes to the Deployment itself; answers the status patch, None when it writes none."""
     written = None
-    for action in plan_deployment(deployment, pods, now).actions:
+    for action in reconcile_deployment(deployment, pods, now).actions:
         if isinstance(action, Patch):
             written = action.patch.get("status", {})
             status = {**deployment["status"], **written}
@@ -102,7 +102,7 @@ def test_a_rollout_without_progress_times_out_and_says_when_to_look():
     step(deployment, [])
     pods = [deployment_pod(deployment)]
     step(deployment, pods, NOW + 10)
-    assert plan_deployment(deployment, pods, NOW + 20).requeue_at == NOW + 71
+    assert reconcile_deployment(deployment, pods, NOW + 20).requeue_at == NOW + 71
     assert step(deployment, pods, NOW + 70) is None
     step(deployment, pods, NOW + 71)
     assert conditions(deployment)["Progressing"] == ("False", "ProgressDeadlineExceeded")
@@ -189,7 +189,7 @@ def test_counts_that_fall_to_zero_are_taken_away():
 
 def test_a_refusal_is_told_as_a_condition_beside_the_rest():
     deployment = make_deployment(2)
-    patch = next(one for one in plan_deployment(deployment, [], NOW).actions if isinstance(one, Patch))
+    patch = next(one for one in reconcile_deployment(deployment, [], NOW).actions if isinstance(one, Patch))
     known, failure = patch.if_refused["status"]["conditions"][:-1], patch.if_refused["status"]["conditions"][-1]
     assert known == patch.patch["status"]["conditions"]
     assert failure == {
@@ -202,6 +202,6 @@ def test_a_refusal_is_told_as_a_condition_beside_the_rest():
     }
     deployment["status"] = patch.if_refused["status"]
     deployment["metadata"]["annotations"] = patch.if_refused["metadata"]["annotations"]
-    again = next(one for one in plan_deployment(deployment, [], NOW + 5).actions if isinstance(one, Patch))
+    again = next(one for one in reconcile_deployment(deployment, [], NOW + 5).actions if isinstance(one, Patch))
     assert again.if_refused == {}, "the same once more is no news"
     assert again.patch == {"status": {"conditions": known}}

@@ -1,7 +1,7 @@
 """PodDisruptionBudgets: what their status says, and that evictions go by it."""
 
 import pytest
-from kube32_controllers.disruption import BUDGETS, REPLICA_SETS, DisruptionController, Scale, plan_budget
+from kube32_controllers.disruption import BUDGETS, REPLICA_SETS, ControllerScale, DisruptionController, reconcile_budget
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.clock import rfc3339
@@ -28,11 +28,11 @@ def pods(healthy, sick=0, owner=OWNER, kind="Deployment"):
 
 
 def scales(replicas):
-    return {"uid-web": Scale("uid-web", replicas)}
+    return {"uid-web": ControllerScale("uid-web", replicas)}
 
 
 def planned(pdb, selected, found=None, now=NOW):
-    plan = plan_budget(pdb, selected, scales(4) if found is None else found, now)
+    plan = reconcile_budget(pdb, selected, scales(4) if found is None else found, now)
     updates = [action for action in plan.actions if isinstance(action, Update)]
     events = [(action.reason, action.message) for action in plan.actions if isinstance(action, Emit)]
     return (updates[0].obj["status"] if updates else None), events, plan.requeue_at
@@ -98,7 +98,7 @@ def test_conditions_that_others_wrote_stay_and_one_without_a_time_gets_one():
 
 
 def test_a_status_of_another_revision_is_not_overwritten():
-    (update,) = plan_budget(budget(minAvailable=2), pods(4), {}, NOW).actions
+    (update,) = reconcile_budget(budget(minAvailable=2), pods(4), {}, NOW).actions
     assert (update.resource, update.namespace, update.subresource) == (BUDGETS, "default", "status")
     assert update.obj["metadata"]["resourceVersion"] == "9"
 
@@ -124,7 +124,7 @@ def test_the_scales_of_all_controllers_are_added_each_once():
     selected = (
         pods(4) + pods(2, owner=other, kind="ReplicaSet") + pods(2, owner={"metadata": {"name": "x", "uid": "x"}})
     )
-    found = {**scales(4), "uid-db": Scale("uid-db", 3), "x": Scale("uid-db", 3)}
+    found = {**scales(4), "uid-db": ControllerScale("uid-db", 3), "x": ControllerScale("uid-db", 3)}
     assert counts(planned(budget(maxUnavailable=1), selected, found)[0]) == (7, 8, 6, 2)
 
 

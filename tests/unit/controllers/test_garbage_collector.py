@@ -1,7 +1,7 @@
 """The garbage collector's decisions, on a real store: background, foreground, orphan, dangling and misplaced owners."""
 
 import pytest
-from kube32_controllers.garbage_collector import MANY, GarbageCollector
+from kube32_controllers.garbage_collector import PRUNE_THRESHOLD, GarbageCollector
 from kube32_controllers.util.pod_control import BURST
 
 from kube32_sim.apimachinery.resources import ResourceType
@@ -24,7 +24,7 @@ class Heap:
         self.store = MemoryStore(self.table, VirtualClock())
         self.collector = GarbageCollector(self.store, self.table, computed=[("discovery.k8s.io", "endpointslices")])
         self.keys = []
-        self.store.subscribe(lambda event: self.keys.extend(self.collector.keys_of(event)))
+        self.store.subscribe(lambda event: self.keys.extend(self.collector.keys_for_event(event)))
 
     async def add(self, name, *owners, storage=CONFIG, namespace="default", **metadata):
         namespace = "" if storage == NODES else namespace
@@ -43,10 +43,10 @@ class Heap:
             obj["metadata"] = {key: value for key, value in obj["metadata"].items() if value is not None}
             return obj
 
-        await self.store.update(stored.storage, stored.key, changed)
+        await self.store.update(stored.group_resource, stored.key, changed)
 
     async def remove(self, stored):
-        await self.store.delete(stored.storage, stored.key, lambda _: None)
+        await self.store.delete(stored.group_resource, stored.key, lambda _: None)
 
     def take(self):
         keys, self.keys = self.keys, []
@@ -124,9 +124,11 @@ async def test_an_owner_of_a_kind_that_is_not_served_is_believed(heap):
     ("uid", "name", "collected"), [("uid-x", "x", True), ("uid-y", "y", False), ("uid-x", "y", False)]
 )
 async def test_an_owner_that_was_seen_to_go_is_gone_though_its_kind_went_too(heap, uid, name, collected):
-    row = ResourceType("example.com", "v1", "Widget", "widgets", "widget", namespaced=True, schema="", storage=WIDGETS)
+    row = ResourceType(
+        "example.com", "v1", "Widget", "widgets", "widget", namespaced=True, schema="", group_resource=WIDGETS
+    )
     heap.table.add(row)
-    widget = await heap.add("x", storage=row.storage)
+    widget = await heap.add("x", storage=row.group_resource)
     await heap.add("d", owner("x", kind="Widget", api_version="example.com/v1"))
     await heap.add("e", owner(name, uid=uid, kind="Widget", api_version="example.com/v1"))
     heap.take()
@@ -137,18 +139,20 @@ async def test_an_owner_that_was_seen_to_go_is_gone_though_its_kind_went_too(hea
 
 
 async def test_owners_that_went_are_forgotten_with_their_dependents_and_not_before(heap):
-    row = ResourceType("example.com", "v1", "Widget", "widgets", "widget", namespaced=True, schema="", storage=WIDGETS)
+    row = ResourceType(
+        "example.com", "v1", "Widget", "widgets", "widget", namespaced=True, schema="", group_resource=WIDGETS
+    )
     heap.table.add(row)
-    widget = await heap.add("x", storage=row.storage)
+    widget = await heap.add("x", storage=row.group_resource)
     await heap.add("left", owner("x", kind="Widget", api_version="example.com/v1"))
     await heap.remove(widget)
     heap.table.remove(row)
-    for number in range(MANY + 100):
+    for number in range(PRUNE_THRESHOLD + 100):
         gone = await heap.add(f"o{number}")
         dependent = await heap.add(f"d{number}", owner(f"o{number}"))
         await heap.remove(gone)
         await heap.remove(dependent)
-    assert len(heap.collector._gone) <= MANY
+    assert len(heap.collector._gone) <= PRUNE_THRESHOLD
     assert heap.reconcile("uid-left") == (delete("left"),)
 
 

@@ -1,9 +1,9 @@
 """Jobs: which pods are started, how they count, how it ends (seed: "Job"; conditions as Kubernetes 1.36 has them)."""
 
 import pytest
-from kube32_controllers.job.controller import JobController, plan_job
-from kube32_controllers.job.indexes import format_indexes, indexes_of, parse_indexes
-from kube32_controllers.job.pods import INDEX, TRACKING
+from kube32_controllers.job.controller import JobController, reconcile_job
+from kube32_controllers.job.indexes import format_indexes, parse_indexes, to_index_set
+from kube32_controllers.job.pods import INDEX_ANNOTATION, TRACKING_FINALIZER
 
 from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.client import JOBS, PODS
@@ -21,7 +21,7 @@ def test_a_job_starts_its_pod_and_its_clock():
     plan = step(job, [])
     (create,) = of(plan, Create)
     assert create.obj["metadata"]["generateName"] == "sum-"
-    assert create.obj["metadata"]["finalizers"] == [TRACKING]
+    assert create.obj["metadata"]["finalizers"] == [TRACKING_FINALIZER]
     assert create.obj["metadata"]["ownerReferences"][0]["kind"] == "Job"
     assert create.succeeded.reason == "SuccessfulCreate"
     assert job["status"] == {
@@ -41,7 +41,7 @@ def test_active_pods_are_at_most_parallelism_and_what_is_still_to_come(
 ):
     job = make_job(completions=completions, parallelism=parallelism)
     job["status"]["succeeded"] = succeeded
-    assert len(of(plan_job(job, [job_pod(job) for _ in range(running)], NOW), Create)) == started
+    assert len(of(reconcile_job(job, [job_pod(job) for _ in range(running)], NOW), Create)) == started
 
 
 def test_a_pod_that_succeeds_completes_the_job():
@@ -57,13 +57,13 @@ def test_a_pod_that_succeeds_completes_the_job():
     assert job["status"]["completionTime"] == rfc3339(NOW + 9)
     assert events(plan) == ["Completed"]
     assert "finalizers" not in pod["metadata"]
-    assert plan_job(job, [pod], NOW + 10).actions == ()
+    assert reconcile_job(job, [pod], NOW + 10).actions == ()
 
 
 def test_a_pod_is_noted_let_go_and_counted_in_this_order():
     job = make_job(completions=2)
     pod = job_pod(job, "Succeeded", name="p")
-    first, second, third = of(plan_job(job, [pod], NOW), Patch)
+    first, second, third = of(reconcile_job(job, [pod], NOW), Patch)
     assert first.patch["status"]["uncountedTerminatedPods"] == {"succeeded": ["uid-p"]}
     assert second.resource == PODS
     assert second.patch["metadata"] == {"resourceVersion": "7", "finalizers": None}
@@ -75,7 +75,7 @@ def test_a_pod_is_noted_let_go_and_counted_in_this_order():
 def test_a_pod_counts_once_wherever_a_pass_breaks_off(done):
     job = make_job(completions=2)
     pod = job_pod(job, "Succeeded")
-    for action in of(plan_job(job, [pod], NOW), Patch)[:done]:
+    for action in of(reconcile_job(job, [pod], NOW), Patch)[:done]:
         merge(pod if action.resource == PODS else job, action.patch)
     step(job, [pod])
     step(job, [])
@@ -199,9 +199,9 @@ def test_without_completions_one_is_enough():
 def test_time_to_live_deletes_the_finished_job():
     job = make_job(ttlSecondsAfterFinished=30)
     step(job, [job_pod(job, "Succeeded")])
-    plan = plan_job(job, [], NOW + 10)
+    plan = reconcile_job(job, [], NOW + 10)
     assert (plan.actions, plan.requeue_at) == ((), NOW + 30)
-    (deletion,) = plan_job(job, [], NOW + 30).actions
+    (deletion,) = reconcile_job(job, [], NOW + 30).actions
     assert (deletion.resource, deletion.name, deletion.propagation) == (JOBS, "sum", "Foreground")
 
 
@@ -210,11 +210,11 @@ def test_a_job_that_ended_nobody_knows_when_stays():
     step(job, [job_pod(job, "Succeeded")])
     for condition in job["status"]["conditions"]:
         condition["lastTransitionTime"] = None
-    assert plan_job(job, [], NOW + 3600).actions == ()
+    assert reconcile_job(job, [], NOW + 3600).actions == ()
 
 
 def test_a_job_managed_by_another_controller_is_left_alone():
-    assert plan_job(make_job(managedBy="example.com/other"), [], NOW).actions == ()
+    assert reconcile_job(make_job(managedBy="example.com/other"), [], NOW).actions == ()
 
 
 # Indexed
@@ -222,19 +222,22 @@ def test_a_job_managed_by_another_controller_is_left_alone():
 
 def test_indexed_pods_are_named_and_told_their_index():
     job = make_job(completionMode="Indexed", completions=3, parallelism=2)
-    first, second = (create.obj for create in of(plan_job(job, [], NOW), Create))
+    first, second = (create.obj for create in of(reconcile_job(job, [], NOW), Create))
     assert [first["metadata"]["generateName"], second["metadata"]["generateName"]] == ["sum-0-", "sum-1-"]
-    assert first["metadata"]["annotations"][INDEX] == first["metadata"]["labels"][INDEX] == "0"
+    assert first["metadata"]["annotations"][INDEX_ANNOTATION] == first["metadata"]["labels"][INDEX_ANNOTATION] == "0"
     assert second["spec"]["hostname"] == "sum-1"
     assert first["spec"]["containers"][0]["env"] == [
-        {"name": "JOB_COMPLETION_INDEX", "valueFrom": {"fieldRef": {"fieldPath": f"metadata.labels['{INDEX}']"}}}
+        {
+            "name": "JOB_COMPLETION_INDEX",
+            "valueFrom": {"fieldRef": {"fieldPath": f"metadata.labels['{INDEX_ANNOTATION}']"}},
+        }
     ]
 
 
 def test_indexes_complete_one_by_one():
     job = make_job(completionMode="Indexed", completions=4, parallelism=2)
     plan = step(job, [job_pod(job, "Succeeded", index=1), job_pod(job, "Failed", index=0), job_pod(job, index=2)])
-    assert [create.obj["metadata"]["labels"][INDEX] for create in of(plan, Create)] == ["0"]
+    assert [create.obj["metadata"]["labels"][INDEX_ANNOTATION] for create in of(plan, Create)] == ["0"]
     assert job["status"]["completedIndexes"] == "1"
     assert (job["status"]["succeeded"], job["status"]["failed"]) == (1, 1)
     step(job, [job_pod(job, "Succeeded", index=index) for index in (0, 2, 3)])
@@ -245,17 +248,17 @@ def test_indexes_complete_one_by_one():
 def test_a_second_pod_of_an_index_is_withdrawn():
     job = make_job(completionMode="Indexed", completions=2, parallelism=2)
     pods = [job_pod(job, index=0, age=50), job_pod(job, index=0, age=20), job_pod(job, index=7)]
-    plan = plan_job(job, pods, NOW)
+    plan = reconcile_job(job, pods, NOW)
     assert {action.name for action in of(plan, Delete)} == {pod["metadata"]["name"] for pod in pods[1:]}
-    assert [create.obj["metadata"]["labels"][INDEX] for create in of(plan, Create)] == ["1"]
+    assert [create.obj["metadata"]["labels"][INDEX_ANNOTATION] for create in of(plan, Create)] == ["1"]
 
 
 @pytest.mark.parametrize(
     ("indexes", "text"), [([], ""), ([4], "4"), ([1, 2], "1,2"), ([0, 1, 2, 5, 7, 8, 9], "0-2,5,7-9")]
 )
 def test_indexes_are_written_as_ranges(indexes, text):
-    assert format_indexes(indexes_of(indexes)) == text
-    assert parse_indexes(text) == indexes_of(indexes)
+    assert format_indexes(to_index_set(indexes)) == text
+    assert parse_indexes(text) == to_index_set(indexes)
 
 
 # the loop around it

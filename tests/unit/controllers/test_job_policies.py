@@ -1,8 +1,8 @@
 """podFailurePolicy, backoffLimitPerIndex and successPolicy of a Job."""
 
 import pytest
-from kube32_controllers.job.pods import INDEX
-from kube32_controllers.job.policies import FAILURES, matched_rule
+from kube32_controllers.job.pods import INDEX_ANNOTATION
+from kube32_controllers.job.policies import FAILURE_COUNT_ANNOTATION, match_pod_failure_policy
 
 from kube32_sim.client.runtime.controller import Create, Delete
 from tests.unit.controllers.job_helpers import conditions, job_pod, make_job, of, step
@@ -35,18 +35,18 @@ def with_rules(*rules, **spec):
 )
 def test_rules_on_exit_codes(rule, code, action):
     job = with_rules(rule)
-    assert matched_rule(job, failed(job, code))[0] == action
+    assert match_pod_failure_policy(job, failed(job, code))[0] == action
 
 
 def test_a_policy_may_have_no_rules():
     job = make_job(podFailurePolicy={"rules": None}, podReplacementPolicy="Failed")
-    assert matched_rule(job, failed(job)) == ("Count", "")
+    assert match_pod_failure_policy(job, failed(job)) == ("Count", "")
 
 
 def test_the_first_rule_that_matches_decides():
     job = with_rules(exit_rule("Count"), exit_rule("FailJob", values=(42, 43)))
-    assert matched_rule(job, failed(job, 42))[0] == "Count"
-    assert matched_rule(job, failed(job, 43))[0] == "FailJob"
+    assert match_pod_failure_policy(job, failed(job, 42))[0] == "Count"
+    assert match_pod_failure_policy(job, failed(job, 43))[0] == "FailJob"
 
 
 def test_fail_job_ends_it_at_once():
@@ -83,9 +83,9 @@ def test_an_index_is_tried_again_up_to_its_own_limit():
     fine = job_pod(job, index=1)
     (create,) = of(step(job, [failed(job, index=0), fine]), Create)
     annotations = create.obj["metadata"]["annotations"]
-    assert (annotations[INDEX], annotations[FAILURES]) == ("0", "1")
+    assert (annotations[INDEX_ANNOTATION], annotations[FAILURE_COUNT_ANNOTATION]) == ("0", "1")
     second = failed(job, index=0)
-    second["metadata"]["annotations"][FAILURES] = "1"
+    second["metadata"]["annotations"][FAILURE_COUNT_ANNOTATION] = "1"
     assert of(step(job, [second, fine]), Create) == []
     assert job["status"]["failedIndexes"] == "0"
     assert conditions(job) == {}
@@ -107,7 +107,7 @@ def test_fail_index_gives_an_index_up_at_once():
     rules = {"rules": [exit_rule("FailIndex")]}
     job = indexed(completions=2, parallelism=1, backoffLimitPerIndex=5, podFailurePolicy=rules)
     (create,) = of(step(job, [failed(job, 42, index=0)]), Create)
-    assert create.obj["metadata"]["annotations"][INDEX] == "1"
+    assert create.obj["metadata"]["annotations"][INDEX_ANNOTATION] == "1"
     assert job["status"]["failedIndexes"] == "0"
 
 

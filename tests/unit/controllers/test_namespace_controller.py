@@ -1,7 +1,7 @@
 """Namespaces that are being deleted, and the `default` ServiceAccount of those that are not."""
 
 from kube32_controllers import namespace as namespace_controller
-from kube32_controllers.namespace import Content, plan_namespace
+from kube32_controllers.namespace import RemainingObjects, reconcile_namespace
 from kube32_controllers.serviceaccount import SERVICE_ACCOUNTS, ServiceAccountController
 
 from kube32_sim.apis.builtin import builtin_table
@@ -33,9 +33,12 @@ def item(name, *, deleting=False, finalizers=()):
 
 
 def test_content_is_deleted():
-    content = [Content(POD_ROW, [item("p"), item("q", deleting=True)]), Content(DEPLOYMENT_ROW, [item("d")])]
-    *deletes, patch = plan_namespace(make_namespace(), content, NOW).actions
-    assert all(isinstance(action, Delete) and action.others_go_on for action in deletes)
+    content = [
+        RemainingObjects(POD_ROW, [item("p"), item("q", deleting=True)]),
+        RemainingObjects(DEPLOYMENT_ROW, [item("d")]),
+    ]
+    *deletes, patch = reconcile_namespace(make_namespace(), content, NOW).actions
+    assert all(isinstance(action, Delete) and action.continue_on_error for action in deletes)
     assert patch.patch == {}, "nothing is told where all of them are deleted"
     told = {each["type"]: each for each in patch.if_refused["status"]["conditions"]}
     failure = told["NamespaceDeletionContentFailure"]
@@ -48,7 +51,7 @@ def test_content_is_deleted():
 
 
 def test_an_empty_namespace_is_finalized_of_its_own_finalizer_only():
-    (update,) = plan_namespace(make_namespace(finalizers=["kubernetes", "example.com/x"]), [], NOW).actions
+    (update,) = reconcile_namespace(make_namespace(finalizers=["kubernetes", "example.com/x"]), [], NOW).actions
     assert isinstance(update, Update)
     assert update.subresource == "finalize"
     assert update.obj["spec"]["finalizers"] == ["example.com/x"]
@@ -56,17 +59,17 @@ def test_an_empty_namespace_is_finalized_of_its_own_finalizer_only():
 
 
 def test_nothing_is_done_for_a_namespace_in_use_or_done_with():
-    assert plan_namespace(make_namespace(deleting=False), [], NOW).actions == ()
-    assert plan_namespace(make_namespace(finalizers=[]), [], NOW).actions == ()
+    assert reconcile_namespace(make_namespace(deleting=False), [], NOW).actions == ()
+    assert reconcile_namespace(make_namespace(finalizers=[]), [], NOW).actions == ()
 
 
 def test_what_remains_is_told_in_conditions_once():
     namespace = make_namespace()
     content = [
-        Content(POD_ROW, [item("p", deleting=True, finalizers=["x.example/y"]), item("q", deleting=True)]),
-        Content(DEPLOYMENT_ROW, [item("d", deleting=True, finalizers=["x.example/y"])]),
+        RemainingObjects(POD_ROW, [item("p", deleting=True, finalizers=["x.example/y"]), item("q", deleting=True)]),
+        RemainingObjects(DEPLOYMENT_ROW, [item("d", deleting=True, finalizers=["x.example/y"])]),
     ]
-    (patch,) = plan_namespace(namespace, content, NOW).actions
+    (patch,) = reconcile_namespace(namespace, content, NOW).actions
     assert isinstance(patch, Patch)
     conditions = patch.patch["status"]["conditions"]
     found = {one["type"]: (one["status"], one["reason"], one["message"]) for one in conditions}
@@ -82,7 +85,7 @@ def test_what_remains_is_told_in_conditions_once():
     )
     assert found["NamespaceDeletionContentFailure"][:2] == ("False", "ContentDeleted")
     namespace["status"]["conditions"] = conditions
-    assert plan_namespace(namespace, content, NOW + 60).actions == ()
+    assert reconcile_namespace(namespace, content, NOW + 60).actions == ()
 
 
 def test_every_active_namespace_gets_a_default_service_account():
@@ -106,14 +109,14 @@ def test_a_deleted_default_service_account_is_looked_at_others_are_not():
 
 
 async def test_a_large_namespace_is_emptied_step_by_step(monkeypatch):
-    monkeypatch.setattr(namespace_controller, "MOST_AT_ONCE", 20)
+    monkeypatch.setattr(namespace_controller, "DELETE_BATCH_SIZE", 20)
     told = []
 
     def noted(namespace, content, now):
         told.append(sum(len(kind.objects) for kind in content))
-        return plan_namespace(namespace, content, now)
+        return reconcile_namespace(namespace, content, now)
 
-    monkeypatch.setattr(namespace_controller, "plan_namespace", noted)
+    monkeypatch.setattr(namespace_controller, "reconcile_namespace", noted)
     async with Cluster(nodes=0, clock="virtual") as cluster:
         await cluster.client.create(NAMESPACES, "", {"metadata": {"name": "large"}})
         for number in range(110):

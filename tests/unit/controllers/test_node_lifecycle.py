@@ -3,8 +3,18 @@
 from math import inf
 
 import pytest
-from kube32_controllers.node_lifecycle.controller import NodeLifecycle, Observed, Timeouts, reconcile
-from kube32_controllers.node_lifecycle.taint_eviction import UNREACHABLE, evicted, leaves_at, tolerated_seconds
+from kube32_controllers.node_lifecycle.controller import (
+    NodeLifecycleController,
+    NodeObservation,
+    NodeTimeouts,
+    reconcile_node,
+)
+from kube32_controllers.node_lifecycle.taint_eviction import (
+    UNREACHABLE,
+    build_evicted_pod,
+    eviction_time,
+    tolerated_seconds,
+)
 
 from kube32_sim.apimachinery.util.clock import EPOCH, rfc3339, rfc3339_micro
 from kube32_sim.client import LEASES, NODES, PODS
@@ -46,13 +56,13 @@ def told(plan):
 
 
 def test_a_node_that_renews_is_left_alone_until_it_could_be_lost():
-    assert reconcile(Observed(node("n"), NOW + 7, None), 15.0, NOW) == ReconcileResult((), NOW + 7)
+    assert reconcile_node(NodeObservation(node("n"), NOW + 7, None), 15.0, NOW) == ReconcileResult((), NOW + 7)
 
 
 def test_stage_1_unknown_no_schedule_and_node_not_ready():
     obj = node("n")
     obj["spec"]["taints"] = [{"key": "mine", "effect": "NoSchedule"}]
-    update, patch, event = (plan := reconcile(Observed(obj, NOW, None), 15.0, NOW)).actions
+    update, patch, event = (plan := reconcile_node(NodeObservation(obj, NOW, None), 15.0, NOW)).actions
     assert isinstance(update, Update)
     assert update.subresource == "status"
     assert update.obj["status"]["conditions"] == [
@@ -72,22 +82,22 @@ def test_stage_1_unknown_no_schedule_and_node_not_ready():
 
 def test_stage_1_of_a_node_that_never_said_anything():
     obj = {"metadata": {"name": "n", "uid": "u"}, "spec": {}, "status": {}}
-    update = reconcile(Observed(obj, NOW, None), 15.0, NOW).actions[0]
+    update = reconcile_node(NodeObservation(obj, NOW, None), 15.0, NOW).actions[0]
     (condition,) = update.obj["status"]["conditions"]
     assert (condition["status"], condition["message"]) == ("Unknown", "Kubelet never posted node status.")
 
 
 def test_stage_2_no_execute_with_time_added():
     obj = down(NO_SCHEDULE)
-    assert reconcile(Observed(obj, NOW, NOW), 15.0, NOW + 14) == ReconcileResult((), NOW + 15)
-    plan = reconcile(Observed(obj, NOW, NOW), 15.0, NOW + 15)
+    assert reconcile_node(NodeObservation(obj, NOW, NOW), 15.0, NOW + 14) == ReconcileResult((), NOW + 15)
+    plan = reconcile_node(NodeObservation(obj, NOW, NOW), 15.0, NOW + 15)
     assert plan == ReconcileResult(
         (Patch(NODES, "", "n", {"spec": {"taints": [NO_SCHEDULE, no_execute(NOW + 15)]}}),), None
     )
 
 
 def test_stage_2_may_come_with_stage_1():
-    plan = reconcile(Observed(node("n"), NOW, None), 0.0, NOW)
+    plan = reconcile_node(NodeObservation(node("n"), NOW, None), 0.0, NOW)
     assert plan.actions[1].patch == {"spec": {"taints": [NO_SCHEDULE, no_execute(NOW)]}}
 
 
@@ -99,7 +109,7 @@ def test_stage_3_evicts_whose_toleration_has_expired_and_waits_for_the_next():
         pod("none", node_name="n", phase="Running"),
     )
     obj = down(NO_SCHEDULE, no_execute(NOW))
-    plan = reconcile(Observed(obj, NOW, NOW, pods), 15.0, NOW + 300)
+    plan = reconcile_node(NodeObservation(obj, NOW, NOW, pods), 15.0, NOW + 300)
     assert [action.obj["metadata"]["name"] for action in plan.actions if isinstance(action, Update)] == ["none", "now"]
     assert told(plan) == ["Evicted", "Evicted"]
     assert plan.requeue_at == NOW + 400
@@ -107,28 +117,30 @@ def test_stage_3_evicts_whose_toleration_has_expired_and_waits_for_the_next():
 
 def test_a_taint_in_place_is_never_put_on_again():
     obj = down(no_execute(NOW - 50), NO_SCHEDULE)
-    assert reconcile(Observed(obj, NOW, NOW), 15.0, NOW + 100) == ReconcileResult()
+    assert reconcile_node(NodeObservation(obj, NOW, NOW), 15.0, NOW + 100) == ReconcileResult()
 
 
 def test_a_taint_without_time_gets_one():
     obj = down(NO_SCHEDULE, {"key": UNREACHABLE, "effect": "NoExecute"})
-    (patch,) = reconcile(Observed(obj, NOW, NOW), 15.0, NOW + 20).actions
+    (patch,) = reconcile_node(NodeObservation(obj, NOW, NOW), 15.0, NOW + 20).actions
     assert patch.patch["spec"]["taints"] == [NO_SCHEDULE, no_execute(NOW + 20)]
 
 
 def test_time_added_tells_whole_seconds_only_and_what_was_due_is_more_exact():
     pods = (pod("p", tolerations=[tolerates(300)], node_name="n", phase="Running"),)
     obj = down(NO_SCHEDULE, no_execute(NOW + 15))
-    assert reconcile(Observed(obj, NOW, NOW + 0.7, pods), 15.0, NOW + 315.6) == ReconcileResult((), NOW + 315.7)
-    assert told(reconcile(Observed(obj, NOW, NOW + 0.7, pods), 15.0, NOW + 315.7)) == ["Evicted"]
-    assert told(reconcile(Observed(obj, NOW, NOW - 20, pods), 15.0, NOW + 315)) == ["Evicted"]
+    assert reconcile_node(NodeObservation(obj, NOW, NOW + 0.7, pods), 15.0, NOW + 315.6) == ReconcileResult(
+        (), NOW + 315.7
+    )
+    assert told(reconcile_node(NodeObservation(obj, NOW, NOW + 0.7, pods), 15.0, NOW + 315.7)) == ["Evicted"]
+    assert told(reconcile_node(NodeObservation(obj, NOW, NOW - 20, pods), 15.0, NOW + 315)) == ["Evicted"]
 
 
 def test_a_taint_from_the_future_is_dated_anew():
     """The clock was set back: pods are not to wait until it is there again."""
     pods = (pod("p", tolerations=[tolerates(300)], node_name="n", phase="Running"),)
     obj = down(NO_SCHEDULE, no_execute(NOW + 3600), since=NOW + 3500)
-    plan = reconcile(Observed(obj, NOW, NOW + 3500, pods), 15.0, NOW)
+    plan = reconcile_node(NodeObservation(obj, NOW, NOW + 3500, pods), 15.0, NOW)
     (patch,) = plan.actions
     assert patch.patch == {"spec": {"taints": [NO_SCHEDULE, no_execute(NOW)]}}
     assert plan.requeue_at == NOW + 300
@@ -139,7 +151,7 @@ def test_only_what_the_kubelet_alone_can_know_is_unknown():
     obj["status"]["conditions"] = [
         {"type": kind, "status": "False"} for kind in ("DiskPressure", "NetworkUnavailable", "Mine")
     ]
-    conditions = reconcile(Observed(obj, NOW, None), 15.0, NOW).actions[0].obj["status"]["conditions"]
+    conditions = reconcile_node(NodeObservation(obj, NOW, None), 15.0, NOW).actions[0].obj["status"]["conditions"]
     assert [(one["type"], one["status"]) for one in conditions] == [
         ("DiskPressure", "Unknown"),
         ("NetworkUnavailable", "False"),
@@ -150,7 +162,7 @@ def test_only_what_the_kubelet_alone_can_know_is_unknown():
 
 def test_recovery_clears_both_taints_and_says_node_ready():
     obj = down(NO_SCHEDULE, {"key": "mine", "effect": "NoExecute"}, no_execute(NOW))
-    plan = reconcile(Observed(obj, NOW + 50, NOW), 15.0, NOW + 40)
+    plan = reconcile_node(NodeObservation(obj, NOW + 50, NOW), 15.0, NOW + 40)
     update, patch, event = plan.actions
     assert update.obj["status"]["conditions"][0]["status"] == "True"
     assert update.obj["status"]["conditions"][0]["lastTransitionTime"] == rfc3339(NOW + 40)
@@ -162,7 +174,7 @@ def test_recovery_clears_both_taints_and_says_node_ready():
 def test_recovery_leaves_the_condition_to_a_kubelet_that_has_reported():
     obj = node("n")
     obj["spec"]["taints"] = [NO_SCHEDULE]
-    patch, event = reconcile(Observed(obj, NOW + 50, None), 15.0, NOW).actions
+    patch, event = reconcile_node(NodeObservation(obj, NOW + 50, None), 15.0, NOW).actions
     assert patch == Patch(NODES, "", "n", {"spec": {"taints": None}})
     assert event.reason == "NodeReady"
 
@@ -202,11 +214,11 @@ def owned_by(kind, group="apps"):
 
 
 def test_finished_and_daemonset_pods_stay():
-    assert leaves_at(pod("p", phase="Succeeded"), NOW) == inf
-    assert leaves_at(pod("p", phase="Failed"), NOW) == inf
-    assert leaves_at(owned_by("DaemonSet"), NOW) == inf
-    assert leaves_at(owned_by("Job", "batch"), NOW) == NOW
-    assert leaves_at(owned_by("DaemonSet", "example.com"), NOW) == NOW
+    assert eviction_time(pod("p", phase="Succeeded"), NOW) == inf
+    assert eviction_time(pod("p", phase="Failed"), NOW) == inf
+    assert eviction_time(owned_by("DaemonSet"), NOW) == inf
+    assert eviction_time(owned_by("Job", "batch"), NOW) == NOW
+    assert eviction_time(owned_by("DaemonSet", "example.com"), NOW) == NOW
 
 
 def test_what_an_evicted_pod_looks_like():
@@ -222,7 +234,7 @@ def test_what_an_evicted_pod_looks_like():
         "qosClass": "Burstable",
     }
     before = pod("p", node_name="n", phase="Running", status=life)
-    after = evicted(before, "why", rfc3339(NOW))
+    after = build_evicted_pod(before, "why", rfc3339(NOW))
     assert "nodeName" not in after["spec"]
     assert after["status"] == {
         "phase": "Pending",
@@ -248,9 +260,11 @@ def test_what_an_evicted_pod_looks_like():
 def test_terminating_pods_are_removed_when_their_toleration_expires():
     leaving = pod("p", tolerations=[tolerates(300)], node_name="n", phase="Running")
     leaving["metadata"]["deletionTimestamp"] = rfc3339(NOW)
-    seen = Observed(down(NO_SCHEDULE, no_execute(NOW)), NOW, NOW, (leaving,))
-    assert reconcile(seen, 15.0, NOW + 299) == ReconcileResult((), NOW + 300)
-    assert reconcile(seen, 15.0, NOW + 300).actions == (Delete(PODS, "default", "p", "uid-p", grace_period_seconds=0),)
+    seen = NodeObservation(down(NO_SCHEDULE, no_execute(NOW)), NOW, NOW, (leaving,))
+    assert reconcile_node(seen, 15.0, NOW + 299) == ReconcileResult((), NOW + 300)
+    assert reconcile_node(seen, 15.0, NOW + 300).actions == (
+        Delete(PODS, "default", "p", "uid-p", grace_period_seconds=0),
+    )
 
 
 # readiness
@@ -274,7 +288,7 @@ def marked(plan):
 
 def test_pods_of_a_node_that_is_given_up_are_not_ready():
     pods = (ready_pod(), ready_pod("not", status="False"), pod("pending", tolerations=[tolerates()]))
-    plan = reconcile(Observed(node("n"), NOW, None, pods), 15.0, NOW)
+    plan = reconcile_node(NodeObservation(node("n"), NOW, None, pods), 15.0, NOW)
     assert marked(plan) == [("p", "False", rfc3339(NOW))]
     assert told(plan) == ["NodeNotReady", "NodeNotReady"]
     assert plan.actions[-1].about["kind"] == "Pod"
@@ -283,14 +297,14 @@ def test_pods_of_a_node_that_is_given_up_are_not_ready():
 
 def test_a_pod_that_is_missed_is_marked_later_and_one_that_became_ready_since_is_not():
     pods = (ready_pod("missed"), ready_pod("since", since=NOW + 3))
-    plan = reconcile(Observed(down(NO_SCHEDULE), NOW, NOW, pods), 15.0, NOW + 5)
+    plan = reconcile_node(NodeObservation(down(NO_SCHEDULE), NOW, NOW, pods), 15.0, NOW + 5)
     assert marked(plan) == [("missed", "False", rfc3339(NOW + 5))]
 
 
 def test_a_pod_that_leaves_at_once_is_not_marked_before():
     leaving = ready_pod()
     leaving["spec"]["tolerations"] = []
-    plan = reconcile(Observed(node("n"), NOW, None, (leaving,)), 0.0, NOW)
+    plan = reconcile_node(NodeObservation(node("n"), NOW, None, (leaving,)), 0.0, NOW)
     assert told(plan) == ["NodeNotReady", "Evicted"]
 
 
@@ -301,7 +315,7 @@ def test_pods_of_a_node_that_is_back_are_ready_again_unless_their_kubelet_says_w
         ready_pod("containers", status="False", containers="False"),
         ready_pod("ready"),
     )
-    plan = reconcile(Observed(down(NO_SCHEDULE), NOW + 50, NOW, pods), 15.0, NOW + 20)
+    plan = reconcile_node(NodeObservation(down(NO_SCHEDULE), NOW + 50, NOW, pods), 15.0, NOW + 20)
     assert marked(plan) == [("mine", "True", rfc3339(NOW + 20))]
     assert told(plan) == ["NodeReady"]
 
@@ -310,7 +324,8 @@ def test_a_pod_that_is_held_by_finalizers_is_not_removed_again():
     held = pod("p", node_name="n", phase="Running")
     held["metadata"] |= {"deletionTimestamp": rfc3339(NOW), "deletionGracePeriodSeconds": 0}
     assert (
-        reconcile(Observed(down(NO_SCHEDULE, no_execute(NOW)), NOW, NOW, (held,)), 15.0, NOW + 1) == ReconcileResult()
+        reconcile_node(NodeObservation(down(NO_SCHEDULE, no_execute(NOW)), NOW, NOW, (held,)), 15.0, NOW + 1)
+        == ReconcileResult()
     )
 
 
@@ -359,7 +374,7 @@ class Board:
 
 
 def lifecycle(plane, **timeouts):
-    return plane.run(NodeLifecycle(plane.clock.now, Timeouts(**timeouts)), 0.5)
+    return plane.run(NodeLifecycleController(plane.clock.now, NodeTimeouts(**timeouts)), 0.5)
 
 
 async def test_a_shorter_duration_counts_from_the_next_look():
@@ -424,9 +439,11 @@ async def test_a_clock_that_is_set_back_postpones_no_stage():
 
 async def test_a_healthy_node_is_planned_once_a_lease_duration(monkeypatch):
     planned = []
-    plan = NodeLifecycle.reconcile
+    plan = NodeLifecycleController.reconcile
     monkeypatch.setattr(
-        NodeLifecycle, "reconcile", lambda self, key, view, now: planned.append(now) or plan(self, key, view, now)
+        NodeLifecycleController,
+        "reconcile",
+        lambda self, key, view, now: planned.append(now) or plan(self, key, view, now),
     )
     async with control_plane() as plane:
         board = Board(plane)

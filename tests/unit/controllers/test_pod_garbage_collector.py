@@ -1,6 +1,6 @@
 """Pod garbage collection: vanished nodes, terminating pods without a node, too many finished ones."""
 
-from kube32_controllers.pod_garbage_collector import PodGarbageCollector, plan_finished, plan_unscheduled
+from kube32_controllers.pod_garbage_collector import PodGarbageCollector, gc_terminated, gc_unscheduled_terminating
 
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS
 from kube32_sim.client.runtime.controller import Delete, Patch
@@ -87,13 +87,13 @@ def test_a_terminating_pod_without_a_node_is_removed():
     (key,) = loop.keys(PODS, leaving, view)
     (delete,) = loop.reconcile(key, view, NOW).actions
     assert delete.grace_period_seconds == 0
-    assert plan_unscheduled(pod()).actions == ()
-    assert plan_unscheduled(pod(deleting=True, nodeName="a")).actions == ()
+    assert gc_unscheduled_terminating(pod()).actions == ()
+    assert gc_unscheduled_terminating(pod(deleting=True, nodeName="a")).actions == ()
 
 
 def test_the_oldest_finished_pods_beyond_the_limit_go():
     pods = [pod(phase="Succeeded", age=age, name=f"age-{age}") for age in (10, 40, 30, 20)] + [pod(name="running")]
-    assert [action.name for action in plan_finished(pods, most=2).actions] == ["age-40", "age-30"]
+    assert [action.name for action in gc_terminated(pods, most=2).actions] == ["age-40", "age-30"]
 
 
 def test_the_limit_is_looked_at_only_beyond_it():

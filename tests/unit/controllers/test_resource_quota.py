@@ -3,7 +3,7 @@
 from types import SimpleNamespace
 
 import pytest
-from kube32_controllers.resource_quota import QUOTAS, ResourceQuotaController, plan_quota
+from kube32_controllers.resource_quota import QUOTAS, ResourceQuotaController, reconcile_quota
 
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.client import DEPLOYMENTS, PODS, SERVICES, Resource
@@ -28,7 +28,7 @@ def pod(cpu="100m", memory="1Mi", phase="Running", **status):
 
 
 def used(hard, objects, **spec):
-    (update,) = plan_quota(quota(hard=hard, **spec), objects).actions
+    (update,) = reconcile_quota(quota(hard=hard, **spec), objects).actions
     assert (update.resource, update.namespace, update.subresource) == (QUOTAS, "ns", "status")
     assert update.obj["status"]["hard"] == hard
     return update.obj["status"].get("used", {})
@@ -82,8 +82,8 @@ def test_scopes_hold_and_what_nobody_serves_is_not_counted():
 
 def test_what_is_said_already_is_not_said_again():
     done = {"hard": {"pods": "4"}, "used": {"pods": "0"}}
-    assert plan_quota(quota(done), {("", "pods"): []}) == ReconcileResult()
-    assert plan_quota(quota(done, {"pods": "5"}), {("", "pods"): []}) != ReconcileResult()
+    assert reconcile_quota(quota(done), {("", "pods"): []}) == ReconcileResult()
+    assert reconcile_quota(quota(done, {"pods": "5"}), {("", "pods"): []}) != ReconcileResult()
 
 
 def test_only_changes_that_make_a_difference_are_looked_at():
@@ -91,10 +91,10 @@ def test_only_changes_that_make_a_difference_are_looked_at():
 
     def stored(obj, namespace="ns", storage=("", "pods")):
         name = obj["metadata"]["name"]
-        return SimpleNamespace(storage=storage, namespace=namespace, name=name, object=lambda: obj)
+        return SimpleNamespace(group_resource=storage, namespace=namespace, name=name, object=lambda: obj)
 
     def keys(kind, now, before=None):
-        return list(loop.keys_of(SimpleNamespace(type=kind, stored=now, previous=before)))
+        return list(loop.keys_for_event(SimpleNamespace(type=kind, stored=now, previous=before)))
 
     assert keys("ADDED", stored(pod())) == []
     assert keys("ADDED", stored(quota(), storage=("", "resourcequotas"))) == ["ns/q"]

@@ -5,18 +5,18 @@ from __future__ import annotations
 import base64
 
 from kube32_controllers.serviceaccount import (
-    NAME,
+    NAME_ANNOTATION,
     SECRETS,
     SERVICE_ACCOUNTS,
-    TYPE,
-    UID,
+    TOKEN_SECRET_TYPE,
+    UID_ANNOTATION,
     ServiceAccountTokenController,
-    plan_token,
+    reconcile_token,
 )
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.service_account_tokens import claims_of
-from kube32_sim.apiserver.registry.tokens import Tokens
+from kube32_sim.apis.core.service_account_tokens import verify_token
+from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.client.runtime.controller import Delete, Patch, ReconcileResult
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.workload_objects import NOW, FakeView
@@ -24,8 +24,8 @@ from tests.support.workload_objects import NOW, FakeView
 ACCOUNT = {"metadata": {"name": "sa", "namespace": "ns", "uid": "u1"}}
 
 
-def secret(uid: str = "", kind: str = TYPE, **data: str) -> JsonObject:
-    annotations = {NAME: "sa", **({UID: uid} if uid else {})}
+def secret(uid: str = "", kind: str = TOKEN_SECRET_TYPE, **data: str) -> JsonObject:
+    annotations = {NAME_ANNOTATION: "sa", **({UID_ANNOTATION: uid} if uid else {})}
     return {
         "metadata": {"name": "s", "namespace": "ns", "uid": "s1", "annotations": annotations},
         "type": kind,
@@ -38,13 +38,13 @@ def plain(text: str) -> str:
 
 
 def test_a_secret_is_filled() -> None:
-    (patch,) = plan_token(secret(), ACCOUNT, "PEM").actions
+    (patch,) = reconcile_token(secret(), ACCOUNT, "PEM").actions
     assert isinstance(patch, Patch)
     assert (patch.namespace, patch.name) == ("ns", "s")
-    assert patch.patch["metadata"] == {"annotations": {UID: "u1"}}
+    assert patch.patch["metadata"] == {"annotations": {UID_ANNOTATION: "u1"}}
     data = {key: plain(value) for key, value in patch.patch["data"].items()}
     assert (data["namespace"], data["ca.crt"]) == ("ns", "PEM")
-    claims = claims_of(data["token"]) or {}
+    claims = verify_token(data["token"]) or {}
     assert claims["sub"] == "system:serviceaccount:ns:sa"
     assert claims["kubernetes.io/serviceaccount/secret.name"] == "s"
     assert "exp" not in claims
@@ -52,18 +52,18 @@ def test_a_secret_is_filled() -> None:
 
 def test_a_secret_that_has_all_is_left_alone() -> None:
     full = secret("u1", token="dG9rZW4=", namespace="bnM=")
-    assert plan_token(full, ACCOUNT, "") == ReconcileResult()
-    assert plan_token(secret(kind="Opaque"), ACCOUNT, "") == ReconcileResult()
-    assert plan_token(None, ACCOUNT, "") == ReconcileResult()
-    (patch,) = plan_token(full, ACCOUNT, "PEM").actions
+    assert reconcile_token(full, ACCOUNT, "") == ReconcileResult()
+    assert reconcile_token(secret(kind="Opaque"), ACCOUNT, "") == ReconcileResult()
+    assert reconcile_token(None, ACCOUNT, "") == ReconcileResult()
+    (patch,) = reconcile_token(full, ACCOUNT, "PEM").actions
     assert isinstance(patch, Patch)
     assert patch.patch["data"] == {"ca.crt": "UEVN"}
 
 
 def test_a_secret_goes_with_its_account() -> None:
     gone = (Delete(SECRETS, "ns", "s", "s1"),)
-    assert plan_token(secret(), None, "").actions == gone
-    assert plan_token(secret("u0"), ACCOUNT, "").actions == gone
+    assert reconcile_token(secret(), None, "").actions == gone
+    assert reconcile_token(secret("u0"), ACCOUNT, "").actions == gone
 
 
 def test_an_account_concerns_the_secrets_that_name_it() -> None:
@@ -77,12 +77,12 @@ def test_an_account_concerns_the_secrets_that_name_it() -> None:
 async def test_the_token_of_a_secret_is_good_until_it_is_deleted(virtual_cluster: Cluster) -> None:
     client = virtual_cluster.client
     await client.create(SERVICE_ACCOUNTS, "default", {"metadata": {"name": "robot"}})
-    metadata = {"name": "kept", "annotations": {NAME: "robot"}}
-    await client.create(SECRETS, "default", {"metadata": metadata, "type": TYPE})
+    metadata = {"name": "kept", "annotations": {NAME_ANNOTATION: "robot"}}
+    await client.create(SECRETS, "default", {"metadata": metadata, "type": TOKEN_SECRET_TYPE})
     await virtual_cluster.settle()
     data = (await client.get(SECRETS, "default", "kept"))["data"]
     token = plain(data["token"])
-    tokens = Tokens(None, virtual_cluster.clock.now, virtual_cluster.registry.lookup)
+    tokens = BearerTokenAuthenticator(None, virtual_cluster.clock.now, virtual_cluster.registry.lookup)
     known = tokens.known(token)
     assert known is not None
     assert known.user is not None

@@ -1,7 +1,7 @@
 """Claims, volumes and classes are kept while they are used, and go afterwards."""
 
 import pytest
-from kube32_controllers.volume_protection import CLAIMS, CLASSES, VOLUMES, VolumeProtection
+from kube32_controllers.volume_protection import CLAIMS, CLASSES, VOLUMES, VolumeProtectionController
 
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Patch
@@ -38,7 +38,7 @@ def released(resource, obj, namespace=""):
 
 def test_a_claim_that_no_pod_uses_goes():
     view = FakeView({CLAIMS: [claim()]})
-    loop = VolumeProtection()
+    loop = VolumeProtectionController()
     assert list(loop.keys(CLAIMS, claim(), view)) == ["claim/default/disk"]
     assert loop.reconcile("claim/default/disk", view, NOW).actions == released(CLAIMS, claim(), "default")
 
@@ -54,11 +54,11 @@ def test_a_claim_that_no_pod_uses_goes():
 )
 def test_a_pod_that_has_a_node_keeps_its_claims(volumes, node, goes):
     view = FakeView({CLAIMS: [claim()], PODS: [pod(volumes, node)]})
-    assert bool(VolumeProtection().reconcile("claim/default/disk", view, NOW).actions) is goes
+    assert bool(VolumeProtectionController().reconcile("claim/default/disk", view, NOW).actions) is goes
 
 
 def test_a_claim_is_looked_at_when_its_pod_has_gone():
-    loop = VolumeProtection()
+    loop = VolumeProtectionController()
     assert list(loop.keys(PODS, pod(MOUNTED), FakeView({PODS: [pod(MOUNTED)]}))) == []
     ephemeral = [{"name": "cache", "ephemeral": {}}]
     assert list(loop.keys(PODS, pod(MOUNTED + ephemeral), FakeView({}))) == [
@@ -69,21 +69,21 @@ def test_a_claim_is_looked_at_when_its_pod_has_gone():
 
 def test_what_is_not_being_deleted_keeps_its_finalizer():
     view = FakeView({CLAIMS: [claim(deleting=False)]})
-    assert VolumeProtection().reconcile("claim/default/disk", view, NOW).actions == ()
-    assert VolumeProtection().reconcile("claim/default/none", view, NOW).actions == ()
+    assert VolumeProtectionController().reconcile("claim/default/disk", view, NOW).actions == ()
+    assert VolumeProtectionController().reconcile("claim/default/none", view, NOW).actions == ()
 
 
 @pytest.mark.parametrize(("phase", "goes"), [("Bound", False), ("Released", True), ("", True)])
 def test_a_bound_volume_stays(phase, goes):
     volume = protected("v", "kubernetes.io/pv-protection") | {"status": {"phase": phase}}
-    actions = VolumeProtection().reconcile("volume/v", FakeView({VOLUMES: [volume]}), NOW).actions
+    actions = VolumeProtectionController().reconcile("volume/v", FakeView({VOLUMES: [volume]}), NOW).actions
     assert actions == (released(VOLUMES, volume) if goes else ())
 
 
 def test_a_class_stays_while_it_is_named():
     found = protected("fast", "kubernetes.io/vac-protection")
     user = claim(deleting=False, volumeAttributesClassName="fast")
-    loop = VolumeProtection()
+    loop = VolumeProtectionController()
     assert list(loop.keys(CLAIMS, user, FakeView({}))) == ["claim/default/disk", "class/fast"]
     assert loop.reconcile("class/fast", FakeView({CLASSES: [found], CLAIMS: [user]}), NOW).actions == ()
     assert loop.reconcile("class/fast", FakeView({CLASSES: [found]}), NOW).actions == released(CLASSES, found)

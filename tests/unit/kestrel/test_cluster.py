@@ -7,8 +7,8 @@ import pytest
 
 from kube32_sim.kestrel import candidates, columns, preemption, run, selection
 from kube32_sim.kestrel.cluster import Cluster
-from kube32_sim.kestrel.generator import node_params, nodes, pod_params, pods
-from kube32_sim.kestrel.models import Node, PodSpec, Term, fit
+from kube32_sim.kestrel.generator import generate_nodes, generate_pods, parse_node_params, parse_pod_params
+from kube32_sim.kestrel.models import Node, PodSpec, Term, build_request
 from kube32_sim.kestrel.policies import KESTREL
 from tests.support.seeds import seeds
 from tests.unit.kestrel.reference import run as plain
@@ -18,13 +18,15 @@ OWN = (("app", "web"),)
 
 def cluster_of(count, *, profile=KESTREL, cpu=10, zones=3):
     made = Cluster(profile)
-    for node in nodes(node_params({"prefix": "n", "count": count, "zones": zones, "cpu": cpu, "mem": cpu})):
+    for node in generate_nodes(
+        parse_node_params({"prefix": "n", "count": count, "zones": zones, "cpu": cpu, "mem": cpu})
+    ):
         made.add_node(node)
     return made
 
 
 def spec(cpu, priority=0, **more):
-    return PodSpec(fit((cpu, cpu)), priority, **more)
+    return PodSpec(build_request((cpu, cpu)), priority, **more)
 
 
 def check(cluster):
@@ -40,15 +42,17 @@ def check(cluster):
     for name, node in cluster.table.nodes.items():
         assert node.free == tuple(have - taken for have, taken in zip(node.capacity, used[name], strict=True))
         on_it = cluster.pods_on(name).values()
-        assert sorted(on_it, key=lambda pod: (pod.spec.priority, -pod.seq)) == cluster._bindings.cheapest_first(name)
+        assert sorted(on_it, key=lambda pod: (pod.spec.priority, -pod.seq)) == cluster._bindings.lowest_priority_first(
+            name
+        )
     hosts = {}
     for pod in cluster.pods.values():
         if pod.node is not None:
             places = hosts.setdefault(pod.spec.labels, {}).setdefault(pod.node.zone, {})
             places[pod.node.name] = places.get(pod.node.name, 0) + 1
     for labels, label_set in cluster.affinity._label_sets.items():
-        assert label_set.hosts.zones == hosts.get(labels, {})
-        assert label_set.hosts.total == sum(n for places in hosts.get(labels, {}).values() for n in places.values())
+        assert label_set.counts.zones == hosts.get(labels, {})
+        assert label_set.counts.total == sum(n for places in hosts.get(labels, {}).values() for n in places.values())
 
 
 @pytest.mark.parametrize("seed", seeds(range(6)))
@@ -56,7 +60,7 @@ def test_what_is_kept_is_true_after_every_pod(seed):
     rng = random.Random(seed)
     cluster = cluster_of(rng.choice((5, 20)), cpu=2500)
     params = {"prefix": "p", "count": 150, "seed": seed, "groups": 6, "cpu": 900, "mem": 900, "priorities": [0, 1, 2]}
-    for name, wanted in pods(pod_params(params)):
+    for name, wanted in generate_pods(parse_pod_params(params)):
         cluster.submit(name, wanted)
         if rng.random() < 0.2:
             cluster.delete(cluster.pods[rng.choice(list(cluster.pods))])
@@ -109,16 +113,19 @@ def test_a_profile_may_do_without_affinity():
 def judged(monkeypatch):
     """Names of the nodes that preemption judges exactly."""
     names = []
-    by_size, among = preemption.Preemption._victims_by_size, preemption.Preemption._victims_among_friends
-    monkeypatch.setattr(selection, "PATIENCE", 0)
+    by_size, among = (
+        preemption.PreemptionEvaluator._victims_by_requests,
+        preemption.PreemptionEvaluator._victims_with_affinity,
+    )
+    monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", 0)
     monkeypatch.setattr(
-        preemption.Preemption,
-        "_victims_by_size",
+        preemption.PreemptionEvaluator,
+        "_victims_by_requests",
         lambda self, pod, name: names.append(name) or by_size(self, pod, name),
     )
     monkeypatch.setattr(
-        preemption.Preemption,
-        "_victims_among_friends",
+        preemption.PreemptionEvaluator,
+        "_victims_with_affinity",
         lambda self, pod, name: names.append(name) or among(self, pod, name),
     )
     return names
@@ -145,7 +152,7 @@ def test_nor_where_affinity_is_in_play(judged):
 
 
 def test_nor_where_one_node_has_very_many_pods(judged, monkeypatch):
-    monkeypatch.setattr(candidates, "CELLS", 200)
+    monkeypatch.setattr(candidates, "MAX_CELLS", 200)
     cluster = full(40)
     cluster.add_node(Node("crowded", "zone-0", {}, (), (300, 300), (300, 300)))
     for number in range(300):
@@ -161,17 +168,17 @@ def test_nor_where_one_node_has_very_many_pods(judged, monkeypatch):
 def test_bounds_that_are_reached_change_nothing(seed, monkeypatch):
     rng = random.Random(seed)
     for module, name, values in (
-        (candidates, "CELLS", (20, 60, 2**22)),
-        (selection, "FEW", (0, 3)),
-        (selection, "PATIENCE", (0, 10**9)),
-        (selection, "LAG", (0, 16)),
-        (selection, "REMEMBERED", (2, 1024)),
-        (selection, "ENTRIES", (10, 10**6)),
+        (candidates, "MAX_CELLS", (20, 60, 2**22)),
+        (selection, "MAX_SCAN_NODES", (0, 3)),
+        (selection, "NUMPY_IMPORT_THRESHOLD", (0, 10**9)),
+        (selection, "MAX_RANKING_LAG", (0, 16)),
+        (selection, "MAX_TRACKED_REQUESTS", (2, 1024)),
+        (selection, "MAX_RANKING_ENTRIES", (10, 10**6)),
     ):
         monkeypatch.setattr(module, name, rng.choice(values))
-    monkeypatch.setattr("kube32_sim.kestrel.nodes.KEPT", rng.choice((2, 10, 1024)))
-    monkeypatch.setattr("kube32_sim.kestrel.columns.KEPT", rng.choice((1, 512)))
-    monkeypatch.setattr("kube32_sim.kestrel.columns.LARGEST", rng.choice((12, 2**54)))
+    monkeypatch.setattr("kube32_sim.kestrel.nodes.JOURNAL_SLACK", rng.choice((2, 10, 1024)))
+    monkeypatch.setattr("kube32_sim.kestrel.columns.MAX_CACHED_MASKS", rng.choice((1, 512)))
+    monkeypatch.setattr("kube32_sim.kestrel.columns.MAX_SAFE_AMOUNT", rng.choice((12, 2**54)))
     bulk = {"count": 60, "groups": 5, "cpu": 7, "mem": 7, "priorities": [0, 1, 3]}
     operations = [["bulk_nodes", {"prefix": "n", "count": 15, "zones": 4, "cpu": 14, "mem": 15}]]
     for number in range(3):
@@ -188,9 +195,9 @@ def test_bounds_that_are_reached_change_nothing(seed, monkeypatch):
 @pytest.mark.parametrize("seed", seeds(range(25)))
 def test_nodes_may_come_at_any_time(seed, monkeypatch):
     rng = random.Random(seed)
-    monkeypatch.setattr(selection, "FEW", 0)
-    monkeypatch.setattr(selection, "PATIENCE", 0)
-    monkeypatch.setattr("kube32_sim.kestrel.columns.FEW", rng.choice((1, 8)))
+    monkeypatch.setattr(selection, "MAX_SCAN_NODES", 0)
+    monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", 0)
+    monkeypatch.setattr("kube32_sim.kestrel.columns.MAX_INSERTED_ROWS", rng.choice((1, 8)))
     names = [f"n{number}" for number in range(60)]
     rng.shuffle(names)
     operations = []
@@ -220,10 +227,10 @@ def test_nodes_may_come_at_any_time(seed, monkeypatch):
 
 
 def test_a_node_more_makes_nothing_anew(monkeypatch):
-    monkeypatch.setattr(selection, "PATIENCE", 0)
+    monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", 0)
     cluster = full(40)
     assert cluster.submit("high", spec(10, 1)) is not None
-    for kept in (columns.Columns, candidates.Candidates):
+    for kept in (columns.NodeColumns, candidates.CandidateIndex):
         monkeypatch.setattr(kept, "_build", lambda *_: pytest.fail("all rows are made anew"))
     for number in range(5):
         cluster.add_node(Node(f"m-{number}", "zone-9", {}, (), (10, 10), (10, 10)))

@@ -7,11 +7,11 @@ import pytest
 
 from kube32_sim.kestrel import columns, ranking, selection
 from kube32_sim.kestrel.filters import evaluate
-from kube32_sim.kestrel.models import Check, Node, Request, Taint, Toleration
+from kube32_sim.kestrel.models import Node, Request, ResourceCheck, Taint, Toleration
 from kube32_sim.kestrel.nodes import NodeTable
 from kube32_sim.kestrel.policies import KESTREL, KUBE32
-from kube32_sim.kestrel.score import rank
-from kube32_sim.kestrel.selection import Chooser
+from kube32_sim.kestrel.score import rank_key
+from kube32_sim.kestrel.selection import NodePicker
 from tests.support.seeds import seeds
 
 ONE_BY_ONE, RANKED, ALL_AT_ONCE = (10**9, 10**9), (0, 10**9), (0, 0)
@@ -23,8 +23,8 @@ def go(monkeypatch):
     """Makes choosers go one way."""
 
     def go(way):
-        monkeypatch.setattr(selection, "FEW", way[0])
-        monkeypatch.setattr(selection, "PATIENCE", way[1])
+        monkeypatch.setattr(selection, "MAX_SCAN_NODES", way[0])
+        monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", way[1])
         monkeypatch.setattr(selection, "numpy_loaded", lambda: False)
 
     return go
@@ -32,7 +32,7 @@ def go(monkeypatch):
 
 def plain(table, request):
     verdicts = {name: evaluate(table.profile, request, node) for name, node in table.nodes.items()}
-    ranked = sorted(rank(name, value) for name, value in verdicts.items() if not isinstance(value, str))
+    ranked = sorted(rank_key(name, value) for name, value in verdicts.items() if not isinstance(value, str))
     best, second = [(one[1], -one[0]) if one else None for one in (*ranked, None, None)[:2]]
     tied = sorted(name for name, value in verdicts.items() if best and value == best[1])
     return best, second, tied, Counter(value for value in verdicts.values() if isinstance(value, str))
@@ -65,7 +65,7 @@ class Nodes:
         if node is not None and chance < 0.1:
             self.table.drop(name)
         elif node is not None and chance < 0.6:
-            rng.choice((self.table.take, self.table.give))(node, self.amounts(3))
+            rng.choice((self.table.take, self.table.release))(node, self.amounts(3))
         else:
             taints = (Taint("hw", "gpu", "NoSchedule"),) if rng.random() < 0.3 else ()
             barred = "node(s) were not ready" if rng.random() < 0.15 else ""
@@ -79,7 +79,9 @@ class Nodes:
         amounts = tuple(rng.randrange(4) for _ in self.table.profile.fitted)
         if self.large and rng.random() < 0.1:
             amounts = (2**70, *amounts[1:])
-        checks = tuple(Check(place, least, f"Insufficient {place}") for place, least in enumerate(amounts) if least)
+        checks = tuple(
+            ResourceCheck(place, least, f"Insufficient {place}") for place, least in enumerate(amounts) if least
+        )
         selector = (("disk", rng.choice(("ssd", "tape"))),) if rng.random() < 0.4 else ()
         tolerations = (Toleration("", "Exists", "", ""),) if rng.random() < 0.5 else ()
         return Request(amounts, checks, selector, tolerations, "n3" if rng.random() < 0.1 else "")
@@ -91,7 +93,7 @@ class Nodes:
 def test_whatever_the_way_the_answer_is_the_plain_one(seed, profile, way, go):
     go(way)
     nodes = Nodes(seed, profile)
-    chooser = Chooser(nodes.table)
+    chooser = NodePicker(nodes.table)
     requests = [nodes.request() for _ in range(6)]
     for _ in range(150):
         nodes.change()
@@ -107,7 +109,9 @@ def table_of(count, profile=KESTREL):
 
 
 def fit(cpu, mem):
-    return Request((cpu, mem), (Check(0, cpu, "Insufficient cpu"), Check(1, mem, "Insufficient memory")))
+    return Request(
+        (cpu, mem), (ResourceCheck(0, cpu, "Insufficient cpu"), ResourceCheck(1, mem, "Insufficient memory"))
+    )
 
 
 def place(table, chooser, request):
@@ -119,19 +123,19 @@ def place(table, chooser, request):
 def test_numpy_is_loaded_when_it_pays_and_not_before(monkeypatch):
     monkeypatch.setattr(selection, "numpy_loaded", lambda: False)
     table = table_of(100)
-    chooser = Chooser(table)
-    for number in range(selection.PATIENCE // 100 - 1):
+    chooser = NodePicker(table)
+    for number in range(selection.NUMPY_IMPORT_THRESHOLD // 100 - 1):
         place(table, chooser, fit(number % 7 + 1, number % 5))
     assert chooser._columns is None
     for number in range(20):
         place(table, chooser, fit(1, number))
-    assert isinstance(chooser._columns, columns.Columns)
+    assert isinstance(chooser._columns, columns.NodeColumns)
 
 
 def test_requests_that_differ_ask_nobody_one_by_one(monkeypatch, go):
     go(ALL_AT_ONCE)
     table = table_of(200)
-    chooser, count = Chooser(table), [0]
+    chooser, count = NodePicker(table), [0]
     for module in (selection, ranking):
         monkeypatch.setattr(module, "evaluate", lambda *_: count.__setitem__(0, count[0] + 1))
     assert {place(table, chooser, fit(200, number)) for number in range(100)} == {f"n{i:04}" for i in range(100)}
@@ -141,26 +145,26 @@ def test_requests_that_differ_ask_nobody_one_by_one(monkeypatch, go):
 def test_the_number_of_rankings_is_bounded(go):
     go(RANKED)
     table = table_of(3)
-    chooser = Chooser(table)
+    chooser = NodePicker(table)
     for number in range(3000):
         for _ in range(4):
             chooser.choose(fit(0, number))
-    ranked = [uses for uses in chooser._uses.values() if uses.ranking is not None]
-    assert 0 < len(ranked) <= selection.RANKINGS
-    assert len(chooser._uses) <= selection.REMEMBERED
+    ranked = [uses for uses in chooser._stats.values() if uses.ranking is not None]
+    assert 0 < len(ranked) <= selection.MAX_RANKINGS
+    assert len(chooser._stats) <= selection.MAX_TRACKED_REQUESTS
 
 
 def test_a_ranking_left_behind_starts_anew(go):
     go(RANKED)
     table = table_of(3)
-    chooser = Chooser(table)
+    chooser = NodePicker(table)
     for _ in range(5):
         assert place(table, chooser, fit(0, 0)) == "n0000"
-    ranked = chooser._uses[fit(0, 0)].ranking
-    for _ in range(selection.LAG + 1):
+    ranked = chooser._stats[fit(0, 0)].ranking
+    for _ in range(selection.MAX_RANKING_LAG + 1):
         table.take(table.nodes["n0000"], (1, 0))
     assert chooser.choose(fit(0, 0))[1].name == "n0001"
-    assert chooser._uses[fit(0, 0)].ranking is not ranked
+    assert chooser._stats[fit(0, 0)].ranking is not ranked
 
 
 def test_a_ranking_may_be_asked_after_the_journal_has_forgotten():

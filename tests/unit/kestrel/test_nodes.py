@@ -19,7 +19,7 @@ def test_the_journal_names_what_changed_once():
     start = table.position
     assert list(table.changed_since(start)) == []
     table.take(table.nodes["b"], (1, 2))
-    table.give(table.nodes["b"], (1, 0))
+    table.release(table.nodes["b"], (1, 0))
     table.put(node("a", (1, 1)))
     table.drop("a")
     assert list(table.changed_since(start)) == ["b", "a"]
@@ -57,7 +57,7 @@ def test_the_journal_is_bounded():
 
 
 def test_the_journal_tells_all_since_a_position_or_that_it_has_forgotten(monkeypatch):
-    monkeypatch.setattr(nodes, "KEPT", 6)
+    monkeypatch.setattr(nodes, "JOURNAL_SLACK", 6)
     table = NodeTable(KESTREL)
     for name in "abc":
         table.put(node(name))
@@ -85,9 +85,9 @@ def test_nodes_are_found_by_the_rarest_label():
     table = NodeTable(KESTREL)
     table.put(node("a", os="linux", gpu="yes"))
     table.put(node("b", os="linux"))
-    assert table.labelled((("os", "linux"), ("gpu", "yes"))) == {"a"}
-    assert table.labelled((("os", "linux"), ("tpu", "yes"))) == set()
+    assert table.label_candidates((("os", "linux"), ("gpu", "yes"))) == {"a"}
+    assert table.label_candidates((("os", "linux"), ("tpu", "yes"))) == set()
     table.put(node("a", os="linux"))
-    assert table.labelled((("gpu", "yes"),)) == set()
+    assert table.label_candidates((("gpu", "yes"),)) == set()
     table.drop("b")
-    assert table.labelled((("os", "linux"),)) == {"a"}
+    assert table.label_candidates((("os", "linux"),)) == {"a"}

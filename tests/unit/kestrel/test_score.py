@@ -3,7 +3,7 @@
 import pytest
 
 from kube32_sim.kestrel.policies import KESTREL, KUBE32
-from kube32_sim.kestrel.score import mean, percent, rank
+from kube32_sim.kestrel.score import mean, percent, rank_key
 
 
 @pytest.mark.parametrize(
@@ -27,7 +27,7 @@ def test_the_score_does_not_round_through_floats():
 
 def test_highest_score_wins_and_ties_go_to_the_smallest_name():
     scores = {"b": 5, "n-9": 7, "n-10": 7, "a": 5, "n-2": 7}
-    assert sorted(scores, key=lambda name: rank(name, scores[name])) == ["n-10", "n-2", "n-9", "a", "b"]
+    assert sorted(scores, key=lambda name: rank_key(name, scores[name])) == ["n-10", "n-2", "n-9", "a", "b"]
 
 
 def test_profiles_name_what_is_scored():

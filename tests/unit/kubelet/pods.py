@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from kube32_sim.kubelet.pod_lifecycle import Advanced, PodState, advance, begin
+from kube32_sim.kubelet.pod_lifecycle import AdvanceResult, PodState, advance, start_pod
 from tests.support import objects
 
 T0 = 1_767_225_600.0
@@ -28,18 +28,18 @@ def deleted(given: dict[str, Any], grace: int = 30) -> dict[str, Any]:
     return given
 
 
-def live(given: dict[str, Any], *moments: float) -> Advanced:
+def live(given: dict[str, Any], *moments: float) -> AdvanceResult:
     """A life begun at T0, followed to each of the moments (seconds after T0); what came of the last step."""
-    life, _ = begin(given, T0)
-    step = Advanced(life)
+    life, _ = start_pod(given, T0)
+    step = AdvanceResult(life)
     for moment in moments:
-        step = advance(given, step.life, T0 + moment)
+        step = advance(given, step.state, T0 + moment)
     return step
 
 
-def reasons(step: Advanced) -> list[str]:
-    return [happening.reason for happening in step.happenings]
+def reasons(step: AdvanceResult) -> list[str]:
+    return [happening.reason for happening in step.events]
 
 
 def runs(life: PodState) -> list[bool]:
-    return [container.running is not None for container in life.containers]
+    return [container.running_since is not None for container in life.containers]

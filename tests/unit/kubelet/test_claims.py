@@ -6,12 +6,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.kubelet.admission import Rejection, admit, free, pod_requests, usage
-from kube32_sim.kubelet.node_types import KIB, profiles
+from kube32_sim.kubelet.admission import Rejection, admit, compute_allocatable, pod_requests, sum_requests
+from kube32_sim.kubelet.node_types import KIB, builtin_node_types
 from tests.support import objects
 
-S3 = profiles()["esp32-s3"]
-C3 = profiles()["esp32-c3"]
+S3 = builtin_node_types()["esp32-s3"]
+C3 = builtin_node_types()["esp32-c3"]
 
 
 def pod(*containers: dict[str, str], init: tuple[dict[str, str], ...] = ()) -> dict[str, Any]:
@@ -57,7 +57,7 @@ def test_the_short_name_of_psram() -> None:
 
 
 def test_named_buses_and_pins_take_from_the_counts() -> None:
-    used = usage(
+    used = sum_requests(
         [
             taken(**{"esp32.io/i2c-bus-0": "1", "esp32.io/i2c": "1", "memory": "0"}),
             taken(**{"esp32.io/uart-1": "1", "memory": "0"}),
@@ -69,7 +69,9 @@ def test_named_buses_and_pins_take_from_the_counts() -> None:
 
 
 def test_what_is_free_shrinks_and_never_goes_below_zero() -> None:
-    rest = free(S3, [taken(memory="88Ki", **{"esp32.io/gpio": "4"}), taken(**{"esp32.io/rmt-tx": "9", "cpu": "7"})])
+    rest = compute_allocatable(
+        S3, [taken(memory="88Ki", **{"esp32.io/gpio": "4"}), taken(**{"esp32.io/rmt-tx": "9", "cpu": "7"})]
+    )
     assert rest["memory"] == (288 - 88 - 16) * KIB
     assert rest["esp32.io/gpio"] == 34 - 4
     assert rest["esp32.io/rmt-tx"] == 0
@@ -158,25 +160,25 @@ def test_a_named_pin_is_one_of_the_boards_pins() -> None:
 
 def test_channels_that_send_or_receive_are_given_away_once() -> None:
     """The 8 RMT channels of an ESP32 do either; those of later chips are of one kind."""
-    esp32 = profiles()["esp32"]
+    esp32 = builtin_node_types()["esp32"]
     six = [taken(**{"esp32.io/rmt-tx": "4", "esp32.io/rmt-rx": "2"})]
-    rest = free(esp32, six)
+    rest = compute_allocatable(esp32, six)
     assert (rest["esp32.io/rmt-tx"], rest["esp32.io/rmt-rx"]) == (2, 2)
     assert admit(pod({"esp32.io/rmt-rx": "2"}), esp32, six) is None
     refused = admit(pod({"esp32.io/rmt-rx": "2", "esp32.io/rmt-tx": "1"}), esp32, six)
     assert refused is not None
     assert refused.message.endswith("esp32.io/rmt-tx, requested: 3, used: 6, capacity: 8")
     assert admit(pod({"esp32.io/rmt-rx": "4", "esp32.io/rmt-tx": "4"}), S3, []) is None
-    assert (free(S3, six)["esp32.io/rmt-tx"], free(S3, six)["esp32.io/rmt-rx"]) == (0, 2)
+    assert (compute_allocatable(S3, six)["esp32.io/rmt-tx"], compute_allocatable(S3, six)["esp32.io/rmt-rx"]) == (0, 2)
 
 
 @given(
     st.lists(st.dictionaries(st.sampled_from(["memory", "esp32.io/psram"]), st.integers(0, 9 << 20)), max_size=5),
-    st.sampled_from(sorted(profiles())),
+    st.sampled_from(sorted(builtin_node_types())),
 )
 def test_what_is_free_is_in_whole_kib(wants: list[dict[str, int]], board: str) -> None:
     requests = [pod_requests(pod({name: str(amount) for name, amount in each.items()})) for each in wants]
-    rest = free(profiles()[board], requests)
+    rest = compute_allocatable(builtin_node_types()[board], requests)
     assert all(rest.get(name, 0) % KIB == 0 for name in ("memory", "esp32.io/psram"))
 
 

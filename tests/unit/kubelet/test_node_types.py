@@ -10,10 +10,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube32_sim.kubelet import addresses
-from kube32_sim.kubelet.node_object import amounts, heartbeat, lease_object, node_object
-from kube32_sim.kubelet.node_types import KIB, Chip, NodeType, boards
+from kube32_sim.kubelet.node_object import build_lease, build_node, format_amounts, heartbeat_patch
+from kube32_sim.kubelet.node_types import KIB, Chip, NodeType, load_board_types
 
-NAMES = sorted(boards())
+NAMES = sorted(load_board_types())
 DATA: dict[str, dict[str, Any]] = tomllib.loads(
     files("kube32_sim.kubelet").joinpath("boards.toml").read_text(encoding="utf-8")
 )
@@ -58,7 +58,7 @@ ELSEWHERE = {"vector", "psram"}
 
 
 def chip(name: str) -> Chip:
-    found = boards()[name].chip
+    found = load_board_types()[name].chip
     assert found is not None
     return found
 
@@ -88,7 +88,7 @@ def test_pins_are_the_chips_less_those_of_memory_and_console(name: str) -> None:
 
 
 def test_pins_and_channels_that_pods_can_have() -> None:
-    told = {name: (len(chip(name).pins), chip(name).adc) for name in boards()}
+    told = {name: (len(chip(name).pins), chip(name).adc) for name in load_board_types()}
     assert told == {
         "esp32": (24, 16),  # GPIO37 and 38, with a channel each, are not led out
         "esp32-s3": (34, 20),
@@ -104,7 +104,7 @@ def test_pins_and_channels_that_pods_can_have() -> None:
 
 @pytest.mark.parametrize("name", NAMES)
 def test_memory_is_what_the_header_of_the_file_says(name: str) -> None:
-    row, profile = DATA[name], boards()[name]
+    row, profile = DATA[name], load_board_types()[name]
     assert row["heap"] == round(row["hello-world"] / KIB / 8) * 8
     assert 64 < row["heap"] - row["system"] < row["heap"] < row["sram"]
     assert profile.allocatable()["memory"] == (row["heap"] - row["system"]) * KIB
@@ -113,7 +113,7 @@ def test_memory_is_what_the_header_of_the_file_says(name: str) -> None:
 
 @pytest.mark.parametrize("name", NAMES)
 def test_no_more_is_allocatable_than_there_is(name: str) -> None:
-    capacity, allocatable = boards()[name].capacity(), boards()[name].allocatable()
+    capacity, allocatable = load_board_types()[name].capacity(), load_board_types()[name].allocatable()
     assert set(allocatable) == set(capacity)
     assert all(allocatable[resource] <= capacity[resource] for resource in capacity)
     sizes = ("memory", "ephemeral-storage", "esp32.io/psram")
@@ -129,49 +129,49 @@ def test_sources_are_named() -> None:
 
 def test_only_one_board_has_psram() -> None:
     assert [name for name in NAMES if chip(name).psram] == ["esp32-s3-psram8"]
-    assert boards()["esp32-s3-psram8"].capacity()["esp32.io/psram"] == 8 * 1024 * KIB
+    assert load_board_types()["esp32-s3-psram8"].capacity()["esp32.io/psram"] == 8 * 1024 * KIB
 
 
 def test_amounts_are_written_as_kubernetes_writes_them() -> None:
     values = {"cpu": 2, "memory": 288 * KIB, "esp32.io/psram": 8192 * KIB, "esp32.io/gpio": 0}
-    assert amounts(values) == {"cpu": "2", "memory": "288Ki", "esp32.io/psram": "8Mi", "esp32.io/gpio": "0"}
+    assert format_amounts(values) == {"cpu": "2", "memory": "288Ki", "esp32.io/psram": "8Mi", "esp32.io/gpio": "0"}
 
 
 @given(st.integers(0, 40_000))
 def test_neighbours_have_addresses_of_their_own(start: int) -> None:
-    numbers = [addresses.node_number(f"board-{start + step}") for step in range(50)]
+    numbers = [addresses.node_cidr_index(f"board-{start + step}") for step in range(50)]
     assert len({addresses.node_ip(number) for number in numbers}) == 50
     assert len({addresses.pod_cidr(number) for number in numbers}) == 50
 
 
 @given(st.text(alphabet="abc-.0123456789", max_size=40))
 def test_addresses_are_in_their_ranges(name: str) -> None:
-    number = addresses.node_number(name)
+    number = addresses.node_cidr_index(name)
     assert ipaddress.ip_address(addresses.node_ip(number)) in ipaddress.ip_network("172.16.0.0/16")
     pods = ipaddress.ip_network(addresses.pod_cidr(number))
     assert pods.subnet_of(ipaddress.ip_network("10.128.0.0/9"))
-    assert ipaddress.ip_address(addresses.pod_ip(number, set())) in pods
+    assert ipaddress.ip_address(addresses.allocate_pod_ip(number, set())) in pods
 
 
 def test_addresses_do_not_depend_on_what_is_no_board() -> None:
     """They are the same from one release to the next: each of five kinds has a fifth."""
-    told = {name: addresses.node_number(f"{name}-1") for name in boards()}
+    told = {name: addresses.node_cidr_index(f"{name}-1") for name in load_board_types()}
     assert told == {"esp32": 1, "esp32-s3": 6554, "esp32-s3-psram8": 13107, "esp32-c3": 19660, "esp32-c6": 26213}
 
 
 def test_pod_addresses_are_used_again() -> None:
-    taken = {addresses.pod_ip(7, set())}
-    second = addresses.pod_ip(7, taken)
+    taken = {addresses.allocate_pod_ip(7, set())}
+    second = addresses.allocate_pod_ip(7, taken)
     assert second not in taken
-    assert addresses.pod_ip(7, {second}) in taken
+    assert addresses.allocate_pod_ip(7, {second}) in taken
 
 
 def c3() -> NodeType:
-    return boards()["esp32-c3"]
+    return load_board_types()["esp32-c3"]
 
 
 def test_a_node_tells_what_it_is() -> None:
-    node = node_object("bench-1", c3(), c3().allocatable(), 0.0)
+    node = build_node("bench-1", c3(), c3().allocatable(), 0.0)
     assert (
         node["metadata"]["labels"].items()
         >= {
@@ -193,16 +193,16 @@ def test_a_node_tells_what_it_is() -> None:
 
 def test_transition_times_move_only_when_a_status_flips() -> None:
     free = c3().allocatable()
-    node = {"status": heartbeat(free, None, 100.0)}
+    node = {"status": heartbeat_patch(free, None, 100.0)}
     node["status"]["conditions"][3] |= {"status": "Unknown", "lastTransitionTime": "1970-01-01T00:03:00Z"}
-    conditions = {c["type"]: c for c in heartbeat(free, node, 200.0)["conditions"]}
+    conditions = {c["type"]: c for c in heartbeat_patch(free, node, 200.0)["conditions"]}
     assert conditions["DiskPressure"]["lastTransitionTime"] == "1970-01-01T00:01:40Z"
     assert conditions["DiskPressure"]["lastHeartbeatTime"] == "1970-01-01T00:03:20Z"
     assert conditions["Ready"]["lastTransitionTime"] == "1970-01-01T00:03:20Z"
 
 
 def test_a_lease_goes_with_its_node() -> None:
-    lease = lease_object({"metadata": {"name": "bench-1", "uid": "u"}}, 15, 1.5)
+    lease = build_lease({"metadata": {"name": "bench-1", "uid": "u"}}, 15, 1.5)
     assert lease["metadata"]["ownerReferences"] == [{"apiVersion": "v1", "kind": "Node", "name": "bench-1", "uid": "u"}]
     assert lease["spec"] == {
         "holderIdentity": "bench-1",

@@ -7,24 +7,24 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube32_sim.kubelet.admission import Rejection
-from kube32_sim.kubelet.behavior import INPUT_SECONDS
+from kube32_sim.kubelet.behavior import STDIN_ONCE_SECONDS
 from kube32_sim.kubelet.pod_lifecycle import (
-    LOST,
-    Advanced,
+    POWER_LOSS_FAILURE,
+    AdvanceResult,
     ContainerState,
     PodLifecycleEvent,
     PodState,
     TerminatedState,
     advance,
-    begin,
-    lose,
-    refuse,
+    fail_after_power_loss,
+    reject_pod,
+    start_pod,
 )
 from tests.unit.kubelet.pods import T0, deleted, live, pod, reasons, runs
 
 
 def test_containers_start_in_their_order_with_a_kubelets_events() -> None:
-    _, happenings = begin(pod("app", init=({"name": "prepare", "image": "prepare:1"},)), T0)
+    _, happenings = start_pod(pod("app", init=({"name": "prepare", "image": "prepare:1"},)), T0)
     present = "already present on machine and can be accessed by the pod"
     assert happenings == (
         PodLifecycleEvent("Normal", "Pulled", f'Container image "prepare:1" {present}', "spec.initContainers{prepare}"),
@@ -38,21 +38,24 @@ def test_containers_start_in_their_order_with_a_kubelets_events() -> None:
 
 def test_nothing_is_due_for_a_pod_that_runs_for_ever() -> None:
     step = live(pod(), 0, 86400)
-    assert step == Advanced(PodState(T0, T0 + 86400, (), (ContainerState("app", running=T0),)))
+    assert step == AdvanceResult(PodState(T0, T0 + 86400, (), (ContainerState("app", running_since=T0),)))
 
 
 def test_init_containers_are_done_and_sidecars_run() -> None:
-    life, _ = begin(pod("app", init=({"name": "prepare"}, {"name": "log", "restartPolicy": "Always"})), T0)
-    assert life.init == (ContainerState("prepare", ended=TerminatedState(0, T0, T0)), ContainerState("log", running=T0))
+    life, _ = start_pod(pod("app", init=({"name": "prepare"}, {"name": "log", "restartPolicy": "Always"})), T0)
+    assert life.init == (
+        ContainerState("prepare", terminated=TerminatedState(0, T0, T0)),
+        ContainerState("log", running_since=T0),
+    )
 
 
 def test_run_seconds_and_exit_code() -> None:
     given = pod(policy="Never", annotations={"run-seconds": "3", "exit-code": "7"})
     assert live(given, 0).requeue_at == T0 + 3
-    assert runs(live(given, 2.9).life) == [True]
+    assert runs(live(given, 2.9).state) == [True]
     step = live(given, 2.9, 5)
-    assert step.life.containers == (ContainerState("app", ended=TerminatedState(7, T0, T0 + 3)),)
-    assert step.life.over
+    assert step.state.containers == (ContainerState("app", terminated=TerminatedState(7, T0, T0 + 3)),)
+    assert step.state.is_terminal
     assert step.requeue_at is None
 
 
@@ -69,8 +72,8 @@ def test_run_seconds_and_exit_code() -> None:
 )
 def test_restart_policies(policy: str, code: str, again: bool) -> None:
     step = live(pod(policy=policy, annotations={"run-seconds": "5", "exit-code": code}), 5)
-    assert runs(step.life) == [again]
-    assert step.life.containers[0].restarts == int(again)
+    assert runs(step.state) == [again]
+    assert step.state.containers[0].restarts == int(again)
 
 
 @pytest.mark.parametrize(
@@ -91,18 +94,18 @@ def test_a_containers_own_policy_and_rules_come_first(policy: str, own: dict[str
     rules = [{"action": "Restart", "exitCodes": codes} for codes in own.get("restartPolicyRules", ())]
     given = pod(policy=policy, annotations={"run-seconds": "5", "exit-code": code})
     given["spec"]["containers"][0] |= {**own, **({"restartPolicyRules": rules} if rules else {})}
-    assert runs(live(given, 5).life) == [again]
+    assert runs(live(given, 5).state) == [again]
 
 
 def test_restarts_wait_ten_seconds_doubled_up_to_five_minutes() -> None:
     given = pod(annotations={"run-seconds": "0", "exit-code": "1"})
-    life, _ = begin(given, T0)
+    life, _ = start_pod(given, T0)
     waits, now = [], T0
     for _ in range(9):
         step = advance(given, life, now)
         assert step.requeue_at is not None
         waits.append(step.requeue_at - now)
-        life, now = step.life, step.requeue_at
+        life, now = step.state, step.requeue_at
     assert waits == [10, 20, 40, 80, 160, 300, 300, 300, 300]
     assert life.containers[0].restarts == 9  # the first one did not wait
 
@@ -110,19 +113,19 @@ def test_restarts_wait_ten_seconds_doubled_up_to_five_minutes() -> None:
 def test_a_long_run_starts_the_back_off_anew() -> None:
     given = pod(annotations={"run-seconds": "5", "exit-code": "1"})
     step = live(given, 5, 10)
-    assert step.life.containers[0].waiting_until == T0 + 20
+    assert step.state.containers[0].waiting_until == T0 + 20
     assert reasons(step) == ["BackOff"]
-    step = advance(given, step.life, T0 + 20)
+    step = advance(given, step.state, T0 + 20)
     given["metadata"]["annotations"]["sim.kube32.io/run-seconds"] = "700"
-    step = advance(given, step.life, T0 + 720)
-    assert runs(step.life) == [True]
-    assert step.life.containers[0].restarts == 3
+    step = advance(given, step.state, T0 + 720)
+    assert runs(step.state) == [True]
+    assert step.state.containers[0].restarts == 3
 
 
 def test_the_back_off_event_is_a_kubelets() -> None:
     step = live(pod(annotations={"run-seconds": "1"}), 2)
     message = "Back-off restarting failed container app in pod p_n(u)"
-    assert step.happenings[-1] == PodLifecycleEvent("Warning", "BackOff", message, "spec.containers{app}")
+    assert step.events[-1] == PodLifecycleEvent("Warning", "BackOff", message, "spec.containers{app}")
 
 
 def test_a_pod_becomes_ready_later() -> None:
@@ -134,13 +137,13 @@ def test_a_pod_becomes_ready_later() -> None:
 def test_deletion_stops_containers_at_once() -> None:
     given = pod("a", "b")
     step = live(given, 1)
-    step = advance(deleted(given), step.life, T0 + 4)
-    assert [(h.reason, h.message) for h in step.happenings] == [
+    step = advance(deleted(given), step.state, T0 + 4)
+    assert [(h.reason, h.message) for h in step.events] == [
         ("Killing", "Stopping container a"),
         ("Killing", "Stopping container b"),
     ]
-    assert [container.ended for container in step.life.containers] == [TerminatedState(143, T0, T0 + 4)] * 2
-    assert step.gone
+    assert [container.terminated for container in step.state.containers] == [TerminatedState(143, T0, T0 + 4)] * 2
+    assert step.can_delete
     assert step.requeue_at is None
 
 
@@ -148,46 +151,46 @@ def test_deletion_stops_containers_at_once() -> None:
 def test_a_pre_stop_sleep_is_slept_within_the_grace_period(sleep: int, grace: int, until: int) -> None:
     given = pod()
     given["spec"]["containers"][0]["lifecycle"] = {"preStop": {"sleep": {"seconds": sleep}}}
-    life, _ = begin(given, T0)
+    life, _ = start_pod(given, T0)
     step = advance(deleted(given, grace), life, T0)
-    assert step.gone == (until == 0)
+    assert step.can_delete == (until == 0)
     if until:
         assert step.requeue_at == T0 + until
-        assert not advance(given, step.life, T0 + until - 0.1).gone
-    assert advance(given, step.life, T0 + until).gone
+        assert not advance(given, step.state, T0 + until - 0.1).can_delete
+    assert advance(given, step.state, T0 + until).can_delete
 
 
 def test_nothing_is_restarted_during_deletion() -> None:
     given = pod(annotations={"run-seconds": "10"})
     given["spec"]["containers"][0]["lifecycle"] = {"preStop": {"sleep": {"seconds": 20}}}
-    life, _ = begin(given, T0)
+    life, _ = start_pod(given, T0)
     step = advance(deleted(given), life, T0)
-    step = advance(given, step.life, T0 + 15)
-    assert step.life.containers == (ContainerState("app", ended=TerminatedState(0, T0, T0 + 10)),)
-    assert step.gone
+    step = advance(given, step.state, T0 + 15)
+    assert step.state.containers == (ContainerState("app", terminated=TerminatedState(0, T0, T0 + 10)),)
+    assert step.can_delete
 
 
 def test_deletion_of_a_pod_in_back_off_keeps_the_code_of_its_last_run() -> None:
     given = pod(annotations={"run-seconds": "1", "exit-code": "3"})
     step = live(given, 2)
-    step = advance(deleted(given), step.life, T0 + 5)
-    assert step.life.containers[0].ended == TerminatedState(3, T0 + 1, T0 + 2)
-    assert step.happenings == ()
-    assert step.gone
+    step = advance(deleted(given), step.state, T0 + 5)
+    assert step.state.containers[0].terminated == TerminatedState(3, T0 + 1, T0 + 2)
+    assert step.events == ()
+    assert step.can_delete
 
 
 def test_a_finished_pod_that_is_deleted_is_gone_at_once() -> None:
     given = pod(policy="Never", annotations={"run-seconds": "1"})
     step = live(given, 2)
-    assert not step.gone
-    assert advance(deleted(given), step.life, T0 + 9) == Advanced(
-        PodState(T0, T0 + 9, (), step.life.containers, stopping=T0 + 9), gone=True
+    assert not step.can_delete
+    assert advance(deleted(given), step.state, T0 + 9) == AdvanceResult(
+        PodState(T0, T0 + 9, (), step.state.containers, stopping_since=T0 + 9), can_delete=True
     )
 
 
 def test_sidecars_end_with_the_containers() -> None:
     given = pod(policy="Never", init=({"name": "log", "restartPolicy": "Always"},), annotations={"run-seconds": "2"})
-    assert live(given, 2).life.init == (ContainerState("log", ended=TerminatedState(143, T0, T0 + 2)),)
+    assert live(given, 2).state.init == (ContainerState("log", terminated=TerminatedState(143, T0, T0 + 2)),)
 
 
 def test_active_deadline() -> None:
@@ -195,20 +198,20 @@ def test_active_deadline() -> None:
     assert live(given, 0).requeue_at == T0 + 30
     step = live(given, 40)
     message = "Pod was active on the node longer than the specified deadline"
-    assert step.life.failed == Rejection("DeadlineExceeded", message)
-    assert step.life.containers[0].ended == TerminatedState(143, T0, T0 + 30)
+    assert step.state.failure == Rejection("DeadlineExceeded", message)
+    assert step.state.containers[0].terminated == TerminatedState(143, T0, T0 + 30)
     assert reasons(step) == ["DeadlineExceeded", "Killing"]
 
 
 def test_a_refused_pod_starts_nothing() -> None:
     why = Rejection("OutOfmemory", "Pod was rejected: Node didn't have enough resource: memory, requested: 2")
-    life, happenings = refuse(pod(), T0, why)
-    assert life.over
+    life, happenings = reject_pod(pod(), T0, why)
+    assert life.is_terminal
     assert happenings == (
         PodLifecycleEvent("Warning", "OutOfmemory", "Node didn't have enough resource: memory, requested: 2"),
     )
-    assert not advance(pod(), life, T0 + 99).gone
-    assert advance(deleted(pod()), life, T0 + 99).gone
+    assert not advance(pod(), life, T0 + 99).can_delete
+    assert advance(deleted(pod()), life, T0 + 99).can_delete
 
 
 @pytest.mark.parametrize(
@@ -226,8 +229,8 @@ def test_a_refused_pod_starts_nothing() -> None:
 )
 def test_an_annotation_that_makes_no_sense_is_left_out(annotations: dict[str, str]) -> None:
     given = pod(annotations=annotations)
-    life, _ = begin(given, T0)
-    assert advance(given, life, T0 + 1).life == live(pod(), 1).life
+    life, _ = start_pod(given, T0)
+    assert advance(given, life, T0 + 1).state == live(pod(), 1).state
 
 
 @pytest.mark.parametrize(("policy", "ends"), [("Never", True), ("OnFailure", True), ("Always", False)])
@@ -235,38 +238,38 @@ def test_a_container_for_one_clients_input_ends_as_nobody_can_send_any(policy: s
     given = pod(policy=policy)
     given["spec"]["containers"][0] |= {"stdin": True, "stdinOnce": True}
     step = live(given, 1)
-    assert step.requeue_at == (T0 + INPUT_SECONDS if ends else None)
-    (container,) = live(given, 100).life.containers
-    assert container.ended == (TerminatedState(0, T0, T0 + INPUT_SECONDS) if ends else None)
+    assert step.requeue_at == (T0 + STDIN_ONCE_SECONDS if ends else None)
+    (container,) = live(given, 100).state.containers
+    assert container.terminated == (TerminatedState(0, T0, T0 + STDIN_ONCE_SECONDS) if ends else None)
     given["metadata"]["annotations"] = {"sim.kube32.io/run-seconds": "50", "sim.kube32.io/exit-code": "3"}
-    (container,) = live(given, 49).life.containers
-    assert container.running == T0
+    (container,) = live(given, 49).state.containers
+    assert container.running_since == T0
 
 
 def test_an_end_that_is_asked_for_late_is_now() -> None:
     given = pod(policy="Never")
     step = live(given, 60)
     given["metadata"]["annotations"]["sim.kube32.io/run-seconds"] = "5"
-    assert advance(given, step.life, T0 + 61).life.containers[0].ended == TerminatedState(0, T0, T0 + 60)
+    assert advance(given, step.state, T0 + 61).state.containers[0].terminated == TerminatedState(0, T0, T0 + 60)
 
 
 @pytest.mark.parametrize("policy", ["Always", "OnFailure", "Never"])
 def test_power_loss_ends_a_pod_whatever_its_policy(policy: str) -> None:
     given = pod("a", policy=policy, init=({"name": "log", "restartPolicy": "Always"},))
-    life, happening = lose(live(given, 10).life, T0 + 10, T0 + 50)
-    assert life.containers == (ContainerState("a", ended=TerminatedState(255, T0, T0 + 10)),)
-    assert life.init == (ContainerState("log", ended=TerminatedState(255, T0, T0 + 10)),)
-    assert life.failed == LOST
+    life, happening = fail_after_power_loss(live(given, 10).state, T0 + 10, T0 + 50)
+    assert life.containers == (ContainerState("a", terminated=TerminatedState(255, T0, T0 + 10)),)
+    assert life.init == (ContainerState("log", terminated=TerminatedState(255, T0, T0 + 10)),)
+    assert life.failure == POWER_LOSS_FAILURE
     assert happening == PodLifecycleEvent(
         "Warning", "Terminated", "The board was switched off, and nothing is left of the pod"
     )
-    assert advance(given, life, T0 + 50) == Advanced(life, gone=True)
+    assert advance(given, life, T0 + 50) == AdvanceResult(life, can_delete=True)
 
 
 def test_power_loss_keeps_how_a_container_in_back_off_had_ended() -> None:
     given = pod(annotations={"run-seconds": "1", "exit-code": "3"})
-    life, _ = lose(live(given, 2).life, T0 + 5, T0 + 50)
-    assert life.containers[0].ended == TerminatedState(3, T0 + 1, T0 + 2)
+    life, _ = fail_after_power_loss(live(given, 2).state, T0 + 5, T0 + 50)
+    assert life.containers[0].terminated == TerminatedState(3, T0 + 1, T0 + 2)
 
 
 ANNOTATIONS: Any = st.fixed_dictionaries(
@@ -291,13 +294,13 @@ def test_a_life_is_the_same_however_often_it_is_looked_at(
     spec = {} if deadline is None else {"activeDeadlineSeconds": deadline}
     given_pod = pod("a", "b", policy=policy, annotations=annotations, **spec)
     step, now, happened = live(given_pod, 0), T0, 0
-    happened += len(step.happenings)
+    happened += len(step.events)
     for pause in pauses:
         now += pause
-        step = advance(given_pod, step.life, now)
-        happened += len(step.happenings)
+        step = advance(given_pod, step.state, now)
+        happened += len(step.events)
         assert step.requeue_at is None or step.requeue_at > now
     once = live(given_pod, now - T0)
-    assert once.life == step.life
+    assert once.state == step.state
     assert once.requeue_at == step.requeue_at
-    assert len(once.happenings) == happened
+    assert len(once.events) == happened

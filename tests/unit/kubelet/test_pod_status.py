@@ -9,15 +9,15 @@ from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.util.clock import rfc3339
 from kube32_sim.kubelet.admission import Rejection
-from kube32_sim.kubelet.pod_lifecycle import Advanced, PodState, advance, begin, refuse
-from kube32_sim.kubelet.pod_status import pod_status, resume, status_patch
+from kube32_sim.kubelet.pod_lifecycle import AdvanceResult, PodState, advance, reject_pod, start_pod
+from kube32_sim.kubelet.pod_status import generate_pod_status, restore_pod_state, status_patch
 from tests.unit.kubelet.pods import T0, deleted, live, pod
 
 HOST, IP = "172.16.0.1", "10.128.0.1"
 
 
 def status_of(given_pod: dict[str, Any], life: PodState) -> dict[str, Any]:
-    return pod_status(given_pod, life, HOST, IP)
+    return generate_pod_status(given_pod, life, HOST, IP)
 
 
 def conditions(status: dict[str, Any]) -> dict[str, tuple[str, str]]:
@@ -29,7 +29,7 @@ def test_the_status_of_a_running_pod() -> None:
     given_pod["metadata"]["generation"] = 1
     scheduled = {"type": "PodScheduled", "status": "True", "lastTransitionTime": "2025-12-31T23:59:59Z"}
     given_pod["status"] |= {"qosClass": "BestEffort", "conditions": [scheduled]}
-    status = status_of(given_pod, live(given_pod, 1).life)
+    status = status_of(given_pod, live(given_pod, 1).state)
     (container,) = status.pop("containerStatuses")
     assert re.fullmatch("kube32://[0-9a-f]{64}", container.pop("containerID"))
     assert container.pop("imageID").startswith("app:1@sha256:")
@@ -64,12 +64,12 @@ def test_the_status_of_a_running_pod() -> None:
 
 def test_a_pod_that_is_not_ready_yet_says_which_containers() -> None:
     given_pod = pod("a", "b", annotations={"ready-after-seconds": "5"})
-    status = status_of(given_pod, live(given_pod, 1).life)
+    status = status_of(given_pod, live(given_pod, 1).state)
     assert [container["ready"] for container in status["containerStatuses"]] == [False, False]
     assert conditions(status)["Ready"] == conditions(status)["ContainersReady"] == ("False", "ContainersNotReady")
     assert status["conditions"][2]["message"] == "containers with unready status: [a b]"
     given_pod["status"] = status
-    status = status_of(given_pod, live(given_pod, 5).life)
+    status = status_of(given_pod, live(given_pod, 5).state)
     times = {c["type"]: c["lastTransitionTime"] for c in status["conditions"]}
     assert times["Ready"] == "2026-01-01T00:00:05Z"
     assert times["Initialized"] == "2026-01-01T00:00:01Z"
@@ -77,11 +77,11 @@ def test_a_pod_that_is_not_ready_yet_says_which_containers() -> None:
 
 def test_readiness_gates() -> None:
     given_pod = pod(readinessGates=[{"conditionType": "example.com/lit"}])
-    status = status_of(given_pod, live(given_pod, 1).life)
+    status = status_of(given_pod, live(given_pod, 1).state)
     assert conditions(status)["Ready"] == ("False", "ReadinessGatesNotReady")
     assert conditions(status)["ContainersReady"] == ("True", "")
     given_pod["status"]["conditions"] = [{"type": "example.com/lit", "status": "True"}]
-    status = status_of(given_pod, live(given_pod, 1).life)
+    status = status_of(given_pod, live(given_pod, 1).state)
     assert conditions(status)["Ready"] == ("True", "")
     assert {"type": "example.com/lit", "status": "True"} in status["conditions"]
 
@@ -89,7 +89,7 @@ def test_readiness_gates() -> None:
 @pytest.mark.parametrize(("code", "phase", "reason"), [("0", "Succeeded", "Completed"), ("2", "Failed", "Error")])
 def test_a_finished_pod(code: str, phase: str, reason: str) -> None:
     given_pod = pod(policy="Never", annotations={"run-seconds": "3", "exit-code": code})
-    status = status_of(given_pod, live(given_pod, 10).life)
+    status = status_of(given_pod, live(given_pod, 10).state)
     assert status["phase"] == phase
     terminated = status["containerStatuses"][0]["state"]["terminated"]
     assert terminated["containerID"] == status["containerStatuses"][0]["containerID"]
@@ -102,7 +102,7 @@ def test_a_finished_pod(code: str, phase: str, reason: str) -> None:
 
 def test_a_container_in_back_off() -> None:
     given_pod = pod(annotations={"run-seconds": "1", "exit-code": "1"})
-    status = status_of(given_pod, live(given_pod, 3).life)
+    status = status_of(given_pod, live(given_pod, 3).state)
     (container,) = status["containerStatuses"]
     assert status["phase"] == "Running"
     assert container["state"] == {
@@ -118,13 +118,13 @@ def test_a_container_in_back_off() -> None:
 
 def test_a_restarted_container_has_an_id_of_its_own() -> None:
     given_pod = pod(annotations={"run-seconds": "1"})
-    (container,) = status_of(given_pod, live(given_pod, 1.5).life)["containerStatuses"]
+    (container,) = status_of(given_pod, live(given_pod, 1.5).state)["containerStatuses"]
     assert container["restartCount"] == 1
     assert container["lastState"]["terminated"]["containerID"] != container["containerID"]
 
 
 def test_a_refused_pod() -> None:
-    life, _ = refuse(pod(), T0, Rejection("OutOfmemory", "Pod was rejected: too big"))
+    life, _ = reject_pod(pod(), T0, Rejection("OutOfmemory", "Pod was rejected: too big"))
     assert status_of(pod(), life) == {
         "phase": "Failed",
         "reason": "OutOfmemory",
@@ -137,7 +137,7 @@ def test_init_containers_and_sidecars() -> None:
     given_pod = pod(
         init=({"name": "prepare", "image": "i:1"}, {"name": "log", "image": "l:1", "restartPolicy": "Always"})
     )
-    done, sidecar = status_of(given_pod, live(given_pod, 1).life)["initContainerStatuses"]
+    done, sidecar = status_of(given_pod, live(given_pod, 1).state)["initContainerStatuses"]
     assert done["state"]["terminated"]["reason"] == "Completed"
     assert (done["ready"], done["started"]) == (True, False)
     assert "running" in sidecar["state"]
@@ -153,14 +153,14 @@ def test_a_patch_has_what_differs() -> None:
 
 @pytest.mark.parametrize("status", [None, {}, {"phase": "Pending"}, {"phase": "Pending", "startTime": rfc3339(T0)}])
 def test_a_pod_that_never_ran_has_no_life_to_resume(status: dict[str, Any] | None) -> None:
-    assert resume({**pod(), "status": status}, T0) is None
+    assert restore_pod_state({**pod(), "status": status}, T0) is None
 
 
 def test_a_finished_pod_stays_finished() -> None:
     for phase in ("Succeeded", "Failed"):
-        life = resume({**pod(), "status": {"phase": phase}}, T0)
+        life = restore_pod_state({**pod(), "status": {"phase": phase}}, T0)
         assert life is not None
-        assert life.over
+        assert life.is_terminal
 
 
 @given(
@@ -174,25 +174,25 @@ def test_a_restarted_agent_goes_on_where_the_old_one_was(
 ) -> None:
     given_pod = pod("a", "b", policy=policy, annotations=annotations, init=({"name": "i", "image": "i:1"},))
     step = live(given_pod, age)
-    given_pod["status"] = status_of(given_pod, step.life)
-    life = resume(given_pod, T0 + age)
+    given_pod["status"] = status_of(given_pod, step.state)
+    life = restore_pod_state(given_pod, T0 + age)
     assert life is not None
     if stopping:
         deleted(given_pod)
-    before, after = advance(given_pod, step.life, T0 + age), advance(given_pod, life, T0 + age)
+    before, after = advance(given_pod, step.state, T0 + age), advance(given_pod, life, T0 + age)
     assert without_notes(after) == without_notes(before)
-    assert status_of(given_pod, after.life) == status_of(given_pod, before.life)
+    assert status_of(given_pod, after.state) == status_of(given_pod, before.state)
 
 
-def without_notes(step: Advanced) -> tuple[Any, ...]:
-    return step.happenings, step.requeue_at, step.gone
+def without_notes(step: AdvanceResult) -> tuple[Any, ...]:
+    return step.events, step.requeue_at, step.can_delete
 
 
 def test_conditions_of_others_survive() -> None:
     given_pod = pod()
     target = {"type": "DisruptionTarget", "status": "True", "reason": "DeletionByTaintManager"}
     given_pod["status"]["conditions"] = [{"type": "Ready", "status": "False", "reason": "x"}, target]
-    life, _ = begin(given_pod, T0)
+    life, _ = start_pod(given_pod, T0)
     status = status_of(given_pod, life)
     assert target in status["conditions"]
     assert conditions(status)["Ready"] == ("True", "")

@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim.apis.core.pod.requests import DEFAULT_MEMORY
 from kube32_sim.kestrel import filters
-from kube32_sim.kestrel.filters import MISMATCH, WRONG_NAME, no_fit
+from kube32_sim.kestrel.filters import REASON_NODE_NAME, REASON_NODE_SELECTOR, format_fit_error
 from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.scheduler.kube32 import NOT_READY, UNSCHEDULABLE, amount, node_resources, pod_request
 from tests.support.objects import PLENTY
@@ -37,16 +37,16 @@ def test_filter_1_unschedulable_status_present_ready_true():
 
 def test_filter_2_node_name():
     figures = node_resources(node("n", allocatable=PLENTY))
-    assert evaluate(figures, pod_request({}, node_name="other")) == WRONG_NAME
+    assert evaluate(figures, pod_request({}, node_name="other")) == REASON_NODE_NAME
     assert isinstance(evaluate(figures, pod_request({}, node_name="n")), int)
 
 
 def test_filter_3_node_selector_matches_every_label():
     selector = {"spec": {"nodeSelector": {"board": "s3", "zone": "a"}}}
-    assert verdict({}, labels={"board": "s3"}, **selector) == MISMATCH
-    assert verdict({}, labels={"board": "s3", "zone": "b"}, **selector) == MISMATCH
+    assert verdict({}, labels={"board": "s3"}, **selector) == REASON_NODE_SELECTOR
+    assert verdict({}, labels={"board": "s3", "zone": "b"}, **selector) == REASON_NODE_SELECTOR
     assert isinstance(verdict({}, labels={"board": "s3", "zone": "a"}, **selector), int)
-    assert verdict({}, spec={"nodeSelector": {"empty": ""}}) == MISMATCH
+    assert verdict({}, spec={"nodeSelector": {"empty": ""}}) == REASON_NODE_SELECTOR
 
 
 def test_boards_and_scheduler_count_alike_for_pods_that_do_not_say():
@@ -176,11 +176,11 @@ def test_percentage_of_no_capacity_is_0():
 
 
 def test_message_is_kube_schedulers():
-    reasons = Counter({MISMATCH: 1, "Insufficient esp32.io/psram": 1, NOT_READY: 0})
-    assert no_fit(reasons, 2) == (
+    reasons = Counter({REASON_NODE_SELECTOR: 1, "Insufficient esp32.io/psram": 1, NOT_READY: 0})
+    assert format_fit_error(reasons, 2) == (
         "0/2 nodes are available: 1 Insufficient esp32.io/psram, 1 node(s) didn't match Pod's node affinity/selector."
     )
-    assert no_fit(Counter({UNSCHEDULABLE: 2, "Insufficient memory": 10}), 12) == (
+    assert format_fit_error(Counter({UNSCHEDULABLE: 2, "Insufficient memory": 10}), 12) == (
         "0/12 nodes are available: 10 Insufficient memory, 2 node(s) were unschedulable."
     )
-    assert no_fit(Counter(), 0) == "no nodes available to schedule pods"
+    assert format_fit_error(Counter(), 0) == "no nodes available to schedule pods"

@@ -7,10 +7,10 @@ from dataclasses import replace
 import pytest
 
 from kube32_sim.kestrel import ranking, selection
-from kube32_sim.kestrel.filters import evaluate, no_fit
+from kube32_sim.kestrel.filters import evaluate, format_fit_error
 from kube32_sim.kestrel.models import PodSpec
 from kube32_sim.kestrel.policies import KUBE32
-from kube32_sim.kestrel.score import rank
+from kube32_sim.kestrel.score import rank_key
 from kube32_sim.scheduler import kube32
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.framework import Decision, Framework
@@ -44,8 +44,8 @@ def plain_decision(nodes, pods, spec):
             reasons[verdict] += 1
         else:
             scores.append((name, verdict))
-    best = min(scores, key=lambda one: rank(*one), default=None)
-    return Decision(best[0], score=best[1]) if best else Decision(None, no_fit(reasons, len(nodes)))
+    best = min(scores, key=lambda one: rank_key(*one), default=None)
+    return Decision(best[0], score=best[1]) if best else Decision(None, format_fit_error(reasons, len(nodes)))
 
 
 class Cluster:
@@ -108,8 +108,8 @@ WAYS = {"one by one": (99, 10**9), "ranked": (0, 10**9), "all at once": (0, 0), 
 @pytest.mark.parametrize("seed", seeds(range(25)))
 def test_decisions_agree_with_the_plain_rule_after_every_change(seed, way, monkeypatch):
     few, patience = WAYS[way]
-    monkeypatch.setattr(selection, "FEW", few)
-    monkeypatch.setattr(selection, "PATIENCE", patience)
+    monkeypatch.setattr(selection, "MAX_SCAN_NODES", few)
+    monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", patience)
     monkeypatch.setattr(selection, "numpy_loaded", lambda: False)
     cluster = Cluster(seed)
     cluster.framework.plugins = replace(kube32.PLUGINS, vectorized=way != "plugins")

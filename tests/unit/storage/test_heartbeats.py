@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.storage.memory import MemoryHeartbeatWriter, MemoryStore
 from kube32_sim.storage.objects import Heartbeat
-from kube32_sim.storage.watch import Objects, Selection, WatchBroadcaster
+from kube32_sim.storage.watch import PassthroughEncoder, Selection, WatchBroadcaster
 from tests.support.stores import MakeStore
 
 LEASES = ("coordination.k8s.io", "leases")
@@ -40,7 +40,7 @@ async def store(make_store: MakeStore) -> MemoryStore:
 def pulse_of(store: MemoryStore, text: str = FIRST, times: int = 1) -> MemoryHeartbeatWriter | None:
     current = store.get(LEASES, KEY)
     assert current is not None
-    return store.pulse(LEASES, KEY, current.revision, Heartbeat("renewTime", text, times))
+    return store.heartbeat_writer(LEASES, KEY, current.revision, Heartbeat("renewTime", text, times))
 
 
 async def update(store: MemoryStore, text: str) -> None:
@@ -133,8 +133,8 @@ async def test_a_pulse_ends_with_the_next_write_of_anybody_else(store: MemorySto
 async def test_where_it_cannot_be_done_there_is_no_pulse(store: MemoryStore) -> None:
     assert pulse_of(store, SECOND) is None  # it tells another time
     assert pulse_of(store, FIRST, 2) is None  # the annotation is no heartbeat
-    assert store.pulse(LEASES, KEY, 1, Heartbeat("renewTime", FIRST)) is None  # another revision
-    assert store.pulse(LEASES, "kube-node-lease/esp32-1", 2, Heartbeat("renewTime", FIRST)) is None
+    assert store.heartbeat_writer(LEASES, KEY, 1, Heartbeat("renewTime", FIRST)) is None  # another revision
+    assert store.heartbeat_writer(LEASES, "kube-node-lease/esp32-1", 2, Heartbeat("renewTime", FIRST)) is None
     pulse = pulse_of(store)
     assert pulse is not None
     assert not pulse.beat("2026-01-01T00:00:05Z")  # of another length
@@ -158,10 +158,12 @@ async def test_only_who_asks_is_told(store: MemoryStore) -> None:
 
 
 async def test_watchers_are_told_but_for_those_who_beat(store: MemoryStore) -> None:
-    hub = WatchBroadcaster(store, VirtualClock().gauge)
+    hub = WatchBroadcaster(store, VirtualClock().task_counter)
     told: dict[bool, list[Any]] = {True: [], False: []}
     members = [
-        hub.join(LEASES, Selection(name="esp32-0"), Objects(), told[wants].extend, lambda: None, heartbeats=wants)
+        hub.add_watcher(
+            LEASES, Selection(name="esp32-0"), PassthroughEncoder(), told[wants].extend, lambda: None, heartbeats=wants
+        )
         for wants in (True, False)
     ]
     for member in members:

@@ -36,7 +36,7 @@ async def test_store_agrees_with_a_plain_model(make_store, seed: int) -> None:
             for key, obj in model.now.items()
             if any(o["uid"] == uid for o in obj["metadata"].get("ownerReferences", ()))
         }
-        assert {(s.storage, s.key) for s in store.by_owner(uid)} == wanted_keys
+        assert {(s.group_resource, s.key) for s in store.by_owner(uid)} == wanted_keys
 
 
 @pytest.mark.parametrize("seed", seeds(range(6)))

@@ -5,10 +5,10 @@ import random
 import pytest
 
 from kube32_sim.apimachinery import selectors
-from kube32_sim.apimachinery.field_selectors import select_fields
+from kube32_sim.apimachinery.field_selectors import field_selector_for
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.apiserver.registry.lists import select
+from kube32_sim.apiserver.registry.lists import build_selection
 from kube32_sim.storage.watch import Selection, WatchBroadcaster
 from tests.support.seeds import seeds
 
@@ -32,14 +32,16 @@ class Rig:
         self.clock = VirtualClock()
         self.table = builtin_table()
         self.store = make_store(self.clock)
-        self.hub = WatchBroadcaster(self.store, self.clock.gauge)
+        self.hub = WatchBroadcaster(self.store, self.clock.task_counter)
         self.row = self.table.by_path("", "v1", "pods")
 
     def selection(self, namespace="", labels="", fields="") -> Selection:
-        return select(self.row, namespace, selectors.parse_labels(labels), select_fields(fields, self.row))
+        return build_selection(
+            self.row, namespace, selectors.parse_label_selector(labels), field_selector_for(fields, self.row)
+        )
 
     def watch(self, selection: Selection, seen: list, **more):
-        return self.hub.join(PODS, selection, Plain(), seen.extend, more.pop("overflow", lambda: None), **more)
+        return self.hub.add_watcher(PODS, selection, Plain(), seen.extend, more.pop("overflow", lambda: None), **more)
 
     async def put(self, namespace, name, node="", app="x"):
         obj = {
@@ -64,13 +66,13 @@ def rig(make_store) -> Rig:
 
 async def test_changes_of_one_turn_arrive_together_and_in_order(rig: Rig) -> None:
     batches: list = []
-    member = rig.hub.join(PODS, rig.selection(), Plain(), batches.append, lambda: None)
+    member = rig.hub.add_watcher(PODS, rig.selection(), Plain(), batches.append, lambda: None)
     member.go_live()
     await rig.put("a", "one")
     await rig.put("a", "one", app="y")
     await rig.drop("a", "one")
     assert batches == []
-    await rig.clock.gauge.at_rest()
+    await rig.clock.task_counter.at_rest()
     assert [[kind for kind, _, _ in batch] for batch in batches] == [["ADDED", "MODIFIED", "DELETED"]]
 
 
@@ -79,11 +81,11 @@ async def test_what_comes_while_catching_up_waits_and_is_not_told_twice(rig: Rig
     await rig.put("a", "before")
     member = rig.watch(rig.selection(), seen)
     await rig.put("a", "during")
-    await rig.clock.gauge.at_rest()
+    await rig.clock.task_counter.at_rest()
     assert seen == []
     member.go_live()
     await rig.put("a", "after")
-    await rig.clock.gauge.at_rest()
+    await rig.clock.task_counter.at_rest()
     assert [key for _, key, _ in seen] == ["a/during", "a/after"]
 
 
@@ -94,7 +96,7 @@ async def test_a_change_of_the_same_turn_before_joining_is_not_told(rig: Rig) ->
     await rig.put("a", "one")
     rig.watch(rig.selection(), second).go_live()  # the same group, whose frame of "one" is still pending
     await rig.put("a", "two")
-    await rig.clock.gauge.at_rest()
+    await rig.clock.task_counter.at_rest()
     assert [key for _, key, _ in first] == ["a/one", "a/two"]
     assert [key for _, key, _ in second] == ["a/two"]
 
@@ -108,7 +110,7 @@ async def test_objects_that_come_into_or_leave_a_selection_are_added_or_deleted(
     await rig.put("a", "p", node="n2", app="y")
     left = rig.store.revision
     await rig.put("a", "p", node="n1", app="x")
-    await rig.clock.gauge.at_rest()
+    await rig.clock.task_counter.at_rest()
     for seen in (by_label, by_node):
         assert [kind for kind, _, _ in seen] == ["ADDED", "DELETED", "ADDED"]
         assert seen[1][2] == left  # told at the revision at which it left
@@ -134,9 +136,9 @@ async def test_a_member_that_never_catches_up_is_cut_once(rig: Rig) -> None:
     rig.watch(rig.selection(), [], overflow=lambda: cuts.append(1), limit=3)
     for number in range(10):
         await rig.put("a", f"p{number}")
-        await rig.clock.gauge.at_rest()
+        await rig.clock.task_counter.at_rest()
     assert cuts == [1]
-    assert not rig.hub.watching(PODS)
+    assert not rig.hub.has_watchers(PODS)
 
 
 async def test_nothing_is_left_behind_by_members_that_left(rig: Rig) -> None:
@@ -148,7 +150,7 @@ async def test_nothing_is_left_behind_by_members_that_left(rig: Rig) -> None:
         member.stop()
         member.stop()
     assert rig.hub.count() == 0
-    assert not rig.hub.watching(PODS)
+    assert not rig.hub.has_watchers(PODS)
 
 
 @pytest.mark.parametrize("seed", seeds(range(10)))
@@ -178,7 +180,7 @@ async def test_members_follow_random_histories_exactly(rig: Rig, seed: int) -> N
             await rig.drop(namespace, name)
         if rng.random() < 0.05 and watchers:
             watchers.pop(rng.randrange(len(watchers)))[3].stop()
-    await rig.clock.gauge.at_rest()
+    await rig.clock.task_counter.at_rest()
     assert watchers
     for selection, state, seen, _ in watchers:
         revisions = [revision for _, _, revision in seen]

@@ -11,14 +11,14 @@ from __future__ import annotations
 from typing import Any
 
 from kube32_sim.apimachinery.errors import ApiError, bad_request
-from kube32_sim.apimachinery.schema import short_name
+from kube32_sim.apimachinery.schema import go_type_name
 from kube32_sim.apimachinery.serializer.decode import fast
-from kube32_sim.apimachinery.serializer.decode.diagnose import DecodeAbortedError, Diagnosis
-from kube32_sim.apimachinery.serializer.decode.types import Type
+from kube32_sim.apimachinery.serializer.decode.diagnose import DecodeAbortedError, DiagnosticDecoder
+from kube32_sim.apimachinery.serializer.decode.types import GoType
 from kube32_sim.apimachinery.types import JsonObject
 
 #: Go's words for nesting that its decoder does not follow.
-TOO_DEEP = "exceeded max depth"
+MAX_DEPTH_MSG = "exceeded max depth"
 
 
 class DecodeError(ValueError):
@@ -41,21 +41,23 @@ def decode_value(
     try:
         made: JsonObject = fast.struct_decoder(schema_key)(value)
     except fast.SlowPathRequiredError:
-        return _diagnosed(value, schema_key, exact, Diagnosis(converting))
+        return _decode_slow(value, schema_key, exact, DiagnosticDecoder(converting))
     except RecursionError:
-        raise DecodeError(TOO_DEEP) from None
+        raise DecodeError(MAX_DEPTH_MSG) from None
     return made, []
 
 
-def _diagnosed(value: Any, schema_key: str, exact: bool, diagnosis: Diagnosis) -> tuple[JsonObject, list[str]]:
+def _decode_slow(
+    value: Any, schema_key: str, exact: bool, diagnosis: DiagnosticDecoder
+) -> tuple[JsonObject, list[str]]:
     error: str | None = None
     made: Any = {}
     try:
-        made = diagnosis.decode(Type("struct", short_name(schema_key), schema_key), value)
+        made = diagnosis.decode(GoType("struct", go_type_name(schema_key), schema_key), value)
     except DecodeAbortedError as stopped:
         error = str(stopped)
     except RecursionError:
-        raise DecodeError(TOO_DEEP) from None
+        raise DecodeError(MAX_DEPTH_MSG) from None
     if exact and diagnosis.inexact:
         raise InexactNumberError
     error = error or diagnosis.error
@@ -64,7 +66,7 @@ def _diagnosed(value: Any, schema_key: str, exact: bool, diagnosis: Diagnosis) -
     return made, list(diagnosis.unknown)
 
 
-def empty(schema_key: str) -> JsonObject:
+def zero_value(schema_key: str) -> JsonObject:
     """What Go writes for an object with nothing in it: `{"metadata": {}, "spec": {}, "status": {"replicas": 0}}`."""
     return decode_value({}, schema_key)[0]
 
@@ -74,9 +76,9 @@ def decode(value: Any, schema_key: str, go_kind: str, version: str = "v1") -> tu
     try:
         return decode_value(value, schema_key)
     except DecodeError as error:
-        raise cannot_be_handled(go_kind, version, go_kind, str(error)) from None
+        raise decode_error(go_kind, version, go_kind, str(error)) from None
 
 
-def cannot_be_handled(kind: str, version: str, as_kind: str, why: str) -> ApiError:
+def decode_error(kind: str, version: str, as_kind: str, reason: str) -> ApiError:
     """400 for a body of `kind` where `as_kind` is wanted.  version: of the body, without its group."""
-    return bad_request(f'{kind} in version "{version.rpartition("/")[2]}" cannot be handled as a {as_kind}: {why}')
+    return bad_request(f'{kind} in version "{version.rpartition("/")[2]}" cannot be handled as a {as_kind}: {reason}')

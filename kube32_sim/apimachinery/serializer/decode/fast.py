@@ -11,7 +11,7 @@ from functools import lru_cache
 from typing import Any
 
 from kube32_sim.apimachinery.serializer.decode import leaves
-from kube32_sim.apimachinery.serializer.decode.types import Field, Struct, Type, struct
+from kube32_sim.apimachinery.serializer.decode.types import GoField, GoStruct, GoType, struct_for
 
 Decoder = Callable[[Any], Any]
 
@@ -26,20 +26,20 @@ class _NoClass:
 
 #: What a struct's decoder knows of a field: values of exactly this class are taken as they are; whether zero values
 #: are written; the decoder for other classes.
-_Entry = tuple[type, bool, Decoder]
+_FieldDecoder = tuple[type, bool, Decoder]
 
-_structs: dict[str, Decoder] = {}
+_struct_decoders: dict[str, Decoder] = {}
 
 
 def struct_decoder(key: str) -> Decoder:
-    found = _structs.get(key)
+    found = _struct_decoders.get(key)
     if found is None:
-        found = _structs[key] = _make_struct(struct(key))
+        found = _struct_decoders[key] = _compile_struct(struct_for(key))
     return found
 
 
-def _make_struct(of: Struct) -> Decoder:
-    entries = _Entries(of)
+def _compile_struct(struct: GoStruct) -> Decoder:
+    entries = _FieldDecoders(struct)
     always: list[tuple[str, Any, Decoder | None]] | None = None
 
     def decode(value: Any) -> Any:
@@ -57,7 +57,7 @@ def _make_struct(of: Struct) -> Decoder:
                 if typed or (keep and typed is not None):
                     made[name] = typed
         if always is None:
-            always = _always(of)
+            always = _always_written_fields(struct)
         for name, zero, make in always:
             if name not in made:
                 made[name] = zero if make is None else make({})
@@ -66,50 +66,52 @@ def _make_struct(of: Struct) -> Decoder:
     return decode
 
 
-class _Entries(dict[str, _Entry]):
+class _FieldDecoders(dict[str, _FieldDecoder]):
     """The fields of a struct, each compiled when it is first seen."""
 
-    def __init__(self, of: Struct) -> None:
+    def __init__(self, struct: GoStruct) -> None:
         super().__init__()
-        self._of = of
+        self._of = struct
 
-    def __missing__(self, name: str) -> _Entry:
+    def __missing__(self, name: str) -> _FieldDecoder:
         found = self._of.field(name)
         if found is None:
             raise SlowPathRequiredError
-        entry = self[name] = _entry(found)
+        entry = self[name] = _compile_field(found)
         return entry
 
 
-def _always(of: Struct) -> list[tuple[str, Any, Decoder | None]]:
-    return [(name, kind.zero, struct_decoder(kind.key) if kind.kind == "struct" else None) for name, kind in of.always]
+def _always_written_fields(struct: GoStruct) -> list[tuple[str, Any, Decoder | None]]:
+    return [
+        (name, kind.zero, struct_decoder(kind.key) if kind.kind == "struct" else None) for name, kind in struct.always
+    ]
 
 
-def _entry(of: Field) -> _Entry:
+def _compile_field(of: GoField) -> _FieldDecoder:
     exact: type = {"string": str, "bool": bool}.get(of.type.kind, _NoClass)
-    return exact, of.keep, decoder(of.type)
+    return exact, of.keep_zero, decoder_for(of.type)
 
 
-def decoder(of: Type) -> Decoder:
+def decoder_for(go_type: GoType) -> Decoder:
     """The decoder of a type."""
-    if of.kind == "struct":
-        return struct_decoder(of.key)
-    if of.kind == "list" and of.elem is not None:
-        return _list_of(of.elem)
-    if of.kind == "map" and of.elem is not None:
-        return _map_of(of.elem)
-    if of.kind == "int":
-        return _INTS[of.bits]
-    return _LEAVES.get(of.kind, _unusual)
+    if go_type.kind == "struct":
+        return struct_decoder(go_type.key)
+    if go_type.kind == "list" and go_type.elem is not None:
+        return _list_decoder(go_type.elem)
+    if go_type.kind == "map" and go_type.elem is not None:
+        return _map_decoder(go_type.elem)
+    if go_type.kind == "int":
+        return _INTS[go_type.bits]
+    return _LEAVES.get(go_type.kind, _require_slow_path)
 
 
-def _unusual(value: Any) -> Any:
+def _require_slow_path(value: Any) -> Any:
     raise SlowPathRequiredError
 
 
-def _list_of(elem: Type) -> Decoder:
+def _list_decoder(elem: GoType) -> Decoder:
     exact = _EXACT.get(elem.kind)
-    inner = decoder(elem)
+    inner = decoder_for(elem)
 
     def same(value: Any) -> Any:
         if value.__class__ is not list:
@@ -127,9 +129,9 @@ def _list_of(elem: Type) -> Decoder:
     return same if exact is not None else each
 
 
-def _map_of(elem: Type) -> Decoder:
+def _map_decoder(elem: GoType) -> Decoder:
     exact = _EXACT.get(elem.kind)
-    inner = decoder(elem)
+    inner = decoder_for(elem)
 
     def same(value: Any) -> Any:
         if value.__class__ is not dict:
@@ -147,19 +149,19 @@ def _map_of(elem: Type) -> Decoder:
     return same if exact is not None else each
 
 
-def _int32(value: Any) -> Any:
+def _decode_int32(value: Any) -> Any:
     if value.__class__ is int and -(2**31) <= value < 2**31:
         return value
     raise SlowPathRequiredError
 
 
-def _int64(value: Any) -> Any:
+def _decode_int64(value: Any) -> Any:
     if value.__class__ is int and -(2**63) <= value < 2**63:
         return value
     raise SlowPathRequiredError
 
 
-def _text_leaf(parse: Callable[[str], Any], cached: int = 0) -> Decoder:
+def _string_decoder(parse: Callable[[str], Any], cached: int = 0) -> Decoder:
     """A leaf with a text form.  cached: how many results to keep, for texts that come again and again."""
     short = lru_cache(cached)(parse) if cached else parse
 
@@ -167,24 +169,24 @@ def _text_leaf(parse: Callable[[str], Any], cached: int = 0) -> Decoder:
         if value.__class__ is not str:
             raise SlowPathRequiredError
         try:
-            return short(value) if len(value) < _SHORT else parse(value)
+            return short(value) if len(value) < _MAX_CACHED_LENGTH else parse(value)
         except leaves.InvalidScalarError:
             raise SlowPathRequiredError from None
 
     return leaf
 
 
-def _int_or_string(value: Any) -> Any:
-    return value if value.__class__ is str else _int32(value)
+def _decode_int_or_string(value: Any) -> Any:
+    return value if value.__class__ is str else _decode_int32(value)
 
 
-def _float(value: Any) -> Any:
+def _decode_float(value: Any) -> Any:
     if value.__class__ is int or value.__class__ is float:
         return value
     raise SlowPathRequiredError
 
 
-def _raw(value: Any) -> Any:
+def _decode_raw(value: Any) -> Any:
     if value is None:
         raise SlowPathRequiredError
     return value
@@ -193,27 +195,27 @@ def _raw(value: Any) -> Any:
 _SCHEMA = "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaProps"
 
 
-def _schema(value: Any) -> Any:
+def _decode_schema(value: Any) -> Any:
     """Where a schema may be, or something rarer."""
     return struct_decoder(_SCHEMA)(value)
 
 
-def _schema_or_bool(value: Any) -> Any:
-    return value if value.__class__ is bool else _schema(value)
+def _decode_schema_or_bool(value: Any) -> Any:
+    return value if value.__class__ is bool else _decode_schema(value)
 
 
 #: Longer texts are not kept, so that what is kept is bounded.
-_SHORT = 40
+_MAX_CACHED_LENGTH = 40
 _EXACT: dict[str, type] = {"string": str, "bool": bool}
-_INTS: dict[int, Decoder] = {32: _int32, 64: _int64}
+_INTS: dict[int, Decoder] = {32: _decode_int32, 64: _decode_int64}
 _LEAVES: dict[str, Decoder] = {
-    "quantity": _text_leaf(leaves.quantity_text, cached=4096),
-    "intorstring": _int_or_string,
-    "time": _text_leaf(leaves.time_text, cached=4096),
-    "microtime": _text_leaf(leaves.microtime_text),
-    "bytes": _text_leaf(leaves.base64_text),
-    "float": _float,
-    "raw": _raw,
-    "schema-or-array": _schema,
-    "schema-or-bool": _schema_or_bool,
+    "quantity": _string_decoder(leaves.normalize_quantity, cached=4096),
+    "intorstring": _decode_int_or_string,
+    "time": _string_decoder(leaves.normalize_time, cached=4096),
+    "microtime": _string_decoder(leaves.normalize_microtime),
+    "bytes": _string_decoder(leaves.normalize_base64),
+    "float": _decode_float,
+    "raw": _decode_raw,
+    "schema-or-array": _decode_schema,
+    "schema-or-bool": _decode_schema_or_bool,
 }

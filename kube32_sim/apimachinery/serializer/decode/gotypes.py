@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 
-def _table(text: str) -> Mapping[str, frozenset[str]]:
+def _parse_table(text: str) -> Mapping[str, frozenset[str]]:
     """Lines of `Kind: field …`; several kinds may share a line, and a group stands before a kind as in `core.Event`."""
     found: dict[str, frozenset[str]] = {}
     for line in text.strip().splitlines():
@@ -22,7 +22,7 @@ def _table(text: str) -> Mapping[str, frozenset[str]]:
 
 
 #: Optional structs that are no pointers.  Besides these: metadata everywhere, and spec and status of whole objects.
-VALUE_STRUCTS = _table("""
+VALUE_STRUCTS = _parse_table("""
 DaemonSetSpec StatefulSetSpec: updateStrategy
 DeploymentSpec: strategy
 ReplicaSetSpec PodTemplate: template
@@ -45,20 +45,20 @@ APIGroup: preferredVersion
 """)
 
 #: Required structs that are pointers all the same: nothing is written where they are missing.
-POINTER_STRUCTS = _table("""
+POINTER_STRUCTS = _parse_table("""
 DaemonSetSpec DeploymentSpec ReplicaSetSpec StatefulSetSpec: selector
 ScaleIOVolumeSource ScaleIOPersistentVolumeSource: secretRef
 IPAddressSpec: parentRef
 """)
 
 #: Quantities that are no pointers: `"0"` is written where they are missing.
-VALUE_QUANTITIES = _table("""
+VALUE_QUANTITIES = _parse_table("""
 ResourceFieldSelector: divisor
 Counter DeviceCapacity: value
 """)
 
 #: Times that are no pointers: `null` is written where they are missing (not of metadata, which Go leaves out).
-VALUE_TIMES = _table("""
+VALUE_TIMES = _parse_table("""
 PodCondition JobCondition PersistentVolumeClaimCondition: lastProbeTime lastTransitionTime
 NodeCondition: lastHeartbeatTime lastTransitionTime
 DeploymentCondition CertificateSigningRequestCondition: lastTransitionTime lastUpdateTime
@@ -74,7 +74,7 @@ VolumeError: time
 """)
 
 #: Lists that are written even where nothing is in them: as `null`, for storage does not tell empty from missing.
-BARE_LISTS = _table("""
+ALWAYS_WRITTEN_LISTS = _parse_table("""
 ContainerImage: names
 CSINodeDriver: topologyKeys
 CSINodeSpec: drivers
@@ -88,13 +88,13 @@ HorizontalPodAutoscalerStatus: currentMetrics
 
 #: Lists that mean something else when they are empty than when they are missing: no default, or another message.
 #: Validation or defaults deal with each, so that none is stored empty.
-TELLING_LISTS = _table("""
+KEEP_EMPTY_LISTS = _parse_table("""
 HPAScalingRules: policies
 IngressSpec SuccessPolicy: rules
 """)
 
 #: Numbers and strings that are written even where they are missing, though the definitions call them optional.
-ALWAYS_WRITTEN = _table("""
+ALWAYS_WRITTEN = _parse_table("""
 core.Event: reportingComponent reportingInstance
 NodeRuntimeHandler: name
 PodDisruptionBudgetStatus: currentHealthy desiredHealthy disruptionsAllowed expectedPods
@@ -105,14 +105,14 @@ StatefulSetStatus: availableReplicas
 """)
 
 #: Required numbers, strings and booleans that are pointers or may be left out.
-POINTER_REQUIRED = _table("""
+POINTER_REQUIRED = _parse_table("""
 MutatingWebhook ValidatingWebhook: sideEffects
 HTTPIngressPath: pathType
 TokenReviewSpec: token
 """)
 
 #: Optional booleans that are no pointers: `false` is not written.
-VALUE_BOOLS = _table("""
+VALUE_BOOLS = _parse_table("""
 AWSElasticBlockStoreVolumeSource AzureFilePersistentVolumeSource AzureFileVolumeSource: readOnly
 CSIPersistentVolumeSource CephFSPersistentVolumeSource CephFSVolumeSource CinderPersistentVolumeSource: readOnly
 CinderVolumeSource FCVolumeSource FlexPersistentVolumeSource FlexVolumeSource GCEPersistentDiskVolumeSource: readOnly
@@ -139,7 +139,7 @@ APIServiceSpec: insecureSkipTLSVerify
 """)
 
 #: Optional numbers that are no pointers: `0` is not written.
-VALUE_INTS = _table("""
+VALUE_INTS = _parse_table("""
 ValidatingAdmissionPolicyStatus: observedGeneration
 DaemonSetSpec DeploymentSpec ReplicaSetSpec StatefulSetSpec ReplicationControllerSpec: minReadySeconds
 DaemonSetStatus: numberAvailable numberUnavailable observedGeneration updatedNumberScheduled
@@ -172,7 +172,7 @@ StatusDetails: retryAfterSeconds
 """)
 
 #: Optional strings that are pointers: `""` is written.
-POINTER_STRINGS = _table("""
+POINTER_STRINGS = _parse_table("""
 AppArmorProfile SeccompProfile: localhostProfile
 AzureDiskVolumeSource: cachingMode fsType kind
 AzureFilePersistentVolumeSource: secretNamespace

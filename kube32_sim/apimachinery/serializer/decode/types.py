@@ -1,4 +1,4 @@
-"""The Go types behind the OpenAPI definitions, as a graph of `Type`s that both decoders walk.
+"""The Go types behind the OpenAPI definitions, as a graph of `GoType`s that both decoders walk.
 
 Built lazily, one struct at a time: a struct's fields are looked at when a value of that struct is first seen.
 """
@@ -49,13 +49,13 @@ _SCALARS = ("string", "bool", "int", "float", "bytes", "intorstring")
 
 
 @dataclass(frozen=True, slots=True)
-class Type:
+class GoType:
     """kind: which decoding.  go: how Go prints the type.  key: the definition of a struct.  elem: of a list or map."""
 
     kind: str
     go: str
     key: str = ""
-    elem: Type | None = None
+    elem: GoType | None = None
     bits: int = 0
 
     @property
@@ -64,21 +64,22 @@ class Type:
         return _ZEROS.get(self.kind)
 
 
-_KEPT = "managedFields"
+_MANAGED_FIELDS = "managedFields"
 """A list that says something when it is empty: that they are to be forgotten.  No write stores it as it is."""
 
 
 @dataclass(frozen=True, slots=True)
-class Field:
-    """keep: whether a zero value is written.  always: whether the field is written even where it is missing."""
+class GoField:
+    """keep_zero: whether a zero value is written.  always_written: whether the field is written even where it is
+    missing."""
 
-    type: Type
-    keep: bool
-    always: bool
+    type: GoType
+    keep_zero: bool
+    always_written: bool
 
 
 @dataclass(frozen=True)
-class Struct:
+class GoStruct:
     """A Go struct: its name in error messages, and its JSON fields."""
 
     key: str
@@ -86,43 +87,43 @@ class Struct:
     schemas: Mapping[str, JsonObject]
     required: frozenset[str]
     whole: bool
-    seen: dict[str, Field] = field(default_factory=dict)
+    seen: dict[str, GoField] = field(default_factory=dict)
 
-    def field(self, name: str) -> Field | None:
+    def field(self, name: str) -> GoField | None:
         found = self.seen.get(name)
         if found is None and name in self.schemas:
             found = self.seen[name] = self._field(name, self.schemas[name])
         return found
 
     @cached_property
-    def always(self) -> tuple[tuple[str, Type], ...]:
+    def always(self) -> tuple[tuple[str, GoType], ...]:
         """The fields that Go writes whatever their value."""
         found = ((name, self.field(name)) for name in self.schemas if name not in ("apiVersion", "kind"))
-        return tuple((name, entry.type) for name, entry in found if entry is not None and entry.always)
+        return tuple((name, entry.type) for name, entry in found if entry is not None and entry.always_written)
 
-    def _field(self, name: str, described: JsonObject) -> Field:
+    def _field(self, name: str, described: JsonObject) -> GoField:
         kind = type_of(described, gotypes.NAMED_TYPES.get(f"{self.name}.{name}", ""))
         if kind.kind == "struct":
             value = self._is_value_struct(name, kind)
-            return Field(kind, keep=True, always=value)
+            return GoField(kind, keep_zero=True, always_written=value)
         if kind.kind in ("list", "map"):
-            keep = name == _KEPT or name in self._in(gotypes.TELLING_LISTS)
-            return Field(kind, keep=keep, always=name in self._in(gotypes.BARE_LISTS))
+            keep = name == _MANAGED_FIELDS or name in self._in(gotypes.KEEP_EMPTY_LISTS)
+            return GoField(kind, keep_zero=keep, always_written=name in self._in(gotypes.ALWAYS_WRITTEN_LISTS))
         if kind.kind in _SCALARS and name in self.required and name not in self._in(gotypes.POINTER_REQUIRED):
-            return Field(kind, keep=True, always=True)
+            return GoField(kind, keep_zero=True, always_written=True)
         if name in self._in(gotypes.ALWAYS_WRITTEN):
-            return Field(kind, keep=True, always=True)
+            return GoField(kind, keep_zero=True, always_written=True)
         always = name in self._in(_VALUES.get(kind.kind, {}))
-        return Field(kind, keep=self._keeps_zero(name, kind), always=always)
+        return GoField(kind, keep_zero=self._keeps_zero(name, kind), always_written=always)
 
-    def _is_value_struct(self, name: str, kind: Type) -> bool:
+    def _is_value_struct(self, name: str, kind: GoType) -> bool:
         if name in self.required:
             return name not in self._in(gotypes.POINTER_STRUCTS)
         if kind.go in ("v1.ObjectMeta", "v1.ListMeta"):
             return True
         return (self.whole and name in ("spec", "status")) or name in self._in(gotypes.VALUE_STRUCTS)
 
-    def _keeps_zero(self, name: str, kind: Type) -> bool:
+    def _keeps_zero(self, name: str, kind: GoType) -> bool:
         if kind.kind == "bool":
             return name not in self._in(gotypes.VALUE_BOOLS)
         if kind.kind == "int":
@@ -142,9 +143,9 @@ class Struct:
 
 
 @cache
-def struct(key: str) -> Struct:
+def struct_for(key: str) -> GoStruct:
     described = schema.definition(key)
-    return Struct(
+    return GoStruct(
         key=key,
         name=key.rsplit(".", 1)[-1],
         schemas=described.get("properties", {}),
@@ -153,35 +154,35 @@ def struct(key: str) -> Struct:
     )
 
 
-def type_of(described: JsonObject, named: str = "") -> Type:
+def type_of(described: JsonObject, named: str = "") -> GoType:
     """The type of a property; `named`: its own name in Go, where it has one."""
-    key = schema.reference(described)
+    key = schema.ref_key(described)
     if key is not None:
-        return _referenced(key)
+        return _referenced_type(key)
     kind = schema.json_type(described)
     if kind == "string":
-        return Type("bytes", "[]uint8") if described.get("format") == "byte" else Type("string", named or "string")
+        return GoType("bytes", "[]uint8") if described.get("format") == "byte" else GoType("string", named or "string")
     if kind == "boolean":
-        return Type("bool", "bool")
+        return GoType("bool", "bool")
     if kind == "number":
-        return Type("float", "float64")
+        return GoType("float", "float64")
     if kind == "integer":
         bits = 32 if described.get("format") == "int32" else 64
-        return Type("int", f"int{bits}", bits=bits)
-    return _composed(kind, described, named)
+        return GoType("int", f"int{bits}", bits=bits)
+    return _composite_type(kind, described, named)
 
 
-def _composed(kind: str | None, described: JsonObject, named: str) -> Type:
+def _composite_type(kind: str | None, described: JsonObject, named: str) -> GoType:
     if kind == "array":
         inner = type_of(described["items"], named.removeprefix("[]"))
-        return Type("list", named or f"[]{inner.go}", elem=inner)
+        return GoType("list", named or f"[]{inner.go}", elem=inner)
     if kind == "object" and "additionalProperties" in described:
         inner = type_of(described["additionalProperties"])
-        return Type("map", named or f"map[string]{inner.go}", elem=inner)
-    return Type("raw", "interface {}")
+        return GoType("map", named or f"map[string]{inner.go}", elem=inner)
+    return GoType("raw", "interface {}")
 
 
 @cache
-def _referenced(key: str) -> Type:
+def _referenced_type(key: str) -> GoType:
     leaf = _LEAVES.get(key.rsplit(".", 1)[-1])
-    return Type(leaf or "struct", schema.short_name(key), key)
+    return GoType(leaf or "struct", schema.go_type_name(key), key)

@@ -10,11 +10,11 @@ from __future__ import annotations
 from typing import Any
 
 from kube32_sim.apimachinery.errors import ApiError, bad_request
-from kube32_sim.apimachinery.redaction import KINDS, REDACTED
-from kube32_sim.apimachinery.serializer.jsontext import check_extent
+from kube32_sim.apimachinery.redaction import REDACTED, SENSITIVE_KINDS
+from kube32_sim.apimachinery.serializer.jsontext import check_limits
 from kube32_sim.apimachinery.types import JsonObject
 
-_SHOWN = 30
+_PREVIEW_BYTES = 30
 
 
 def decode(data: bytes, expected: tuple[str, str] = ("", "")) -> tuple[str, str, JsonObject]:
@@ -26,23 +26,23 @@ def decode(data: bytes, expected: tuple[str, str] = ("", "")) -> tuple[str, str,
     from google.protobuf.message import DecodeError
 
     from kube32_sim.apimachinery.serializer.protobuf.decoder import read_object
-    from kube32_sim.apimachinery.serializer.protobuf.envelope import unwrapped
+    from kube32_sim.apimachinery.serializer.protobuf.envelope import unwrap
 
     try:
-        api_version, kind, raw = unwrapped(data)
+        api_version, kind, raw = unwrap(data)
     except (DecodeError, ValueError) as error:
-        raise _unrecognized(data, expected[1], _reason(error)) from None
+        raise _unrecognized_error(data, expected[1], _reason(error)) from None
     api_version, kind = api_version or expected[0], kind or expected[1]
     try:
         value = read_object(api_version, kind, raw)
-        check_extent(value)
+        check_limits(value)
         return api_version, kind, value
     except (DecodeError, ValueError, RecursionError) as error:
         if not kind:
-            raise _unrecognized(data, "", _reason(error)) from None
+            raise _unrecognized_error(data, "", _reason(error)) from None
         version = api_version.rpartition("/")[2]
-        why = f'{kind} in version "{version}" cannot be handled as a {expected[1] or kind}: {_reason(error)}'
-        raise bad_request(why) from None
+        reason = f'{kind} in version "{version}" cannot be handled as a {expected[1] or kind}: {_reason(error)}'
+        raise bad_request(reason) from None
 
 
 def _reason(error: Exception) -> str:
@@ -53,26 +53,26 @@ def _reason(error: Exception) -> str:
     return f"proto: {text}" if separator and runtime.startswith("Error parsing message") else str(error)
 
 
-def _unrecognized(data: bytes, kind: str, why: str) -> ApiError:
+def _unrecognized_error(data: bytes, kind: str, reason: str) -> ApiError:
     of = f" (must be of type {kind})" if kind else ""
-    shown = f"{data[:_SHOWN].hex()} ..." if len(data) > _SHOWN else data.hex() or "<empty>"
-    if kind in KINDS:
+    shown = f"{data[:_PREVIEW_BYTES].hex()} ..." if len(data) > _PREVIEW_BYTES else data.hex() or "<empty>"
+    if kind in SENSITIVE_KINDS:
         shown = REDACTED
-    return bad_request(f"the object provided is unrecognized{of}: {why} ({shown})")
+    return bad_request(f"the object provided is unrecognized{of}: {reason} ({shown})")
 
 
 def encode(api_version: str, kind: str, obj: JsonObject) -> bytes:
     """The body of an object; ValueError for a kind without a message, and where a value does not fit its field."""
-    from kube32_sim.apimachinery.serializer.protobuf.envelope import wrapped
+    from kube32_sim.apimachinery.serializer.protobuf.envelope import wrap
     from kube32_sim.apimachinery.serializer.protobuf.messages import message_for
 
     name = message_for(api_version, kind)
     if name is None:
         raise ValueError(f'no kind "{kind}" is registered for version "{api_version}"')
-    return wrapped(api_version, kind, serialized(name, obj))
+    return wrap(api_version, kind, serialize(name, obj))
 
 
-def serialized(message: str, obj: JsonObject) -> bytes:
+def serialize(message: str, obj: JsonObject) -> bytes:
     """An object as a message of that name; ValueError where a value does not fit its field."""
     from kube32_sim.apimachinery.serializer.protobuf.encoder import write
     from kube32_sim.apimachinery.serializer.protobuf.messages import message_class

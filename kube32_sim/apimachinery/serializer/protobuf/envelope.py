@@ -11,12 +11,14 @@ PREFIX = b"k8s\0"
 _UNKNOWN = f"{RUNTIME}.Unknown"
 
 
-def unwrapped(data: bytes) -> tuple[str, str, bytes]:
+def unwrap(data: bytes) -> tuple[str, str, bytes]:
     """(apiVersion, kind, message); ValueError or the runtime's DecodeError for what is no envelope."""
     if not data:
         raise ValueError("empty data")
     if not data.startswith(PREFIX):
-        raise ValueError(f"provided data does not appear to be a protobuf message, expected prefix [{_bytes(PREFIX)}]")
+        raise ValueError(
+            f"provided data does not appear to be a protobuf message, expected prefix [{_format_bytes(PREFIX)}]"
+        )
     if len(data) == len(PREFIX):
         raise ValueError("empty body")
     unknown: Any = message_class(_UNKNOWN).FromString(data[len(PREFIX) :])
@@ -25,11 +27,11 @@ def unwrapped(data: bytes) -> tuple[str, str, bytes]:
     return unknown.f1.f1, unknown.f1.f2, unknown.f2
 
 
-def _bytes(data: bytes) -> str:
+def _format_bytes(data: bytes) -> str:
     return " ".join(map(str, data))
 
 
-def wrapped(api_version: str, kind: str, data: bytes) -> bytes:
+def wrap(api_version: str, kind: str, data: bytes) -> bytes:
     unknown: Any = message_class(_UNKNOWN)()
     unknown.f1.f1 = api_version
     unknown.f1.f2 = kind

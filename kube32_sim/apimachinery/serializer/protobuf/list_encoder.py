@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.serializer.protobuf import serialized
-from kube32_sim.apimachinery.serializer.protobuf.envelope import wrapped
+from kube32_sim.apimachinery.serializer.protobuf import serialize
+from kube32_sim.apimachinery.serializer.protobuf.envelope import wrap
 from kube32_sim.apimachinery.serializer.protobuf.messages import fields_of, message_for
 from kube32_sim.apimachinery.serializer.protobuf.wire import put_varint
 from kube32_sim.apimachinery.types import JsonObject
@@ -24,16 +24,16 @@ class ListWriter:
         items = next(field for field in fields_of(message) if field.name == "items")
         self._item = items.type
         self._tag = put_varint(items.number << 3 | _DELIMITED)
-        self._head = serialized(message, head)
+        self._head = serialize(message, head)
 
-    def item(self, obj: JsonObject) -> bytes:
+    def encode_item(self, obj: JsonObject) -> bytes:
         """An item as it stands in the list."""
-        data = serialized(self._item, obj)
+        data = serialize(self._item, obj)
         return self._tag + put_varint(len(data)) + data
 
-    def around(self, size: int) -> tuple[bytes, bytes]:
+    def framing(self, size: int) -> tuple[bytes, bytes]:
         """What comes before and after items of that many bytes in all."""
         mark = b"\0" * 8
-        whole = wrapped(self._api_version, self._kind, mark)
+        whole = wrap(self._api_version, self._kind, mark)
         before, _, after = whole.partition(put_varint(len(mark)) + mark)
         return before + put_varint(len(self._head) + size) + self._head, after

@@ -37,7 +37,7 @@ _GROUPS = frozenset(
     | {f"{name}.k8s.io" for name in ("scheduling", "storage")}
 )
 #: Kinds that belong to every group.
-_EVERYWHERE = frozenset(
+_COMMON_KINDS = frozenset(
     {
         "CreateOptions",
         "DeleteOptions",
@@ -67,7 +67,7 @@ _EMBEDDED = frozenset(
     }
 )
 #: Names that differ in JSON, by the last part of the message's name ("" for all messages) and the name in the table.
-_RENAMED = {
+_JSON_NAMES = {
     ("", "Expression"): "expression",
     ("", "Name"): "name",
     ("", "Webhooks"): "webhooks",
@@ -108,7 +108,7 @@ class Field:
 
 
 @cache
-def _table() -> dict[str, list[tuple[int, str, str]]]:
+def _load_table() -> dict[str, list[tuple[int, str, str]]]:
     table: dict[str, list[tuple[int, str, str]]] = orjson.loads((Path(__file__).parent / "fields.json").read_bytes())[
         "messages"
     ]
@@ -118,11 +118,11 @@ def _table() -> dict[str, list[tuple[int, str, str]]]:
 @cache
 def fields_of(message: str) -> tuple[Field, ...]:
     last = message.rpartition(".")[2]
-    return tuple(_field(last, number, name, kind) for number, name, kind in _table()[message])
+    return tuple(_build_field(last, number, name, kind) for number, name, kind in _load_table()[message])
 
 
-def _field(message: str, number: int, name: str, kind: str) -> Field:
-    renamed = _RENAMED.get((message, name)) or _RENAMED.get(("", name)) or name
+def _build_field(message: str, number: int, name: str, kind: str) -> Field:
+    renamed = _JSON_NAMES.get((message, name)) or _JSON_NAMES.get(("", name)) or name
     if kind.startswith("repeated "):
         return Field(number, renamed, "list", kind.removeprefix("repeated "))
     if kind.startswith("map<string,"):
@@ -135,15 +135,15 @@ def message_for(api_version: str, kind: str) -> str | None:
     group, _, version = api_version.rpartition("/")
     package = _PACKAGES.get(group) or (f"k8s.io.api.{group.partition('.')[0]}" if group in _GROUPS else None)
     message = f"{package}.{version}.{kind}"
-    if package is not None and message in _table():
+    if package is not None and message in _load_table():
         return message
-    if kind in _EVERYWHERE or (kind in _UNGROUPED and api_version in ("v1", "")):
+    if kind in _COMMON_KINDS or (kind in _UNGROUPED and api_version in ("v1", "")):
         return f"{META}.{kind}"
     return _ALIASES.get((api_version, kind))
 
 
 _classes: dict[str, type[Message]] = {}
-_describing = Lock()
+_descriptor_lock = Lock()
 """Large answers are encoded in threads."""
 
 
@@ -152,14 +152,16 @@ def message_class(message: str) -> type[Message]:
     if found is None:
         from google.protobuf.message_factory import GetMessageClass
 
-        with _describing:
-            if message not in _files().described:
-                _files().describe(message)
-            found = _classes[message] = GetMessageClass(_files().pool.FindMessageTypeByName(_flat(message)))
+        with _descriptor_lock:
+            if message not in _get_registry().described:
+                _get_registry().describe(message)
+            found = _classes[message] = GetMessageClass(
+                _get_registry().pool.FindMessageTypeByName(_flatten_name(message))
+            )
     return found
 
 
-class _Files:
+class _DescriptorRegistry:
     """The descriptors made so far.  One file for each kind asked for, with the messages no file has yet."""
 
     def __init__(self) -> None:
@@ -187,34 +189,34 @@ class _Files:
 
 
 @cache
-def _files() -> _Files:
-    return _Files()
+def _get_registry() -> _DescriptorRegistry:
+    return _DescriptorRegistry()
 
 
-def _flat(message: str) -> str:
+def _flatten_name(message: str) -> str:
     return message.replace(".", "_")
 
 
 def _describe(file: FileDescriptorProto, message: str) -> None:
-    described = file.message_type.add(name=_flat(message))
+    described = file.message_type.add(name=_flatten_name(message))
     for field in fields_of(message):
         if field.shape == "map":
             _describe_map(described, field)
         else:
-            _add(described, field.number, f"f{field.number}", field.type, repeated=field.shape == "list")
+            _add_field(described, field.number, f"f{field.number}", field.type, repeated=field.shape == "list")
 
 
 def _describe_map(described: DescriptorProto, field: Field) -> None:
     """A map is a list of entries on the wire."""
     entry = described.nested_type.add(name=f"F{field.number}Entry")
     entry.options.map_entry = True
-    _add(entry, 1, "key", "string")
-    _add(entry, 2, "value", field.type)
-    added = _add(described, field.number, f"f{field.number}", "", repeated=True)
+    _add_field(entry, 1, "key", "string")
+    _add_field(entry, 2, "value", field.type)
+    added = _add_field(described, field.number, f"f{field.number}", "", repeated=True)
     added.type_name = f".{described.name}.{entry.name}"
 
 
-def _add(described: DescriptorProto, number: int, name: str, kind: str, *, repeated: bool = False) -> Any:
+def _add_field(described: DescriptorProto, number: int, name: str, kind: str, *, repeated: bool = False) -> Any:
     from google.protobuf.descriptor_pb2 import FieldDescriptorProto as Described
 
     added = described.field.add(number=number, name=name)
@@ -223,5 +225,5 @@ def _add(described: DescriptorProto, number: int, name: str, kind: str, *, repea
         added.type = Described.Type.Value(f"TYPE_{kind.upper()}")
     else:
         added.type = Described.TYPE_MESSAGE
-        added.type_name = f".{_flat(kind)}"
+        added.type_name = f".{_flatten_name(kind)}"
     return added

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import struct
 
-_WORD = 1 << 64
+_UINT64_MODULUS = 1 << 64
 _FIXED = {1: 8, 5: 4}
 """Wire types of a fixed size, in bytes."""
-_ENDED = 0x80
+_CONTINUATION_BIT = 0x80
 """Where nothing is left to read: the varint says so."""
 
 
@@ -44,11 +44,11 @@ class Message:
     def raw(self, number: int) -> bytes:
         """The last value of a field of bytes, none if there is none; ValueError where it is a number."""
         values = self.values(number)
-        return _bytes(values[-1], number) if values else b""
+        return _require_bytes(values[-1], number) if values else b""
 
     def raws(self, number: int) -> list[bytes]:
         """All values of a repeated field of bytes."""
-        return [_bytes(value, number) for value in self.values(number)]
+        return [_require_bytes(value, number) for value in self.values(number)]
 
     def text(self, number: int) -> str:
         return self.raw(number).decode()
@@ -61,7 +61,7 @@ class Message:
         return [read(raw) for raw in self.raws(number)]
 
 
-def _bytes(value: int | bytes, number: int) -> bytes:
+def _require_bytes(value: int | bytes, number: int) -> bytes:
     if isinstance(value, bytes):
         return value
     raise ValueError(f"field {number} is a number")
@@ -75,17 +75,17 @@ def read(data: bytes) -> Message:
         tag = data[at]
         at += 1
         if tag > 0x7F:
-            tag, at = _varint(data, at - 1)
+            tag, at = _read_varint(data, at - 1)
         kind = tag & 7
         value: int | bytes
         if kind == 2:
-            size = data[at] if at < end else _ENDED
+            size = data[at] if at < end else _CONTINUATION_BIT
             at += 1
             if size > 0x7F:
-                size, at = _varint(data, at - 1)
+                size, at = _read_varint(data, at - 1)
             value, at = data[at : at + size], at + size
         elif kind == 0:
-            value, at = _varint(data, at)
+            value, at = _read_varint(data, at)
         elif kind in _FIXED:
             value, at = data[at : at + _FIXED[kind]], at + _FIXED[kind]
         else:
@@ -100,7 +100,7 @@ def read(data: bytes) -> Message:
     return Message(fields)
 
 
-def _varint(data: bytes, at: int) -> tuple[int, int]:
+def _read_varint(data: bytes, at: int) -> tuple[int, int]:
     """The number that starts there, and where it ends."""
     if at < len(data) and data[at] < 0x80:
         return data[at], at + 1
@@ -110,24 +110,24 @@ def _varint(data: bytes, at: int) -> tuple[int, int]:
         at += 1
         result |= (byte & 0x7F) << shift
         if byte < 0x80:
-            return result % _WORD, at
+            return result % _UINT64_MODULUS, at
         shift += 7
     raise ValueError("a message that ends early")
 
 
-def signed(number: int) -> int:
+def to_signed(number: int) -> int:
     """A varint of an int64 field: negative numbers come as their two's complement."""
-    return number - _WORD if number >= _WORD >> 1 else number
+    return number - _UINT64_MODULUS if number >= _UINT64_MODULUS >> 1 else number
 
 
-def real(raw: bytes) -> float:
+def decode_double(raw: bytes) -> float:
     """The value of a double field."""
     if len(raw) != 8:
         raise ValueError("a double that is not of eight bytes")
     return float(struct.unpack("<d", raw)[0])
 
 
-def varints(message: Message, number: int) -> list[int]:
+def read_varints(message: Message, number: int) -> list[int]:
     """A repeated field of numbers, which come packed or one by one."""
     numbers: list[int] = []
     for value in message.values(number):
@@ -136,14 +136,14 @@ def varints(message: Message, number: int) -> list[int]:
             continue
         at = 0
         while at < len(value):
-            one, at = _varint(value, at)
+            one, at = _read_varint(value, at)
             numbers.append(one)
     return numbers
 
 
 def put_varint(number: int) -> bytes:
     """Encode a varint. Negative numbers use 64-bit two's complement."""
-    number %= _WORD
+    number %= _UINT64_MODULUS
     out = bytearray()
     while number > 0x7F:
         out.append(number & 0x7F | 0x80)
@@ -157,11 +157,11 @@ def put_number(number: int, value: int) -> bytes:
     return put_varint(number << 3) + put_varint(value)
 
 
-def put_real(number: int, value: float) -> bytes:
+def put_double(number: int, value: float) -> bytes:
     return put_varint(number << 3 | 1) + struct.pack("<d", value)
 
 
-def put(number: int, value: bytes | str) -> bytes:
+def put_bytes(number: int, value: bytes | str) -> bytes:
     """A field of bytes, text or a message."""
     raw = value.encode() if isinstance(value, str) else value
     return put_varint(number << 3 | 2) + put_varint(len(raw)) + raw

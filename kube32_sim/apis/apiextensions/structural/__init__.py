@@ -11,27 +11,32 @@ from functools import cached_property
 
 from kube32_sim.apimachinery.errors import FieldError, invalid_value
 from kube32_sim.apimachinery.managedfields.shapes import Shape
-from kube32_sim.apimachinery.serializer.decode import TOO_DEEP, DecodeError
-from kube32_sim.apimachinery.serializer.jsontext import MOST_PARTS
+from kube32_sim.apimachinery.serializer.decode import MAX_DEPTH_MSG, DecodeError
+from kube32_sim.apimachinery.serializer.jsontext import MAX_VALUES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural import defaulting
-from kube32_sim.apis.apiextensions.structural.embedded import coerce, embedded_faults, is_embedded, mend
-from kube32_sim.apis.apiextensions.structural.fast_validation import Checker
+from kube32_sim.apis.apiextensions.structural.embedded import (
+    coerce_metadata,
+    drop_malformed_metadata,
+    is_embedded,
+    validate_embedded,
+)
+from kube32_sim.apis.apiextensions.structural.fast_validation import FastValidator
 from kube32_sim.apis.apiextensions.structural.managed_fields import shape_of_object
 from kube32_sim.apis.apiextensions.structural.pruning import Pruner
 from kube32_sim.apis.apiextensions.structural.validation import (
-    NOWHERE,
-    explain,
-    explain_object,
+    NIL_PATH,
     is_set_or_map,
-    list_faults,
+    validate_list,
+    validate_object,
+    validate_value,
 )
-from kube32_sim.apis.apiextensions.structural.values import copied
-from kube32_sim.apis.apiextensions.structural.visitor import Visitor, visitor_of
+from kube32_sim.apis.apiextensions.structural.values import deep_copy
+from kube32_sim.apis.apiextensions.structural.visitor import Visitor, build_visitor
 
 __all__ = ["StructuralSchema"]
 
-_TYPE = ("apiVersion", "kind")
+_TYPE_META_FIELDS = ("apiVersion", "kind")
 
 
 class StructuralSchema:
@@ -50,15 +55,15 @@ class StructuralSchema:
         """
         unknown: list[str] = []
         try:
-            made = _kept(obj) if preserve else self._pruner.prune(obj, unknown, None)
+            made = _copy_unpruned(obj) if preserve else self._pruner.prune(obj, unknown, None)
         except RecursionError:
-            raise DecodeError(TOO_DEEP) from None
+            raise DecodeError(MAX_DEPTH_MSG) from None
         unknown.sort()
         if self._embedded is not None:
             dropped: list[str] = []
             if stored:
-                self._embedded.visit(made, "", lambda _, value, __: mend(value))
-            self._embedded.visit(made, "", lambda _, value, path: dropped.extend(coerce(value, path)))
+                self._embedded.visit(made, "", lambda _, value, __: drop_malformed_metadata(value))
+            self._embedded.visit(made, "", lambda _, value, path: dropped.extend(coerce_metadata(value, path)))
             unknown += sorted(dropped)
         return made, unknown
 
@@ -71,8 +76,8 @@ class StructuralSchema:
         if self._defaulter is None:
             return
         if self._defaults_metadata and "metadata" in obj:
-            obj["metadata"] = copied(obj["metadata"])
-        self._defaulter.fill(obj, defaulting.DefaultingBudget(MOST_PARTS))
+            obj["metadata"] = deep_copy(obj["metadata"])
+        self._defaulter.apply(obj, defaulting.DefaultingBudget(MAX_VALUES))
 
     def validate(self, obj: JsonObject, old: JsonObject | None = None) -> list[FieldError]:
         """All failures but those of CEL rules.
@@ -81,18 +86,18 @@ class StructuralSchema:
         missing or too much at the very root.
         """
         try:
-            found = [] if self._checker.valid(obj) else self._explained(obj, old)
+            found = [] if self._checker.is_valid(obj) else self._explained(obj, old)
         except RecursionError:
-            return [invalid_value(NOWHERE, "", TOO_DEEP)]
+            return [invalid_value(NIL_PATH, "", MAX_DEPTH_MSG)]
         if self._embedded is not None:
-            self._embedded.visit(obj, "", lambda _, value, path: found.extend(embedded_faults(value, path)))
-        if self._lists is not None and (old is None or not _repetitions(self._lists, old)):
-            found += _repetitions(self._lists, obj)
+            self._embedded.visit(obj, "", lambda _, value, path: found.extend(validate_embedded(value, path)))
+        if self._lists is not None and (old is None or not _validate_unique_items(self._lists, old)):
+            found += _validate_unique_items(self._lists, obj)
         return found
 
     def _explained(self, obj: JsonObject, old: JsonObject | None) -> list[FieldError]:
-        findings = explain(self._checked, obj) if old is None else explain_object(self._checked, obj, old)
-        return [fault.error("") for fault in findings.faults.values()]
+        findings = validate_value(self._checked, obj) if old is None else validate_object(self._checked, obj, old)
+        return [fault.error("") for fault in findings.violations.values()]
 
     def shape(self) -> Shape:
         """What is managed by itself: typed metadata, and the rest by its list types and map types."""
@@ -108,7 +113,7 @@ class StructuralSchema:
 
     @cached_property
     def _defaulter(self) -> defaulting.Defaulter | None:
-        return defaulting.defaulter_of(self._schema)
+        return defaulting.build_defaulter(self._schema)
 
     @cached_property
     def _has_defaults(self) -> bool:
@@ -122,34 +127,34 @@ class StructuralSchema:
     def _checked(self) -> JsonObject:
         """The schema without what it says of apiVersion and kind, which are checked before they are taken off."""
         properties, required = self._schema.get("properties") or {}, self._schema.get("required") or []
-        if not any(name in properties or name in required for name in _TYPE):
+        if not any(name in properties or name in required for name in _TYPE_META_FIELDS):
             return self._schema
-        made = {**self._schema, "required": [name for name in required if name not in _TYPE]}
-        made["properties"] = {name: each for name, each in properties.items() if name not in _TYPE}
+        made = {**self._schema, "required": [name for name in required if name not in _TYPE_META_FIELDS]}
+        made["properties"] = {name: each for name, each in properties.items() if name not in _TYPE_META_FIELDS}
         return made
 
     @cached_property
-    def _checker(self) -> Checker:
-        return Checker(self._checked)
+    def _checker(self) -> FastValidator:
+        return FastValidator(self._checked)
 
     @cached_property
     def _embedded(self) -> Visitor | None:
-        return visitor_of(self._schema, is_embedded)
+        return build_visitor(self._schema, is_embedded)
 
     @cached_property
     def _lists(self) -> Visitor | None:
-        return visitor_of(self._schema, is_set_or_map)
+        return build_visitor(self._schema, is_set_or_map)
 
     @cached_property
     def _shape(self) -> Shape:
         return shape_of_object(self._schema)
 
 
-def _kept(obj: JsonObject) -> JsonObject:
-    return {name: item if name == "metadata" else copied(item) for name, item in obj.items()}
+def _copy_unpruned(obj: JsonObject) -> JsonObject:
+    return {name: item if name == "metadata" else deep_copy(item) for name, item in obj.items()}
 
 
-def _repetitions(lists: Visitor, obj: JsonObject) -> list[FieldError]:
+def _validate_unique_items(lists: Visitor, obj: JsonObject) -> list[FieldError]:
     found: list[FieldError] = []
-    lists.visit(obj, "", lambda schema, value, path: found.extend(list_faults(schema, value, path)))
+    lists.visit(obj, "", lambda schema, value, path: found.extend(validate_list(schema, value, path)))
     return found

@@ -8,10 +8,10 @@ from __future__ import annotations
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.apiextensions.structural.values import child_of, items_of, same
+from kube32_sim.apis.apiextensions.structural.values import child_schema, deep_equal, items_schema
 
 
-class Pair:
+class CorrelatedObject:
     """A value, what it was, and its schema."""
 
     __slots__ = ("_equal", "_old_items", "_schema", "new", "old")
@@ -21,17 +21,17 @@ class Pair:
         self._equal: bool | None = None
         self._old_items: dict[tuple[Any, ...], Any] | None = None
 
-    def field(self, name: str) -> Pair | None:
+    def field(self, name: str) -> CorrelatedObject | None:
         """None: it was not there, or has no schema."""
         new, old = self.new, self.old
         if not isinstance(new, dict) or not isinstance(old, dict) or name not in new or name not in old:
             return None
-        schema = child_of(self._schema, name)
-        return None if schema is None else Pair(schema, new[name], old[name])
+        schema = child_schema(self._schema, name)
+        return None if schema is None else CorrelatedObject(schema, new[name], old[name])
 
-    def item(self, at: int) -> Pair | None:
+    def item(self, at: int) -> CorrelatedObject | None:
         """None: nothing in the old list has the same keys, or the list is no map."""
-        schema = items_of(self._schema)
+        schema = items_schema(self._schema)
         if not self._is_map or schema is None or not isinstance(self.new, list) or not isinstance(self.old, list):
             return None
         if self._old_items is None:
@@ -40,7 +40,7 @@ class Pair:
                 if (key := self._key(old)) is not None:
                     self._old_items.setdefault(key, old)
         found = self._old_items.get(self._key(self.new[at]) or ())
-        return None if found is None else Pair(schema, self.new[at], found)
+        return None if found is None else CorrelatedObject(schema, self.new[at], found)
 
     @property
     def _is_map(self) -> bool:
@@ -62,11 +62,11 @@ class Pair:
     def _compared(self) -> bool:
         new, old = self.new, self.old
         if isinstance(new, dict) and isinstance(old, dict):
-            return len(new) == len(old) and all(_unchanged(self.field(name)) for name in new)
+            return len(new) == len(old) and all(_is_unchanged(self.field(name)) for name in new)
         if isinstance(new, list) and isinstance(old, list) and self._is_map and new and old:
-            return len(new) == len(old) and all(_unchanged(self.item(at)) for at in range(len(new)))
-        return same(new, old)
+            return len(new) == len(old) and all(_is_unchanged(self.item(at)) for at in range(len(new)))
+        return deep_equal(new, old)
 
 
-def _unchanged(pair: Pair | None) -> bool:
+def _is_unchanged(pair: CorrelatedObject | None) -> bool:
     return pair is not None and pair.equal

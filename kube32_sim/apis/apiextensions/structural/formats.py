@@ -10,7 +10,7 @@ from functools import cache
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.validation.names import byte_length
-from kube32_sim.apis.ip_validation import sloppy_cidr, sloppy_ip
+from kube32_sim.apis.ip_validation import parse_cidr_sloppy, parse_ip_sloppy
 
 _ATOM = r"[A-Za-z0-9!#$%&'*+\-/=?^_`{|}~\u0080-\U0010ffff]++"
 _QUOTED = r'"(?:[^"\\\x00-\x08\x0a-\x1f\x7f]|\\[\x21-\x7e \t\u0080-\U0010ffff])*"'
@@ -22,13 +22,13 @@ _ADDRESS = rf"{_MAIL_SPACE}(?:{_LOCAL}{_MAIL_SPACE}@{_MAIL_SPACE}{_DOMAIN}|{_PHR
 
 
 @cache
-def _address() -> re.Pattern[str]:
+def _address_pattern() -> re.Pattern[str]:
     """Compiled when first asked for: that takes longer than all else that schemas need."""
     return re.compile(_ADDRESS)
 
 
 def is_address(text: str) -> bool:
-    return _address().fullmatch(text) is not None
+    return _address_pattern().fullmatch(text) is not None
 
 
 _SCHEME = re.compile(r"([a-zA-Z][a-zA-Z0-9+.-]*):")
@@ -74,7 +74,7 @@ def _is_authority(text: str) -> bool:
 
 
 _UUID = "[0-9a-fA-F]{8}-?[0-9a-fA-F]{4}-?%s[0-9a-fA-F]{3}-?%s[0-9a-fA-F]{3}-?[0-9a-fA-F]{12}"
-_ANY = "[0-9a-fA-F]"
+_HEX_DIGIT = "[0-9a-fA-F]"
 _BYTE = "(?:0|[1-9][0-9]?|1[0-9][0-9]?|2[0-4][0-9]|25[0-5])"
 _SPACE = r"[\t\n\f\r ]*"
 _LABEL = "[a-z0-9](?:[-a-z0-9]*[a-z0-9])?"
@@ -83,7 +83,8 @@ _CARD = (
     "|3(?:0[0-5]|[68][0-9])[0-9]{11}|(?:2131|1800|35[0-9]{3})[0-9]{11})"
 )
 _HOSTNAME = re.compile(r"a(?:-?a{0,62})?|(?:a(?:[a-]{0,61}a)?\.)+a(?:-?a){1,62}")
-"""Of what `_kind_of` makes of a name: as upstream's, which allows a single label no dash but after its first letter."""
+"""Of what `_char_class` makes of a name: as upstream's, which allows a single label no dash but after its first
+letter."""
 _BASE64 = "(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=|[A-Za-z0-9+/]{4})"
 _TIME = re.compile("([0-9]{2}):([0-9]{2}):([0-9]{2})(?:.[0-9]+)?(?:z|[+-][0-9]{2}:[0-9]{2})", re.ASCII)
 _DATE = re.compile("([0-9]{4})-([0-9]{2})-([0-9]{2})")
@@ -93,13 +94,13 @@ _DURATION_PART = re.compile(r"[0-9]+[\t\n\f\r ]*([A-Za-zµ]+)")
 _UNITS = frozenset(("ns", "us", "µs", "ms", "s", "m", "h", "hr", "d", "w", "wk"))
 _UNIT_WORDS = ("nano", "micro", "milli", "sec", "min", "hour", "day", "week")
 _NOT_DIGITS = re.compile("[^0-9]+")
-_GAPS = re.compile(r"[\t\n\f\r -]+")
+_SEPARATORS = re.compile(r"[\t\n\f\r -]+")
 _MAC = re.compile("[0-9a-fA-F]{2}(?:([:-])[0-9a-fA-F]{2})(?:\\1[0-9a-fA-F]{2})*")
 _DOTTED_MAC = re.compile("[0-9a-fA-F]{4}(?:\\.[0-9a-fA-F]{4})+")
 _MAC_BYTES = (6, 8, 20)
 
 
-def _matching(pattern: str) -> Callable[[str], bool]:
+def _matcher(pattern: str) -> Callable[[str], bool]:
     matches = re.compile(pattern).fullmatch
     return lambda text: matches(text) is not None
 
@@ -108,25 +109,25 @@ def _is_hostname(text: str) -> bool:
     """Letters of any script and symbols are as good as ASCII letters and digits."""
     if byte_length(text) > 255 or any(byte_length(part) > 63 for part in text.split(".")):
         return False
-    return _HOSTNAME.fullmatch("".join(map(_kind_of, text))) is not None
+    return _HOSTNAME.fullmatch("".join(map(_char_class, text))) is not None
 
 
-def _kind_of(char: str) -> str:
+def _char_class(char: str) -> str:
     if char in "-.":
         return char
     return "a" if (char.isascii() and char.isalnum()) or unicodedata.category(char)[0] in "LS" else "!"
 
 
 def _is_ipv4(text: str) -> bool:
-    return "." in text and sloppy_ip(text) is not None
+    return "." in text and parse_ip_sloppy(text) is not None
 
 
 def _is_ipv6(text: str) -> bool:
-    return ":" in text and sloppy_ip(text) is not None
+    return ":" in text and parse_ip_sloppy(text) is not None
 
 
 def _is_cidr(text: str) -> bool:
-    return sloppy_cidr(text) is not None
+    return parse_cidr_sloppy(text) is not None
 
 
 def _is_mac(text: str) -> bool:
@@ -137,7 +138,7 @@ def _is_mac(text: str) -> bool:
 
 
 def _is_isbn10(text: str) -> bool:
-    digits = _GAPS.sub("", text)
+    digits = _SEPARATORS.sub("", text)
     if not re.fullmatch("[0-9]{9}[0-9X]", digits):
         return False
     values = [10 if digit == "X" else int(digit) for digit in digits]
@@ -145,14 +146,14 @@ def _is_isbn10(text: str) -> bool:
 
 
 def _is_isbn13(text: str) -> bool:
-    digits = _GAPS.sub("", text)
+    digits = _SEPARATORS.sub("", text)
     if not re.fullmatch("[0-9]{13}", digits):
         return False
     total = sum((1, 3)[at % 2] * int(digit) for at, digit in enumerate(digits[:12]))
     return int(digits[12]) == (10 - total % 10) % 10
 
 
-_is_card = _matching(_CARD)
+_is_card = _matcher(_CARD)
 
 
 def _is_credit_card(text: str) -> bool:
@@ -163,7 +164,7 @@ def _is_credit_card(text: str) -> bool:
     return sum(value // 10 + value % 10 for value in doubled) % 10 == 0
 
 
-def _in_calendar(text: str) -> bool:
+def _is_valid_date(text: str) -> bool:
     found = _DATE.fullmatch(text)
     if found is None:
         return False
@@ -180,7 +181,7 @@ def _is_date_time(text: str) -> bool:
     if len(text) < 4:
         return False
     parts = text.lower().split("t")
-    if len(parts) < 2 or not _in_calendar(parts[0]):
+    if len(parts) < 2 or not _is_valid_date(parts[0]):
         return False
     found = _TIME.fullmatch(parts[1])
     return found is not None and int(found[1]) <= 23 and int(found[2]) <= 59 and int(found[3]) <= 59
@@ -196,12 +197,12 @@ def _is_duration(text: str) -> bool:
     return any(unit in _UNITS or unit.startswith(_UNIT_WORDS) for unit in units)
 
 
-def _short(most: int, fits: Callable[[str], bool]) -> Callable[[str], bool]:
-    return lambda text: byte_length(text) <= most and fits(text)
+def _with_max_length(maximum: int, fits: Callable[[str], bool]) -> Callable[[str], bool]:
+    return lambda text: byte_length(text) <= maximum and fits(text)
 
 
 _CHECKS: dict[str, Callable[[str], bool]] = {
-    "bsonobjectid": _matching("[0-9a-fA-F]{24}"),
+    "bsonobjectid": _matcher("[0-9a-fA-F]{24}"),
     "uri": is_request_uri,
     "email": is_address,
     "hostname": _is_hostname,
@@ -209,28 +210,28 @@ _CHECKS: dict[str, Callable[[str], bool]] = {
     "ipv6": _is_ipv6,
     "cidr": _is_cidr,
     "mac": _is_mac,
-    "uuid": _matching(_UUID % (_ANY, _ANY)),
-    "uuid3": _matching(_UUID % ("3", _ANY)),
-    "uuid4": _matching(_UUID % ("4", "[89abAB]")),
-    "uuid5": _matching(_UUID % ("5", "[89abAB]")),
+    "uuid": _matcher(_UUID % (_HEX_DIGIT, _HEX_DIGIT)),
+    "uuid3": _matcher(_UUID % ("3", _HEX_DIGIT)),
+    "uuid4": _matcher(_UUID % ("4", "[89abAB]")),
+    "uuid5": _matcher(_UUID % ("5", "[89abAB]")),
     "isbn": lambda text: _is_isbn10(text) or _is_isbn13(text),
     "isbn10": _is_isbn10,
     "isbn13": _is_isbn13,
     "creditcard": _is_credit_card,
-    "ssn": _matching("[0-9]{3}[- ]?[0-9]{2}[- ]?[0-9]{4}"),
-    "hexcolor": _matching("#?(?:[0-9a-fA-F]{3}|[0-9a-fA-F]{6})"),
-    "rgbcolor": _matching(rf"rgb\({_SPACE}{_BYTE}{_SPACE},{_SPACE}{_BYTE}{_SPACE},{_SPACE}{_BYTE}{_SPACE}\)"),
-    "byte": _matching(_BASE64),
+    "ssn": _matcher("[0-9]{3}[- ]?[0-9]{2}[- ]?[0-9]{4}"),
+    "hexcolor": _matcher("#?(?:[0-9a-fA-F]{3}|[0-9a-fA-F]{6})"),
+    "rgbcolor": _matcher(rf"rgb\({_SPACE}{_BYTE}{_SPACE},{_SPACE}{_BYTE}{_SPACE},{_SPACE}{_BYTE}{_SPACE}\)"),
+    "byte": _matcher(_BASE64),
     "password": lambda _: True,
-    "date": _in_calendar,
+    "date": _is_valid_date,
     "datetime": _is_date_time,
     "duration": _is_duration,
     "quantity": quantity.is_quantity,
-    "k8sshortname": _short(63, _matching(_LABEL)),
-    "k8slongname": _short(253, _matching(rf"{_LABEL}(?:\.{_LABEL})*")),
+    "k8sshortname": _with_max_length(63, _matcher(_LABEL)),
+    "k8slongname": _with_max_length(253, _matcher(rf"{_LABEL}(?:\.{_LABEL})*")),
 }
 
 
-def format_check(name: str) -> Callable[[str], bool] | None:
+def get_format_checker(name: str) -> Callable[[str], bool] | None:
     """What tells whether a text has a format; None: the format is not known."""
     return _CHECKS.get(name.replace("-", ""))

@@ -5,8 +5,8 @@ from __future__ import annotations
 from kube32_sim.apimachinery.managedfields.shapes import FREE_SHAPE, MAP, Shape, custom_shape, shape_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural.embedded import is_embedded
-from kube32_sim.apis.apiextensions.structural.values import additional, items_of
-from kube32_sim.apis.apiextensions.structural.visitor import visitor_of
+from kube32_sim.apis.apiextensions.structural.values import additional_properties, items_schema
+from kube32_sim.apis.apiextensions.structural.visitor import build_visitor
 
 _META: JsonObject = {
     "apiVersion": {"type": "string"},
@@ -28,7 +28,7 @@ def shape_of_object(schema: JsonObject) -> Shape:
 
 def _with_typed_metadata(schema: JsonObject) -> JsonObject:
     """A schema whose embedded resources, however deep, have typed metadata; itself where there are none."""
-    if visitor_of(schema, is_embedded) is None:
+    if build_visitor(schema, is_embedded) is None:
         return schema
     made = dict(schema)
     properties = {name: _with_typed_metadata(each) for name, each in (schema.get("properties") or {}).items()}
@@ -36,7 +36,7 @@ def _with_typed_metadata(schema: JsonObject) -> JsonObject:
         properties |= _META
     if properties:
         made["properties"] = properties
-    more, items = additional(schema), items_of(schema)
+    more, items = additional_properties(schema), items_schema(schema)
     if more is not None:
         made["additionalProperties"] = _with_typed_metadata(more)
     if items is not None:

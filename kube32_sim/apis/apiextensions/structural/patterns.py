@@ -34,9 +34,9 @@ _CODES = {
 """RE2's codes that Go words in another way; of the others it has the same."""
 _LOOKBEHIND = ("(?<=", "(?<!")
 
-_MOST_REPEATS = 1000
-_MOST_NESTED = 1000
-_MOST_WEIGHT = (128 << 20) // 40
+_MAX_REPEATS = 1000
+_MAX_DEPTH = 1000
+_MAX_WEIGHT = (128 << 20) // 40
 """Go's bound: 128 MB of instructions."""
 _CLASS_WEIGHT = 1500
 """Instructions for a class of Unicode's, some."""
@@ -44,7 +44,7 @@ _CLASSES = re.compile(r"\\[pP]")
 _COUNTS = re.compile(r"\b([0-9]{1,4}),?\}")
 
 _LAST_COUNT = re.compile(r"(\{([0-9]+)(?:,([0-9]*))?\})\??\Z")
-_PIECES = re.compile(
+_TOKEN_RE = re.compile(
     r"\\Q(?:(?!\\E).)*+(?:\\E)?|\\."
     r"|\[\^?\]?(?:\[:\^?\w++:\]|\\.|[^\]\\])*+\]"
     r"|\{[0-9]{9,}+(?:,[0-9]*+)?\}|\{[0-9]++,[0-9]{9,}+\}"
@@ -62,7 +62,7 @@ class PatternError(ValueError):
         self.code = code
 
 
-def refusal(message: str, pattern: str) -> PatternError:
+def translate_re2_error(message: str, pattern: str) -> PatternError:
     """RE2's error, as Go words it."""
     if message.startswith("pattern too large"):
         return PatternError(TOO_LARGE, pattern)
@@ -70,18 +70,18 @@ def refusal(message: str, pattern: str) -> PatternError:
     code = _CODES.get(code, code)
     if code in (_NESTED_REPETITION, _REPETITION_ARGUMENT, _REPEAT_COUNT):
         count = _LAST_COUNT.search(text)
-        if count is not None and _is_wrong_count(int(count[2]), int(count[3] or count[2])):
+        if count is not None and _is_invalid_repeat(int(count[2]), int(count[3] or count[2])):
             return PatternError(_REPEAT_COUNT, count[1])  # Go looks at counts first
     if text in _LOOKBEHIND:
-        return PatternError(_NAMED_CAPTURE, _to_angle(pattern[pattern.index(text) :]))
+        return PatternError(_NAMED_CAPTURE, _group_name_prefix(pattern[pattern.index(text) :]))
     return PatternError(code, text)
 
 
-def difference(pattern: str) -> PatternError | None:
+def find_go_only_error(pattern: str) -> PatternError | None:
     """Why Go refuses a pattern that RE2 takes."""
     captures: list[bool] = []
     """For each open group, whether it captures."""
-    for found in _PIECES.finditer(pattern):
+    for found in _TOKEN_RE.finditer(pattern):
         piece = found[0]
         if piece == r"\C":
             return PatternError("invalid escape sequence", piece)
@@ -93,32 +93,32 @@ def difference(pattern: str) -> PatternError | None:
             captures.append(piece != "(?")
         elif piece == ")" and captures:
             captures.pop()
-        if len(captures) >= _MOST_NESTED and sum(captures) >= _MOST_NESTED:
+        if len(captures) >= _MAX_DEPTH and sum(captures) >= _MAX_DEPTH:
             return PatternError("expression nests too deeply", pattern)
     return None
 
 
-def check_extent(pattern: str) -> None:
+def check_limits(pattern: str) -> None:
     """Raises PatternError for what would take much memory or time before RE2 finds it too large."""
     classes = sum(1 for _ in _CLASSES.finditer(pattern))
     repeats = sum(int(found[1]) for found in _COUNTS.finditer(pattern))
-    if len(pattern) + classes * _CLASS_WEIGHT + repeats > _MOST_WEIGHT:
+    if len(pattern) + classes * _CLASS_WEIGHT + repeats > _MAX_WEIGHT:
         raise PatternError(TOO_LARGE, pattern)
 
 
-def _is_wrong_count(least: int, most: int) -> bool:
-    return least > _MOST_REPEATS or most > _MOST_REPEATS or least > most
+def _is_invalid_repeat(minimum: int, maximum: int) -> bool:
+    return minimum > _MAX_REPEATS or maximum > _MAX_REPEATS or minimum > maximum
 
 
-def _to_angle(text: str) -> str:
+def _group_name_prefix(text: str) -> str:
     """Up to the end of what may be the name of a group."""
     head, angle, _ = text.partition(">")
     return head + angle
 
 
-__all__ = ["PatternError", "find_all", "searcher"]
+__all__ = ["PatternError", "compile_matcher", "find_all"]
 
-_SMALL, _LARGE = 1 << 20, 1 << 26
+_SMALL_MEMORY_LIMIT, _LARGE_MEMORY_LIMIT = 1 << 20, 1 << 26
 """Bytes for a program and what it remembers of texts; Go allows twice the larger."""
 _SURROGATE = re.compile("[\ud800-\udfff]")
 
@@ -135,25 +135,25 @@ class _Program(Protocol):
 
 
 @lru_cache(maxsize=4096)
-def searcher(pattern: str) -> Callable[[str], bool]:
+def compile_matcher(pattern: str) -> Callable[[str], bool]:
     """What tells whether a text matches somewhere; raises PatternError with Go's words."""
-    program = _small(pattern)
+    program = _compile_small(pattern)
     if program is not None:
         return partial(_matches, program)
-    _large(pattern)
-    return lambda text: _matches(_large(pattern), text)
+    _compile_large(pattern)
+    return lambda text: _matches(_compile_large(pattern), text)
 
 
-def find_all(pattern: str, text: str, most: int = -1) -> list[str]:
+def find_all(pattern: str, text: str, maximum: int = -1) -> list[str]:
     """The matches from left to right, at most so many where it is not negative; raises PatternError with Go's words.
 
     As in Go, nothing is found where a match has just ended.
     """
-    program = _small(pattern) or _large(pattern)
+    program = _compile_small(pattern) or _compile_large(pattern)
     found: list[str] = []
     end = -1
-    for match in program.finditer(_well_formed(text)):
-        if len(found) == most:
+    for match in program.finditer(_replace_surrogates(text)):
+        if len(found) == maximum:
             break
         if not match.start() == match.end() == end:
             found.append(match.group())
@@ -162,42 +162,42 @@ def find_all(pattern: str, text: str, most: int = -1) -> list[str]:
 
 
 def _matches(program: _Program, text: str) -> bool:
-    return program.search(_well_formed(text).encode()) is not None
+    return program.search(_replace_surrogates(text).encode()) is not None
 
 
-def _well_formed(text: str) -> str:
+def _replace_surrogates(text: str) -> str:
     """With U+FFFD for halves of characters, as Go decodes them."""
     return text if text.isascii() else _SURROGATE.sub("\ufffd", text)
 
 
 @lru_cache(maxsize=4096)
-def _small(pattern: str) -> _Program | None:
+def _compile_small(pattern: str) -> _Program | None:
     """None: the program is large."""
-    return _compiled(pattern, _SMALL)
+    return _compile(pattern, _SMALL_MEMORY_LIMIT)
 
 
 @lru_cache(maxsize=16)
-def _large(pattern: str) -> _Program:
-    program = _compiled(pattern, _LARGE)
+def _compile_large(pattern: str) -> _Program:
+    program = _compile(pattern, _LARGE_MEMORY_LIMIT)
     if program is None:
         raise PatternError(TOO_LARGE, pattern)
     return program
 
 
-def _compiled(pattern: str, most: int) -> _Program | None:
-    """None: it takes more bytes than `most`."""
+def _compile(pattern: str, maximum: int) -> _Program | None:
+    """None: it takes more bytes than `maximum`."""
     import re2  # which only those pay for who have patterns
 
-    pattern = _well_formed(pattern)
-    check_extent(pattern)
+    pattern = _replace_surrogates(pattern)
+    check_limits(pattern)
     options = re2.Options()
-    options.log_errors, options.never_capture, options.max_mem = False, True, most
+    options.log_errors, options.never_capture, options.max_mem = False, True, maximum
     try:
         program: _Program = re2.compile(pattern.encode(), options)
     except re2.error as error:
-        refused: PatternError | None = refusal(error.args[0].decode(), pattern)
+        refused: PatternError | None = translate_re2_error(error.args[0].decode(), pattern)
     else:
-        refused = difference(pattern)
+        refused = find_go_only_error(pattern)
     re2.purge()  # its own cache keeps large programs too
     if refused is None:
         return program

@@ -58,7 +58,7 @@ _SCHEMA_FIELDS: tuple[tuple[str, str, Any], ...] = (
 GO_NAMES = tuple((go, name) for go, name, _ in _SCHEMA_FIELDS)
 
 
-def shown_version(version: JsonObject) -> JsonObject:
+def format_version(version: JsonObject) -> JsonObject:
     """One of `InternalSpec.versions`."""
     schema = version.get("schema")
     return {
@@ -67,15 +67,15 @@ def shown_version(version: JsonObject) -> JsonObject:
         "Storage": bool(version.get("storage")),
         "Deprecated": bool(version.get("deprecated")),
         "DeprecationWarning": version.get("deprecationWarning"),
-        "Schema": None if schema is None else {"OpenAPIV3Schema": _optional(schema.get("openAPIV3Schema"))},
-        "Subresources": _subresources(version.get("subresources")),
-        "AdditionalPrinterColumns": _columns(version.get("additionalPrinterColumns")),
+        "Schema": None if schema is None else {"OpenAPIV3Schema": _format_optional(schema.get("openAPIV3Schema"))},
+        "Subresources": _format_subresources(version.get("subresources")),
+        "AdditionalPrinterColumns": _format_columns(version.get("additionalPrinterColumns")),
         "SelectableFields": [{"JSONPath": each.get("jsonPath", "")} for each in version.get("selectableFields") or ()]
         or None,
     }
 
 
-def _subresources(subresources: JsonObject | None) -> JsonObject | None:
+def _format_subresources(subresources: JsonObject | None) -> JsonObject | None:
     if subresources is None:
         return None
     scale = subresources.get("scale")
@@ -91,7 +91,7 @@ def _subresources(subresources: JsonObject | None) -> JsonObject | None:
     }
 
 
-def _columns(columns: list[JsonObject] | None) -> list[JsonObject] | None:
+def _format_columns(columns: list[JsonObject] | None) -> list[JsonObject] | None:
     return [
         {
             "Name": each.get("name", ""),
@@ -105,47 +105,47 @@ def _columns(columns: list[JsonObject] | None) -> list[JsonObject] | None:
     ] or None
 
 
-def shown_schema(schema: JsonObject) -> JsonObject:
+def format_schema(schema: JsonObject) -> JsonObject:
     """A whole openAPIV3Schema."""
-    return {go: _shown(name, schema.get(name, missing)) for go, name, missing in _SCHEMA_FIELDS}
+    return {go: _format_field(name, schema.get(name, missing)) for go, name, missing in _SCHEMA_FIELDS}
 
 
-def _optional(schema: JsonObject | None) -> JsonObject | None:
-    return None if schema is None else shown_schema(schema)
+def _format_optional(schema: JsonObject | None) -> JsonObject | None:
+    return None if schema is None else format_schema(schema)
 
 
-def _shown(name: str, value: Any) -> Any:
-    make = _DEEPER.get(name)
+def _format_field(name: str, value: Any) -> Any:
+    make = _NESTED_FORMATTERS.get(name)
     if value is None or make is None:
         return int(value) if isinstance(value, float) and value.is_integer() else value
     return make(value)
 
 
-def _list(schemas: list[JsonObject]) -> list[JsonObject]:
-    return [shown_schema(each) for each in schemas]
+def _format_list(schemas: list[JsonObject]) -> list[JsonObject]:
+    return [format_schema(each) for each in schemas]
 
 
-def _map(schemas: JsonObject) -> JsonObject:
-    return {name: shown_schema(each) for name, each in sorted(schemas.items())}
+def _format_map(schemas: JsonObject) -> JsonObject:
+    return {name: format_schema(each) for name, each in sorted(schemas.items())}
 
 
-def _or_list(value: JsonObject | list[JsonObject]) -> JsonObject:
+def _format_schema_or_list(value: JsonObject | list[JsonObject]) -> JsonObject:
     if isinstance(value, list):
-        return {"Schema": None, "JSONSchemas": _list(value)}
-    return {"Schema": shown_schema(value), "JSONSchemas": None}
+        return {"Schema": None, "JSONSchemas": _format_list(value)}
+    return {"Schema": format_schema(value), "JSONSchemas": None}
 
 
-def _or_bool(value: JsonObject | bool) -> JsonObject:
+def _format_schema_or_bool(value: JsonObject | bool) -> JsonObject:
     if isinstance(value, bool):
         return {"Allows": value, "Schema": None}
-    return {"Allows": True, "Schema": shown_schema(value)}
+    return {"Allows": True, "Schema": format_schema(value)}
 
 
-def _dependencies(value: JsonObject) -> JsonObject:
+def _format_dependencies(value: JsonObject) -> JsonObject:
     return {
         name: {"Schema": None, "Property": each}
         if isinstance(each, list)
-        else {"Schema": shown_schema(each), "Property": None}
+        else {"Schema": format_schema(each), "Property": None}
         for name, each in sorted(value.items())
     }
 
@@ -160,31 +160,31 @@ _RULE_FIELDS = (
 )
 
 
-def shown_rule(rule: JsonObject) -> JsonObject:
+def format_rule(rule: JsonObject) -> JsonObject:
     """One of x-kubernetes-validations."""
     return {go: rule.get(name, missing) for go, name, missing in _RULE_FIELDS}
 
 
-def _rules(rules: list[JsonObject]) -> list[JsonObject]:
-    return [shown_rule(each) for each in rules]
+def _format_rules(rules: list[JsonObject]) -> list[JsonObject]:
+    return [format_rule(each) for each in rules]
 
 
-def _docs(value: JsonObject) -> JsonObject:
+def _format_docs(value: JsonObject) -> JsonObject:
     return {"Description": value.get("description", ""), "URL": value.get("url", "")}
 
 
-_DEEPER: dict[str, Callable[[Any], Any]] = {
-    "items": _or_list,
-    "allOf": _list,
-    "oneOf": _list,
-    "anyOf": _list,
-    "not": shown_schema,
-    "properties": _map,
-    "additionalProperties": _or_bool,
-    "patternProperties": _map,
-    "dependencies": _dependencies,
-    "additionalItems": _or_bool,
-    "definitions": _map,
-    "externalDocs": _docs,
-    "x-kubernetes-validations": _rules,
+_NESTED_FORMATTERS: dict[str, Callable[[Any], Any]] = {
+    "items": _format_schema_or_list,
+    "allOf": _format_list,
+    "oneOf": _format_list,
+    "anyOf": _format_list,
+    "not": format_schema,
+    "properties": _format_map,
+    "additionalProperties": _format_schema_or_bool,
+    "patternProperties": _format_map,
+    "dependencies": _format_dependencies,
+    "additionalItems": _format_schema_or_bool,
+    "definitions": _format_map,
+    "externalDocs": _format_docs,
+    "x-kubernetes-validations": _format_rules,
 }

@@ -1,6 +1,6 @@
 """Validate the constraints on every openAPIV3Schema, including list types and the fields of CEL rules.
 
-Most fields are plain and passed over (`is_plain`), so that a large schema costs little.
+Most fields are plain and passed over (`is_trivial`), so that a large schema costs little.
 """
 
 from __future__ import annotations
@@ -11,63 +11,63 @@ from typing import NamedTuple
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value, not_supported, required
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.validation.nodes import (
-    DEEPEST,
+    COMBINATORS,
     EMBEDDED,
     LIST_TYPE,
     MAP_KEYS,
     MAP_TYPE,
-    PRESERVES,
-    QUANTIFIERS,
+    MAX_DEPTH,
+    PRESERVE_UNKNOWN_FIELDS,
     RULES,
-    is_plain,
+    is_trivial,
 )
 from kube32_sim.apis.apiextensions.validation.selectable import is_field_path
 
-_ATOMIC = "must be atomic as item of a list with x-kubernetes-list-type=set"
+_ATOMIC_MSG = "must be atomic as item of a list with x-kubernetes-list-type=set"
 _KEY = "this property is in x-kubernetes-list-map-keys, so it"
 
 
-def map_faults(schema: JsonObject, path: str) -> list[FieldError]:
+def validate_map_type(schema: JsonObject, path: str) -> list[FieldError]:
     """Of `x-kubernetes-map-type`."""
     value = schema.get(MAP_TYPE)
     if value is None:
         return []
-    found = _typed(schema, path, "object", "x-kubernetes-map-type")
+    found = _require_type(schema, path, "object", "x-kubernetes-map-type")
     if value not in ("atomic", "granular"):
         found.append(not_supported(f"{path}.{MAP_TYPE}", value, ("atomic", "granular")))
     return found
 
 
-def _typed(schema: JsonObject, path: str, kind: str, key: str) -> list[FieldError]:
+def _require_type(schema: JsonObject, path: str, kind: str, key: str) -> list[FieldError]:
     """The schema's type has to be `kind`, for it has `key`."""
-    actual, why = schema.get("type", ""), f"must be {kind} if {key} is specified"
+    actual, reason = schema.get("type", ""), f"must be {kind} if {key} is specified"
     if not actual:
-        return [required(f"{path}.type", why)]
-    return [] if actual == kind else [invalid_value(f"{path}.type", actual, why)]
+        return [required(f"{path}.type", reason)]
+    return [] if actual == kind else [invalid_value(f"{path}.type", actual, reason)]
 
 
-def list_faults(schema: JsonObject, path: str, *, atomic_sets: bool, map_keys: bool) -> list[FieldError]:
-    """Of `x-kubernetes-list-type` and `x-kubernetes-list-map-keys`; the flags are `Options`'."""
+def validate_list_type(schema: JsonObject, path: str, *, atomic_sets: bool, map_keys: bool) -> list[FieldError]:
+    """Of `x-kubernetes-list-type` and `x-kubernetes-list-map-keys`; the flags are `ValidationOptions`'."""
     value = schema.get(LIST_TYPE)
     found: list[FieldError] = []
     if value is not None:
-        found = _typed(schema, path, "array", LIST_TYPE)
-        if not found and atomic_sets and is_loose_set(schema):
-            found = _loose_set(schema["items"], f"{path}.items")
+        found = _require_type(schema, path, "array", LIST_TYPE)
+        if not found and atomic_sets and is_non_atomic_set(schema):
+            found = _validate_atomic_items(schema["items"], f"{path}.items")
         if value not in ("atomic", "set", "map"):
             found.append(not_supported(f"{path}.{LIST_TYPE}", value, ("atomic", "set", "map")))
     keys = schema.get(MAP_KEYS)
-    why = "must be map if x-kubernetes-list-map-keys is non-empty"
+    reason = "must be map if x-kubernetes-list-map-keys is non-empty"
     if keys and value is None:
-        found.append(required(f"{path}.{LIST_TYPE}", why))
+        found.append(required(f"{path}.{LIST_TYPE}", reason))
     elif keys and value != "map":
-        found.append(invalid_value(f"{path}.{LIST_TYPE}", value, why))
+        found.append(invalid_value(f"{path}.{LIST_TYPE}", value, reason))
     if value == "map":
-        found += _map_list(schema, path, keys or [])
-    return found + (key_faults(schema, path) if map_keys else [])
+        found += _validate_map_list(schema, path, keys or [])
+    return found + (validate_list_keys(schema, path) if map_keys else [])
 
 
-def is_loose_set(schema: JsonObject) -> bool:
+def is_non_atomic_set(schema: JsonObject) -> bool:
     """Whether the schema is of a set whose items are merged, and so not the same or different as a whole."""
     items = schema.get("items")
     if schema.get(LIST_TYPE) != "set" or not isinstance(items, dict):
@@ -77,13 +77,13 @@ def is_loose_set(schema: JsonObject) -> bool:
     return items.get("type") == "object" and items.get(MAP_TYPE) != "atomic"
 
 
-def _loose_set(items: JsonObject, path: str) -> list[FieldError]:
+def _validate_atomic_items(items: JsonObject, path: str) -> list[FieldError]:
     """Upstream shows the list type of the items where it is about their map type; Go prints a missing one as "null"."""
     key = LIST_TYPE if items["type"] == "array" else MAP_TYPE
-    return [invalid_value(f"{path}.{key}", items.get(LIST_TYPE, "null"), _ATOMIC)]
+    return [invalid_value(f"{path}.{key}", items.get(LIST_TYPE, "null"), _ATOMIC_MSG)]
 
 
-def _map_list(schema: JsonObject, path: str, keys: list[str]) -> list[FieldError]:
+def _validate_map_list(schema: JsonObject, path: str, keys: list[str]) -> list[FieldError]:
     found: list[FieldError] = []
     items = schema.get("items")
     if not keys:
@@ -91,17 +91,17 @@ def _map_list(schema: JsonObject, path: str, keys: list[str]) -> list[FieldError
     if items is None:
         found.append(required(f"{path}.items", "must have a schema if x-kubernetes-list-type is map"))
     elif isinstance(items, list):
-        why = "must only have a single schema if x-kubernetes-list-type is map"
-        found.append(invalid_value(f"{path}.items", items, why))
+        reason = "must only have a single schema if x-kubernetes-list-type is map"
+        found.append(invalid_value(f"{path}.items", items, reason))
     elif items.get("type") != "object":
-        why = "must be object if parent array's x-kubernetes-list-type is map"
-        found.append(invalid_value(f"{path}.items.type", items.get("type", ""), why))
+        reason = "must be object if parent array's x-kubernetes-list-type is map"
+        found.append(invalid_value(f"{path}.items.type", items.get("type", ""), reason))
     else:
-        found += _keys(items, path, keys)
+        found += _validate_keys(items, path, keys)
     return found
 
 
-def _keys(items: JsonObject, path: str, keys: list[str]) -> list[FieldError]:
+def _validate_keys(items: JsonObject, path: str, keys: list[str]) -> list[FieldError]:
     found: list[FieldError] = []
     properties = items.get("properties") or {}
     for index, key in enumerate(keys):
@@ -109,45 +109,45 @@ def _keys(items: JsonObject, path: str, keys: list[str]) -> list[FieldError]:
         if field is None:
             found.append(invalid_value(f"{path}.{MAP_KEYS}", keys, "entries must all be names of item properties"))
         elif field.get("type") in ("array", "object"):
-            why = "must be a scalar type if parent array's x-kubernetes-list-type is map"
-            found.append(invalid_value(f"{path}.items.properties[{key}].type", items["type"], why))
+            reason = "must be a scalar type if parent array's x-kubernetes-list-type is map"
+            found.append(invalid_value(f"{path}.items.properties[{key}].type", items["type"], reason))
         if key in keys[:index]:
             found.append(invalid_value(f"{path}.{MAP_KEYS}", keys, "must not contain duplicate entries"))
     return found
 
 
-def key_faults(schema: JsonObject, path: str) -> list[FieldError]:
+def validate_list_keys(schema: JsonObject, path: str) -> list[FieldError]:
     """Items of sets and maps are never null, and those of maps never without a key."""
     items, kind = schema.get("items"), schema.get(LIST_TYPE)
     if not isinstance(items, dict) or kind not in ("set", "map"):
         return []
     found: list[FieldError] = []
     if items.get("nullable"):
-        why = f"cannot be nullable when x-kubernetes-list-type is {kind}"
-        found.append(forbidden_field(f"{path}.items.nullable", why))
+        reason = f"cannot be nullable when x-kubernetes-list-type is {kind}"
+        found.append(forbidden_field(f"{path}.items.nullable", reason))
     properties, always = items.get("properties") or {}, items.get("required") or ()
     for key in (schema.get(MAP_KEYS) or ()) if kind == "map" else ():
         field = properties.get(key)
         if field is None:
             continue
         if key not in always and field.get("default") is None:
-            why = f"{_KEY} must have a default or be a required property"
-            found.append(required(f"{path}.items.properties[{key}].default", why))
+            reason = f"{_KEY} must have a default or be a required property"
+            found.append(required(f"{path}.items.properties[{key}].default", reason))
         if field.get("nullable"):
             found.append(forbidden_field(f"{path}.items.properties[{key}].nullable", f"{_KEY} cannot be nullable"))
     return found
 
 
 _REASONS = ("FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired")
-_broken = re.compile("[\n\r]").search
+_has_newline = re.compile("[\n\r]").search
 
 
-def rule_faults(schema: JsonObject, path: str) -> list[FieldError]:
+def validate_rules(schema: JsonObject, path: str) -> list[FieldError]:
     """Of all rules of one schema."""
     found: list[FieldError] = []
     for index, rule in enumerate(schema.get(RULES) or ()):
         at = f"{path}.{RULES}[{index}]"
-        found += _texts(rule, at)
+        found += _validate_rule_strings(rule, at)
         expression = rule.get("messageExpression", "")
         if expression and not expression.strip():
             why = "messageExpression must be non-empty if specified"
@@ -155,49 +155,49 @@ def rule_faults(schema: JsonObject, path: str) -> list[FieldError]:
         reason = rule.get("reason")
         if reason is not None and reason not in _REASONS:
             found.append(not_supported(f"{at}.reason", reason, _REASONS))
-        found += _field_path(schema, rule.get("fieldPath", ""), f"{at}.fieldPath")
+        found += _validate_field_path(schema, rule.get("fieldPath", ""), f"{at}.fieldPath")
     return found
 
 
-def _texts(rule: JsonObject, at: str) -> list[FieldError]:
+def _validate_rule_strings(rule: JsonObject, at: str) -> list[FieldError]:
     text, message = rule.get("rule", "").strip(), rule.get("message", "")
     shown = message.strip()
     if not text:
         return [required(f"{at}.rule", "rule is not specified")]
     if message and not shown:
         return [invalid_value(f"{at}.message", message, "message must be non-empty if specified")]
-    if _broken(shown):
+    if _has_newline(shown):
         return [invalid_value(f"{at}.message", message, "message must not contain line breaks")]
-    if _broken(text) and not shown:
+    if _has_newline(text) and not shown:
         return [required(f"{at}.message", "message must be specified if rule contains line breaks")]
     return []
 
 
-def _field_path(schema: JsonObject, text: str, at: str) -> list[FieldError]:
+def _validate_field_path(schema: JsonObject, text: str, at: str) -> list[FieldError]:
     if not text:
         return []
     reasons = []
     if not text.strip():
         reasons.append("fieldPath must be non-empty if specified")
-    if _broken(text):
+    if _has_newline(text):
         reasons.append("fieldPath must not contain line breaks")
     if not is_field_path(text, schema):
         reasons.append("fieldPath must be a valid path")
-    return [invalid_value(at, text, why) for why in reasons]
+    return [invalid_value(at, text, reason) for reason in reasons]
 
 
 TYPES = ("array", "boolean", "integer", "number", "object", "string")
 _META_FIELDS = ("metadata", "kind", "apiVersion")
 _EXTENSIONS = frozenset(
-    (PRESERVES, RULES, *(f"x-kubernetes-{each}" for each in ("list-type", "list-map-keys", "map-type")))
+    (PRESERVE_UNKNOWN_FIELDS, RULES, *(f"x-kubernetes-{each}" for each in ("list-type", "list-map-keys", "map-type")))
 )
 _UNSUPPORTED = ("id", "additionalItems", "patternProperties", "definitions", "dependencies", "$ref")
 _CONVERTIBLE = ("id", "$schema", "$ref", "patternProperties", "dependencies", "additionalItems", "definitions")
-_UNCOMMON = frozenset((*_CONVERTIBLE, "items", PRESERVES))
-_UNIQUE = "uniqueItems cannot be set to true since the runtime complexity becomes quadratic"
+_UNCOMMON = frozenset((*_CONVERTIBLE, "items", PRESERVE_UNKNOWN_FIELDS))
+_UNIQUE_MSG = "uniqueItems cannot be set to true since the runtime complexity becomes quadratic"
 
 
-class Options(NamedTuple):
+class ValidationOptions(NamedTuple):
     """Rules that a change of what breaks them already need not keep: types are known, sets have atomic items, and items
     of maps have keys."""
 
@@ -206,7 +206,7 @@ class Options(NamedTuple):
     map_keys: bool = True
 
 
-class _Place(NamedTuple):
+class _SchemaPosition(NamedTuple):
     """Where a schema stands.  no_default: why it may have no default.  in_meta: within a resource's metadata."""
 
     no_default: str = ""
@@ -214,34 +214,34 @@ class _Place(NamedTuple):
     is_root: bool = False
 
 
-_INSIDE = _Place()
-ROOT = _Place(is_root=True)
+_NESTED = _SchemaPosition()
+ROOT = _SchemaPosition(is_root=True)
 
 
-class OpenApiWalk:
+class OpenApiValidator:
     """One walk.  found: the failures.  unconvertible: why upstream could make no structural schema of it.  Then whether
-    there are defaults and rules, and where it is deeper than `DEEPEST`."""
+    there are defaults and rules, and where it is deeper than `MAX_DEPTH`."""
 
-    def __init__(self, options: Options) -> None:
+    def __init__(self, options: ValidationOptions) -> None:
         self._options = options
-        self.found: list[FieldError] = []
+        self.errors: list[FieldError] = []
         self.unconvertible = ""
         self.has_defaults = False
         self.has_rules = False
         self.too_deep = ""
 
-    def visit(self, schema: JsonObject, path: str, place: _Place = ROOT, depth: int = 0) -> None:
-        if depth > DEEPEST:
+    def visit(self, schema: JsonObject, path: str, place: _SchemaPosition = ROOT, depth: int = 0) -> None:
+        if depth > MAX_DEPTH:
             self.too_deep = self.too_deep or path
             return
-        self._own(schema, path, place)
+        self._check_forbidden_fields(schema, path, place)
         self._children(schema, path, place, depth + 1)
         if not schema.keys().isdisjoint(_EXTENSIONS):
             self._extensions(schema, path)
 
-    def _own(self, schema: JsonObject, path: str, place: _Place) -> None:
+    def _check_forbidden_fields(self, schema: JsonObject, path: str, place: _SchemaPosition) -> None:
         """Fields that are forbidden wherever they stand."""
-        kind, found = schema.get("type", ""), self.found
+        kind, found = schema.get("type", ""), self.errors
         if kind and self._options.types and kind not in TYPES:
             found.append(not_supported(f"{path}.type", kind, TYPES))
         if schema.get("default") is not None:
@@ -252,7 +252,7 @@ class OpenApiWalk:
             found += [
                 forbidden_field(f"{path}.{key}", f"{key} is not supported") for key in _UNSUPPORTED if key in schema
             ]
-            self.unconvertible = self.unconvertible or _why_unconvertible(schema)
+            self.unconvertible = self.unconvertible or _conversion_error(schema)
         if kind == "null":
             found.append(forbidden_field(f"{path}.type", "type cannot be set to null, use nullable as an alternative"))
         if isinstance(schema.get("items"), list):
@@ -260,16 +260,16 @@ class OpenApiWalk:
         if place.in_meta and schema.get(EMBEDDED):
             found.append(forbidden_field(f"{path}.{EMBEDDED}", "must not be used inside of resource meta"))
         if schema.get("uniqueItems"):
-            found.append(forbidden_field(f"{path}.uniqueItems", _UNIQUE))
+            found.append(forbidden_field(f"{path}.uniqueItems", _UNIQUE_MSG))
 
-    def _children(self, schema: JsonObject, path: str, place: _Place, depth: int) -> None:
+    def _children(self, schema: JsonObject, path: str, place: _SchemaPosition, depth: int) -> None:
         inner = place._replace(is_root=False) if place.is_root else place
         self._additional(schema, path, inner, depth)
         if properties := schema.get("properties"):
             self._properties(properties, schema, path, place, depth)
         if schema.get("not") is not None:
             self.visit(schema["not"], f"{path}.not", inner, depth)
-        for key in QUANTIFIERS:
+        for key in COMBINATORS:
             for index, child in enumerate(schema.get(key) or ()):
                 self.visit(child, f"{path}.{key}[{index}]", inner, depth)
         for name, child in sorted((schema.get("definitions") or {}).items()):
@@ -278,53 +278,55 @@ class OpenApiWalk:
         if isinstance(items, list):
             for index, child in enumerate(items):
                 self.visit(child, f"{path}.items[{index}]", inner, depth)
-        elif items is not None and not is_plain(items):
+        elif items is not None and not is_trivial(items):
             self.visit(items, f"{path}.items", inner, depth)
         for name, child in sorted((schema.get("dependencies") or {}).items()):
             if isinstance(child, dict):
                 self.visit(child, f"{path}.dependencies[{name}]", inner, depth)
 
-    def _additional(self, schema: JsonObject, path: str, inner: _Place, depth: int) -> None:
+    def _additional(self, schema: JsonObject, path: str, inner: _SchemaPosition, depth: int) -> None:
         values = schema.get("additionalProperties")
         if values is None:
             return
         if schema.get("properties") and values is not True:
-            why = "additionalProperties and properties are mutual exclusive"
-            self.found.append(forbidden_field(f"{path}.additionalProperties", why))
+            reason = "additionalProperties and properties are mutual exclusive"
+            self.errors.append(forbidden_field(f"{path}.additionalProperties", reason))
         if isinstance(values, dict):
             if inner.in_meta:
                 inner = inner._replace(no_default="inside additionalProperties applying to object metadata")
             self.visit(values, f"{path}.additionalProperties", inner, depth)
 
-    def _properties(self, properties: JsonObject, schema: JsonObject, path: str, place: _Place, depth: int) -> None:
+    def _properties(
+        self, properties: JsonObject, schema: JsonObject, path: str, place: _SchemaPosition, depth: int
+    ) -> None:
         has_meta = place.is_root or schema.get(EMBEDDED)
         inner = place._replace(is_root=False) if place.is_root else place
         for name, child in sorted(properties.items()):
-            if is_plain(child):
+            if is_trivial(child):
                 continue
             where = inner
             if has_meta and name in _META_FIELDS:
                 forbidden = f"in top-level {name}" if place.is_root else inner.no_default
-                where = _Place(forbidden, in_meta=True)
+                where = _SchemaPosition(forbidden, in_meta=True)
             self.visit(child, f"{path}.properties[{name}]", where, depth)
 
     def _extensions(self, schema: JsonObject, path: str) -> None:
-        found, options = self.found, self._options
-        if schema.get(PRESERVES) is False:
-            found.append(invalid_value(f"{path}.{PRESERVES}", False, "must be true or undefined"))
-        found += map_faults(schema, path)
-        found += list_faults(schema, path, atomic_sets=options.atomic_sets, map_keys=options.map_keys)
+        found, options = self.errors, self._options
+        if schema.get(PRESERVE_UNKNOWN_FIELDS) is False:
+            found.append(invalid_value(f"{path}.{PRESERVE_UNKNOWN_FIELDS}", False, "must be true or undefined"))
+        found += validate_map_type(schema, path)
+        found += validate_list_type(schema, path, atomic_sets=options.atomic_sets, map_keys=options.map_keys)
         if schema.get(RULES):
             self.has_rules = True
-            found += rule_faults(schema, path)
+            found += validate_rules(schema, path)
 
 
-def _why_unconvertible(schema: JsonObject) -> str:
+def _conversion_error(schema: JsonObject) -> str:
     for key in _CONVERTIBLE:
         if schema.get(key) not in (None, "", {}) or (key == "additionalItems" and key in schema):
             return f"OpenAPIV3Schema '{key.removeprefix('$') if key == '$schema' else key}' is not supported"
     if isinstance(schema.get("items"), list):
         return "OpenAPIV3Schema 'items' must be a schema, but is an array"
-    if schema.get(PRESERVES) is False:
-        return f"internal error: '{PRESERVES}' must be true or undefined"
+    if schema.get(PRESERVE_UNKNOWN_FIELDS) is False:
+        return f"internal error: '{PRESERVE_UNKNOWN_FIELDS}' must be true or undefined"
     return ""

@@ -9,15 +9,15 @@ from typing import NamedTuple
 from kube32_sim.apimachinery.errors import FieldError, duplicate, invalid_value, required, too_many
 from kube32_sim.apimachinery.types import JsonObject
 
-_MOST = 8
+_MAX_SELECTABLE_FIELDS = 8
 _TYPES = ("string", "boolean", "integer")
 _ESCAPES = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v", "'": "'", "\\": "\\"}
 _escapes = re.compile(r"\\.")
 _plain_text = re.compile(r"[^.\[\]]+")
 _quoted = re.compile(r"'(?:[^']|(?<=\\)')*(?:(?<!\\)'|\Z)")
-_NO_FIELD = "does not refer to a valid field"
-_ENDS = "unexpected end of JSON path"
-_WRONG_TYPE = (
+_NO_FIELD_MSG = "does not refer to a valid field"
+_UNEXPECTED_END_MSG = "unexpected end of JSON path"
+_WRONG_TYPE_MSG = (
     "must point to a field of type string, boolean or integer. Enum string fields and strings with formats are allowed."
 )
 
@@ -34,23 +34,23 @@ class FieldPath(NamedTuple):
     schema: JsonObject | None
 
 
-def field_path(text: str, schema: JsonObject, *, brackets: bool = True) -> FieldPath:
+def resolve_field_path(text: str, schema: JsonObject, *, brackets: bool = True) -> FieldPath:
     """Follow a path through a schema; raises PathError.  brackets: whether `['name']` may be written."""
-    tokens = _tokens(text)
+    tokens = _tokenize(text)
     at: JsonObject | None = schema
     steps: list[tuple[str, bool]] = []
     for token in tokens:
         if token == "[":
             if not brackets:
                 raise PathError("array notation is not allowed")
-            name = _in_brackets(tokens)
+            name = _parse_subscript(tokens)
         elif token == ".":
-            name = _next(tokens)
+            name = _next_token(tokens)
         else:
             raise PathError(f"expected [ or . but got: {token}")
-        named, at = _step(at, name)
+        named, at = _resolve_step(at, name)
         steps.append((name, named))
-        if token == "[" and (end := _next(tokens)) != "]":
+        if token == "[" and (end := _next_token(tokens)) != "]":
             raise PathError(f"expected ] but got {end}")
     shown = "".join(f".{name}" if named else f"[{name}]" for name, named in steps).removeprefix(".")
     return FieldPath(shown, steps[0][0] if steps else "", at)
@@ -58,13 +58,13 @@ def field_path(text: str, schema: JsonObject, *, brackets: bool = True) -> Field
 
 def is_field_path(text: str, schema: JsonObject) -> bool:
     try:
-        field_path(text, schema)
+        resolve_field_path(text, schema)
     except PathError:
         return False
     return True
 
 
-def _tokens(text: str) -> Iterator[str]:
+def _tokenize(text: str) -> Iterator[str]:
     """`.`, `[` and `]`, and what stands between them; a text in quotes is one."""
     start = 0
     while start < len(text):
@@ -74,41 +74,41 @@ def _tokens(text: str) -> Iterator[str]:
         start = end
 
 
-def _next(tokens: Iterator[str]) -> str:
+def _next_token(tokens: Iterator[str]) -> str:
     token = next(tokens, None)
     if token is None:
-        raise PathError(_ENDS)
+        raise PathError(_UNEXPECTED_END_MSG)
     return token
 
 
-def _in_brackets(tokens: Iterator[str]) -> str:
-    token = _next(tokens)
+def _parse_subscript(tokens: Iterator[str]) -> str:
+    token = _next_token(tokens)
     if len(token) < 2 or token[0] != "'" or token[-1] != "'":
         raise PathError(f"expected single quoted string but got {token}")
-    return _escapes.sub(_unescaped, token[1:-1])
+    return _escapes.sub(_unescape, token[1:-1])
 
 
-def _unescaped(match: re.Match[str]) -> str:
+def _unescape(match: re.Match[str]) -> str:
     try:
         return _ESCAPES[match[0][1]]
     except KeyError:
         raise PathError(f"invalid string literal: invalid escape char {match[0]}") from None
 
 
-def _step(schema: JsonObject | None, name: str) -> tuple[bool, JsonObject | None]:
+def _resolve_step(schema: JsonObject | None, name: str) -> tuple[bool, JsonObject | None]:
     """Whether the step is to a field (or else to a key of a map), and the schema there."""
     properties = (schema or {}).get("properties")
     if properties:
         if name not in properties:
-            raise PathError(_NO_FIELD)
+            raise PathError(_NO_FIELD_MSG)
         return True, properties[name]
     values = (schema or {}).get("additionalProperties")
     if values is None:
-        raise PathError(_NO_FIELD)
+        raise PathError(_NO_FIELD_MSG)
     return False, values if isinstance(values, dict) else None
 
 
-def selectable_faults(fields: list[JsonObject], schema: JsonObject, path: str) -> list[FieldError]:
+def validate_selectable_fields(fields: list[JsonObject], schema: JsonObject, path: str) -> list[FieldError]:
     """Of the selectableFields of one version, or of all."""
     found: list[FieldError] = []
     seen: set[str] = set()
@@ -118,17 +118,17 @@ def selectable_faults(fields: list[JsonObject], schema: JsonObject, path: str) -
             found.append(required(at))
             continue
         try:
-            target = field_path(text, schema, brackets=False)
+            target = resolve_field_path(text, schema, brackets=False)
         except PathError as error:
             found.append(invalid_value(at, text, f"is an invalid path: {error}"))
             continue
         if target.root == "metadata":
             found.append(invalid_value(at, text, "must not point to fields in metadata"))
         if (target.schema or {}).get("type") not in _TYPES:
-            found.append(invalid_value(at, text, _WRONG_TYPE))
+            found.append(invalid_value(at, text, _WRONG_TYPE_MSG))
         if target.text in seen:
             found.append(duplicate(at, text))
         seen.add(target.text)
-    if len(seen) > _MOST:
-        found.append(too_many(path, len(seen), _MOST))
+    if len(seen) > _MAX_SELECTABLE_FIELDS:
+        found.append(too_many(path, len(seen), _MAX_SELECTABLE_FIELDS))
     return found

@@ -32,5 +32,5 @@ OVERLOADS: list[Overload] = [
 ]
 """All that Kubernetes 1.36 adds, but for what the library has as extensions of its own (sets, optional values)."""
 
-RUNNING_OVERLOADS = [*OVERLOADS, *lists.RUNNING_OVERLOADS]
+RUNTIME_OVERLOADS = [*OVERLOADS, *lists.RUNTIME_OVERLOADS]
 """These, and what is only called by expressions that macros have become."""

@@ -14,16 +14,16 @@ from typing import Any
 from weakref import WeakValueDictionary
 
 from kube32_sim.apimachinery.authorization import Attributes, Authorizer
-from kube32_sim.apimachinery.users import User, service_account
+from kube32_sim.apimachinery.users import User, service_account_user
 from kube32_sim.apimachinery.validation import names
-from kube32_sim.apis.cel.functions.declarations import Overload, Special, method
+from kube32_sim.apis.cel.functions.declarations import OpaqueValue, Overload, method
 
 _PACKAGE = "kubernetes.authorization."
 AUTHORIZER, PATH_CHECK, GROUP_CHECK = f"{_PACKAGE}Authorizer", f"{_PACKAGE}PathCheck", f"{_PACKAGE}GroupCheck"
 RESOURCE_CHECK, DECISION = f"{_PACKAGE}ResourceCheck", f"{_PACKAGE}Decision"
 
-_known: WeakValueDictionary[int, AuthorizerValue] = WeakValueDictionary()
-_numbers = count(1)
+_authorizers_by_id: WeakValueDictionary[int, AuthorizerValue] = WeakValueDictionary()
+_id_counter = count(1)
 
 
 class AuthorizerValue:
@@ -32,52 +32,52 @@ class AuthorizerValue:
     def __init__(self, user: User, authorizer: Authorizer) -> None:
         self.user = user
         self.authorizer = authorizer
-        self._number = next(_numbers)
-        _known[self._number] = self
+        self._number = next(_id_counter)
+        _authorizers_by_id[self._number] = self
 
-    def special(self) -> Special:
+    def as_opaque(self) -> OpaqueValue:
         """As the variable `authorizer`."""
         return _new(AUTHORIZER, {"authorizer": self._number})
 
-    def request_resource(self, attributes: Attributes) -> Special:
+    def request_resource(self, attributes: Attributes) -> OpaqueValue:
         """As the variable `authorizer.requestResource`: what the request itself is about, but for its verb."""
         fields = {name: getattr(attributes, name) for name in ("group", "resource", "subresource", "namespace", "name")}
         return _new(RESOURCE_CHECK, {"authorizer": self._number, **fields})
 
 
-def _new(kind: str, fields: dict[str, Any]) -> Special:
-    return Special(kind, json.dumps(fields))
+def _new(kind: str, fields: dict[str, Any]) -> OpaqueValue:
+    return OpaqueValue(kind, json.dumps(fields))
 
 
-def _with(kind: str, value: Special, **fields: Any) -> Special:
+def _with_fields(kind: str, value: OpaqueValue, **fields: Any) -> OpaqueValue:
     return _new(kind, {**json.loads(value.text), **fields})
 
 
-def _path(value: Special, path: str) -> Special:
+def _path(value: OpaqueValue, path: str) -> OpaqueValue:
     if not path.strip():
         raise ValueError("path must not be empty")
-    return _with(PATH_CHECK, value, path=path)
+    return _with_fields(PATH_CHECK, value, path=path)
 
 
-def _resource(value: Special, resource: str) -> Special:
+def _resource(value: OpaqueValue, resource: str) -> OpaqueValue:
     if not resource.strip():
         raise ValueError("resource must not be empty")
-    return _with(RESOURCE_CHECK, value, resource=resource)
+    return _with_fields(RESOURCE_CHECK, value, resource=resource)
 
 
-def _service_account(value: Special, namespace: str, name: str) -> Special:
-    if names.dns1123_subdomain(name):
+def _service_account(value: OpaqueValue, namespace: str, name: str) -> OpaqueValue:
+    if names.validate_dns1123_subdomain(name):
         raise ValueError("Invalid service account name")
-    if names.dns1123_label(namespace):
+    if names.validate_dns1123_label(namespace):
         raise ValueError("Invalid service account namespace")
-    return _with(AUTHORIZER, value, account=[namespace, name])
+    return _with_fields(AUTHORIZER, value, account=[namespace, name])
 
 
-def _check(value: Special, verb: str) -> Special:
+def _check(value: OpaqueValue, verb: str) -> OpaqueValue:
     fields = json.loads(value.text)
-    asked = _known[fields.pop("authorizer")]
+    asked = _authorizers_by_id[fields.pop("authorizer")]
     account = fields.pop("account", None)
-    user = asked.user if account is None else service_account(*account)
+    user = asked.user if account is None else service_account_user(*account)
     asking = {name: text for name, text in fields.items() if name not in ("field_selector", "label_selector")}
     if "path" not in asking:
         asking["version"] = "*"
@@ -85,12 +85,12 @@ def _check(value: Special, verb: str) -> Special:
     return _new(DECISION, {"allowed": decision.allowed, "reason": decision.reason})
 
 
-def _decision(value: Special) -> dict[str, Any]:
+def _decision(value: OpaqueValue) -> dict[str, Any]:
     found: dict[str, Any] = json.loads(value.text)
     return found
 
 
-_NARROWED = {
+_CHECK_SETTERS = {
     "subresource": ("resourcecheck_subresource", "subresource"),
     "namespace": ("resourcecheck_namespace", "namespace"),
     "name": ("resourcecheck_name", "name"),
@@ -99,9 +99,9 @@ _NARROWED = {
 }
 
 
-def _narrowed(name: str, id: str, field: str) -> Overload:
-    def act(value: Special, text: str) -> Special:
-        return _with(RESOURCE_CHECK, value, **{field: text})
+def _setter_overload(name: str, id: str, field: str) -> Overload:
+    def act(value: OpaqueValue, text: str) -> OpaqueValue:
+        return _with_fields(RESOURCE_CHECK, value, **{field: text})
 
     return method(name, id, (RESOURCE_CHECK, "string"), RESOURCE_CHECK, act)
 
@@ -109,11 +109,11 @@ def _narrowed(name: str, id: str, field: str) -> Overload:
 OVERLOADS: list[Overload] = [
     method("path", "authorizer_path", (AUTHORIZER, "string"), PATH_CHECK, _path),
     method("group", "authorizer_group", (AUTHORIZER, "string"), GROUP_CHECK,
-           lambda value, group: _with(GROUP_CHECK, value, group=group)),
+           lambda value, group: _with_fields(GROUP_CHECK, value, group=group)),
     method("serviceAccount", "authorizer_serviceaccount", (AUTHORIZER, "string", "string"), AUTHORIZER,
            _service_account),
     method("resource", "groupcheck_resource", (GROUP_CHECK, "string"), RESOURCE_CHECK, _resource),
-    *(_narrowed(name, id, field) for name, (id, field) in _NARROWED.items()),
+    *(_setter_overload(name, id, field) for name, (id, field) in _CHECK_SETTERS.items()),
     method("check", "pathcheck_check", (PATH_CHECK, "string"), DECISION, _check),
     method("check", "resourcecheck_check", (RESOURCE_CHECK, "string"), DECISION, _check),
     method("errored", "decision_errored", (DECISION,), "bool", lambda value: False),

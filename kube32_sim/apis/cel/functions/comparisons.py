@@ -10,7 +10,7 @@ from kube32_sim.apis.cel.functions.declarations import Overload, function
 
 _NUMBERS = (("int64", "int"), ("uint64", "uint"), ("double", "double"))
 _TIMESTAMP, _DURATION = "google.protobuf.Timestamp", "google.protobuf.Duration"
-_OTHERS = (
+_NON_NUMERIC_TYPES = (
     ("bool", "bool"),
     ("string", "string"),
     ("bytes", "bytes"),
@@ -18,14 +18,17 @@ _OTHERS = (
     ("duration", _DURATION),
 )
 _OPERATORS = {"_<_": "less", "_<=_": "less_equals", "_>_": "greater", "_>=_": "greater_equals"}
-_TO_STRING = (*_NUMBERS, *_OTHERS)
+_TO_STRING = (*_NUMBERS, *_NON_NUMERIC_TYPES)
 
-REPLACED = (*_OPERATORS, "string")
+REPLACED_FUNCTIONS = (*_OPERATORS, "string")
 """The functions whose own declarations are left out."""
 
 
 def _comparison(operator: str, word: str) -> list[Overload]:
-    made = [function(operator, f"{word}_{name}", (kind, kind), "bool", None) for name, kind in (*_NUMBERS, *_OTHERS)]
+    made = [
+        function(operator, f"{word}_{name}", (kind, kind), "bool", None)
+        for name, kind in (*_NUMBERS, *_NON_NUMERIC_TYPES)
+    ]
     for left, left_kind in _NUMBERS:
         for right, right_kind in _NUMBERS:
             if left != right:

@@ -17,21 +17,21 @@ class Overload(NamedTuple):
     """One signature of a function.
 
     name: as expressions call it; an operator as `_<_`.  id: upstream's, which cost estimation goes by.
-    takes: types of the arguments, of a method's target first; `~A` stands for any type, the same everywhere.
-    returns: the type of its result.  method: whether it is called on its first argument.
-    act: what it does with Python values (see `environment`); raises ValueError in cel-go's words.  None where the
-    library does it itself.
+    arg_types: types of the arguments, of a method's target first; `~A` stands for any type, the same everywhere.
+    return_type: the type of its result.  method: whether it is called on its first argument.
+    implementation: what it does with Python values (see `environment`); raises ValueError in cel-go's words.  None
+    where the library does it itself.
     """
 
     name: str
     id: str
-    takes: tuple[str, ...]
-    returns: str
-    act: Callable[..., Any] | None
+    arg_types: tuple[str, ...]
+    return_type: str
+    implementation: Callable[..., Any] | None
     method: bool = False
 
 
-class Special(NamedTuple):
+class OpaqueValue(NamedTuple):
     """A value of one of Kubernetes' own types.
 
     text: what it stands for, such that two values are equal where their texts are.

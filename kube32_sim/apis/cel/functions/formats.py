@@ -13,7 +13,7 @@ from collections.abc import Callable
 from datetime import date, datetime
 
 from kube32_sim.apimachinery.validation import names
-from kube32_sim.apis.cel.functions.declarations import FORMAT, Overload, Special, function, method
+from kube32_sim.apis.cel.functions.declarations import FORMAT, OpaqueValue, Overload, function, method
 from kube32_sim.apis.cel.functions.urls import parse_request_uri
 
 _UUID = re.compile(r"(?i)[0-9a-f]{8}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{4}-?[0-9a-f]{12}")
@@ -23,7 +23,7 @@ _DATETIME = re.compile(
 )
 
 
-def _uri(text: str) -> list[str]:
+def _validate_uri(text: str) -> list[str]:
     try:
         parse_request_uri(text)
     except ValueError as error:
@@ -31,11 +31,11 @@ def _uri(text: str) -> list[str]:
     return []
 
 
-def _uuid(text: str) -> list[str]:
+def _validate_uuid(text: str) -> list[str]:
     return [] if _UUID.fullmatch(text) else ["does not match the UUID format"]
 
 
-def _byte(text: str) -> list[str]:
+def _validate_byte(text: str) -> list[str]:
     try:
         base64.b64decode(text, validate=True)
     except (binascii.Error, ValueError):
@@ -50,11 +50,11 @@ def is_date(text: str) -> bool:
         return False
 
 
-def _date(text: str) -> list[str]:
+def _validate_date(text: str) -> list[str]:
     return [] if is_date(text) else ["invalid date"]
 
 
-def _datetime(text: str) -> list[str]:
+def _validate_datetime(text: str) -> list[str]:
     found = _DATETIME.fullmatch(text)
     if found is None or not is_date(found[1]):
         return ["invalid datetime"]
@@ -66,33 +66,33 @@ def _datetime(text: str) -> list[str]:
 
 
 VALIDATORS: dict[str, Callable[[str], list[str]]] = {
-    "dns1123Label": names.dns1123_label,
-    "dns1123Subdomain": names.dns1123_subdomain,
-    "dns1035Label": names.dns1035,
-    "qualifiedName": names.qualified_name,
-    "dns1123LabelPrefix": lambda text: names.dns1123_label(text, prefix=True),
-    "dns1123SubdomainPrefix": lambda text: names.dns1123_subdomain(text, prefix=True),
-    "dns1035LabelPrefix": lambda text: names.dns1035(text, prefix=True),
-    "labelValue": names.label_value,
-    "uri": _uri,
-    "uuid": _uuid,
-    "byte": _byte,
-    "date": _date,
-    "datetime": _datetime,
+    "dns1123Label": names.validate_dns1123_label,
+    "dns1123Subdomain": names.validate_dns1123_subdomain,
+    "dns1035Label": names.validate_dns1035_label,
+    "qualifiedName": names.validate_qualified_name,
+    "dns1123LabelPrefix": lambda text: names.validate_dns1123_label(text, prefix=True),
+    "dns1123SubdomainPrefix": lambda text: names.validate_dns1123_subdomain(text, prefix=True),
+    "dns1035LabelPrefix": lambda text: names.validate_dns1035_label(text, prefix=True),
+    "labelValue": names.validate_label_value,
+    "uri": _validate_uri,
+    "uuid": _validate_uuid,
+    "byte": _validate_byte,
+    "date": _validate_date,
+    "datetime": _validate_datetime,
 }
 
 
-def _validate(form: Special, text: str) -> list[list[str]]:
+def _validate(form: OpaqueValue, text: str) -> list[list[str]]:
     faults = VALIDATORS[form.text](text)
     return [faults] if faults else []
 
 
-def _named(name: str) -> list[Special]:
-    return [Special(FORMAT, name)] if name in VALIDATORS else []
+def _named(name: str) -> list[OpaqueValue]:
+    return [OpaqueValue(FORMAT, name)] if name in VALIDATORS else []
 
 
-def _constant(name: str) -> Callable[[], Special]:
-    return lambda: Special(FORMAT, name)
+def _constant(name: str) -> Callable[[], OpaqueValue]:
+    return lambda: OpaqueValue(FORMAT, name)
 
 
 OVERLOADS: list[Overload] = [

@@ -13,10 +13,10 @@ _TIMESTAMP, _DURATION = "google.protobuf.Timestamp", "google.protobuf.Duration"
 _SUMMABLE = (("int", "int"), ("uint", "uint"), ("double", "double"), ("duration", _DURATION))
 _COMPARABLE = (*_SUMMABLE, ("bool", "bool"), ("timestamp", _TIMESTAMP), ("string", "string"), ("bytes", "bytes"))
 NO_OVERLOAD = "no such overload"
-_GREATEST_INT = 2**63 - 1
+_MAX_INT = 2**63 - 1
 
 
-def _family(value: Any) -> str:
+def _comparison_class(value: Any) -> str:
     """Values of the same family can be compared: all numbers are one."""
     if isinstance(value, bool):
         return "bool"
@@ -38,7 +38,7 @@ def equal(left: Any, right: Any) -> bool:
 
 
 def _check_comparable(values: Sequence[Any]) -> None:
-    families = {_family(value) for value in values}
+    families = {_comparison_class(value) for value in values}
     if len(families) > 1 or "" in families:
         raise ValueError(NO_OVERLOAD)
 
@@ -50,22 +50,22 @@ def _is_sorted(values: list[Any]) -> bool:
 
 def _sum(values: list[Any]) -> Any:
     _check_comparable(values)
-    if values and _family(values[0]) not in ("number", "timedelta"):
+    if values and _comparison_class(values[0]) not in ("number", "timedelta"):
         raise ValueError(NO_OVERLOAD)
     total = sum(values[1:], values[0]) if values else 0
-    if isinstance(total, int) and abs(total) > _GREATEST_INT:
+    if isinstance(total, int) and abs(total) > _MAX_INT:
         raise ValueError("integer overflow")
     return total
 
 
-def _least(values: list[Any]) -> Any:
+def _min(values: list[Any]) -> Any:
     _check_comparable(values)
     if not values:
         raise ValueError("min called on empty list")
     return min(values)
 
 
-def _greatest(values: list[Any]) -> Any:
+def _max(values: list[Any]) -> Any:
     _check_comparable(values)
     if not values:
         raise ValueError("max called on empty list")
@@ -84,17 +84,17 @@ OVERLOADS: list[Overload] = [
     *(method("isSorted", f"list_{name}_is_sorted_bool", (f"list<{kind}>",), "bool", _is_sorted)
       for name, kind in _COMPARABLE),
     *(method("sum", f"list_{name}_sum_{name}", (f"list<{kind}>",), kind, _sum) for name, kind in _SUMMABLE),
-    *(method("min", f"list_{name}_min_{name}", (f"list<{kind}>",), kind, _least) for name, kind in _COMPARABLE),
-    *(method("max", f"list_{name}_max_{name}", (f"list<{kind}>",), kind, _greatest) for name, kind in _COMPARABLE),
+    *(method("min", f"list_{name}_min_{name}", (f"list<{kind}>",), kind, _min) for name, kind in _COMPARABLE),
+    *(method("max", f"list_{name}_max_{name}", (f"list<{kind}>",), kind, _max) for name, kind in _COMPARABLE),
     method("indexOf", "list_a_index_of_int", ("list<~A>", "~A"), "int", _index_of),
     method("lastIndexOf", "list_a_last_index_of_int", ("list<~A>", "~A"), "int", _last_index_of),
 ]  # fmt: skip
 
-RUNNING_OVERLOADS = [
+RUNTIME_OVERLOADS = [
     function("cel.@mapInsert", f"map_insert_{key}", ("map<dyn, dyn>", key, "~A"), "dyn", lambda m, k, v: {**m, k: v})
     for key in ("string", "int", "uint", "bool")
 ]
 """What `transformMap` and `transformMapEntry` come to: the library declares it, but cannot run it."""
-RUNNING_OVERLOADS.append(
+RUNTIME_OVERLOADS.append(
     function("cel.@mapInsert", "map_insert_map", ("map<dyn, dyn>", "map<dyn, dyn>"), "dyn", lambda m, n: {**m, **n})
 )

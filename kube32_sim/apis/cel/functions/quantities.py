@@ -6,13 +6,13 @@ from math import inf
 from typing import Any
 
 from kube32_sim.apimachinery import quantity
-from kube32_sim.apis.cel.functions.declarations import QUANTITY, Overload, Special, function, method
+from kube32_sim.apis.cel.functions.declarations import QUANTITY, OpaqueValue, Overload, function, method
 
-_LEAST_INT, _GREATEST_INT = -(2**63), 2**63 - 1
+_MIN_INT, _MAX_INT = -(2**63), 2**63 - 1
 
 
-def _new(nanos: int) -> Special:
-    return Special(QUANTITY, str(nanos))
+def _new(nanos: int) -> OpaqueValue:
+    return OpaqueValue(QUANTITY, str(nanos))
 
 
 def _nanos(value: Any) -> int:
@@ -20,22 +20,22 @@ def _nanos(value: Any) -> int:
     return value * quantity.NANO if isinstance(value, int) else int(value.text)
 
 
-def _quantity(text: str) -> Special:
+def _quantity(text: str) -> OpaqueValue:
     return _new(quantity.parse(text).nanos)
 
 
-def _is_integer(value: Special) -> bool:
+def _is_integer(value: OpaqueValue) -> bool:
     whole, rest = divmod(_nanos(value), quantity.NANO)
-    return rest == 0 and _LEAST_INT <= whole <= _GREATEST_INT
+    return rest == 0 and _MIN_INT <= whole <= _MAX_INT
 
 
-def _as_integer(value: Special) -> int:
+def _as_integer(value: OpaqueValue) -> int:
     if not _is_integer(value):
         raise ValueError("cannot convert value to integer")
     return _nanos(value) // quantity.NANO
 
 
-def _as_float(value: Special) -> float:
+def _as_float(value: OpaqueValue) -> float:
     nanos = _nanos(value)
     try:
         return nanos / quantity.NANO
@@ -43,11 +43,11 @@ def _as_float(value: Special) -> float:
         return inf if nanos > 0 else -inf
 
 
-def _compare(left: Special, right: Special) -> int:
+def _compare(left: OpaqueValue, right: OpaqueValue) -> int:
     return (_nanos(left) > _nanos(right)) - (_nanos(left) < _nanos(right))
 
 
-def _sign(value: Special) -> int:
+def _sign(value: OpaqueValue) -> int:
     return (_nanos(value) > 0) - (_nanos(value) < 0)
 
 

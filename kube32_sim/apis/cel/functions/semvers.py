@@ -5,34 +5,34 @@ from __future__ import annotations
 import json
 import re
 
-from kube32_sim.apis.cel.functions.declarations import SEMVER, Overload, Special, function, method
+from kube32_sim.apis.cel.functions.declarations import SEMVER, OpaqueValue, Overload, function, method
 
 _DIGITS, _WORD = re.compile(r"[0-9]+"), re.compile(r"[0-9A-Za-z-]+")
-_GREATEST = 2**64 - 1
+_MAX_UINT64 = 2**64 - 1
 
 
-def _quoted(text: str) -> str:
+def _quote(text: str) -> str:
     return json.dumps(text, ensure_ascii=False)
 
 
-def _number(text: str, part: str) -> int:
+def _parse_number(text: str, part: str) -> int:
     if not _DIGITS.fullmatch(text):
-        raise ValueError(f"Invalid character(s) found in {part} number {_quoted(text)}")
+        raise ValueError(f"Invalid character(s) found in {part} number {_quote(text)}")
     if len(text) > 1 and text[0] == "0":
-        raise ValueError(f"{part.capitalize()} number must not contain leading zeroes {_quoted(text)}")
-    if int(text) > _GREATEST:
-        raise ValueError(f"strconv.ParseUint: parsing {_quoted(text)}: value out of range")
+        raise ValueError(f"{part.capitalize()} number must not contain leading zeroes {_quote(text)}")
+    if int(text) > _MAX_UINT64:
+        raise ValueError(f"strconv.ParseUint: parsing {_quote(text)}: value out of range")
     return int(text)
 
 
-def _before(text: str) -> str:
+def _parse_prerelease(text: str) -> str:
     if not text:
         raise ValueError("Prerelease is empty")
     if _DIGITS.fullmatch(text):
         if len(text) > 1 and text[0] == "0":
-            raise ValueError(f"Numeric PreRelease version must not contain leading zeroes {_quoted(text)}")
+            raise ValueError(f"Numeric PreRelease version must not contain leading zeroes {_quote(text)}")
     elif not _WORD.fullmatch(text):
-        raise ValueError(f"Invalid character(s) found in prerelease {_quoted(text)}")
+        raise ValueError(f"Invalid character(s) found in prerelease {_quote(text)}")
     return text
 
 
@@ -40,27 +40,27 @@ def _check_build(text: str) -> None:
     if not text:
         raise ValueError("Build meta data is empty")
     if not _WORD.fullmatch(text):
-        raise ValueError(f"Invalid character(s) found in build meta data {_quoted(text)}")
+        raise ValueError(f"Invalid character(s) found in build meta data {_quote(text)}")
 
 
-def _parse(text: str) -> Special:
+def _parse(text: str) -> OpaqueValue:
     """The version without its build metadata, which equality and order leave out."""
     if not text:
         raise ValueError("Version string empty")
     parts = text.split(".", 2)
     if len(parts) != 3:
         raise ValueError("No Major.Minor.Patch elements found")
-    major, minor = _number(parts[0], "major"), _number(parts[1], "minor")
+    major, minor = _parse_number(parts[0], "major"), _parse_number(parts[1], "minor")
     rest, plus, build = parts[2].partition("+")
     patch, dash, before = rest.partition("-")
-    number = _number(patch, "patch")
-    words = [_before(word) for word in before.split(".")] if dash else []
+    number = _parse_number(patch, "patch")
+    words = [_parse_prerelease(word) for word in before.split(".")] if dash else []
     for word in build.split(".") if plus else ():
         _check_build(word)
-    return Special(SEMVER, f"{major}.{minor}.{number}" + ("-" + ".".join(words) if words else ""))
+    return OpaqueValue(SEMVER, f"{major}.{minor}.{number}" + ("-" + ".".join(words) if words else ""))
 
 
-def _normal(text: str) -> str:
+def _normalize(text: str) -> str:
     """Without a leading `v` and leading zeros, and with all three numbers."""
     parts = text.removeprefix("v").split(".", 2)
     for index, part in enumerate(parts):
@@ -74,8 +74,8 @@ def _normal(text: str) -> str:
     return ".".join(parts)
 
 
-def _semver(text: str, normalize: bool = False) -> Special:
-    return _parse(_normal(text) if normalize else text)
+def _semver(text: str, normalize: bool = False) -> OpaqueValue:
+    return _parse(_normalize(text) if normalize else text)
 
 
 def _is_semver(text: str, normalize: bool = False) -> bool:
@@ -86,11 +86,11 @@ def _is_semver(text: str, normalize: bool = False) -> bool:
     return True
 
 
-def _part(value: Special, index: int) -> int:
+def _get_component(value: OpaqueValue, index: int) -> int:
     return int(value.text.partition("-")[0].split(".")[index])
 
 
-def _order(value: Special) -> tuple[tuple[int, ...], bool, list[tuple[bool, int, str]]]:
+def _sort_key(value: OpaqueValue) -> tuple[tuple[int, ...], bool, list[tuple[bool, int, str]]]:
     """Sorts as versions do: one with a prerelease before the one without, numbers before words."""
     numbers, dash, before = value.text.partition("-")
     words = (
@@ -99,8 +99,8 @@ def _order(value: Special) -> tuple[tuple[int, ...], bool, list[tuple[bool, int,
     return tuple(map(int, numbers.split("."))), not dash, words
 
 
-def _compare(left: Special, right: Special) -> int:
-    return (_order(left) > _order(right)) - (_order(left) < _order(right))
+def _compare(left: OpaqueValue, right: OpaqueValue) -> int:
+    return (_sort_key(left) > _sort_key(right)) - (_sort_key(left) < _sort_key(right))
 
 
 _PAIR = (SEMVER, SEMVER)
@@ -113,7 +113,7 @@ OVERLOADS: list[Overload] = [
     method("isGreaterThan", "semver_is_greater_than", _PAIR, "bool", lambda a, b: _compare(a, b) > 0),
     method("isLessThan", "semver_is_less_than", _PAIR, "bool", lambda a, b: _compare(a, b) < 0),
     method("compareTo", "semver_compare_to", _PAIR, "int", _compare),
-    method("major", "semver_major", (SEMVER,), "int", lambda a: _part(a, 0)),
-    method("minor", "semver_minor", (SEMVER,), "int", lambda a: _part(a, 1)),
-    method("patch", "semver_patch", (SEMVER,), "int", lambda a: _part(a, 2)),
+    method("major", "semver_major", (SEMVER,), "int", lambda a: _get_component(a, 0)),
+    method("minor", "semver_minor", (SEMVER,), "int", lambda a: _get_component(a, 1)),
+    method("patch", "semver_patch", (SEMVER,), "int", lambda a: _get_component(a, 2)),
 ]

@@ -12,9 +12,9 @@ from kube32_sim.apis.cel.functions.declarations import Overload, function, metho
 _S, _I, _STRINGS = "string", "int", "list<string>"
 
 
-def _find_all(text: str, pattern: str, most: int = -1) -> list[str]:
+def _find_all(text: str, pattern: str, maximum: int = -1) -> list[str]:
     try:
-        return find_all(pattern, text, most)
+        return find_all(pattern, text, maximum)
     except PatternError as error:
         raise ValueError(f"Illegal regex: {error}") from None
 

@@ -7,14 +7,14 @@ import re
 from typing import NamedTuple
 from urllib.parse import parse_qsl, quote, unquote
 
-from kube32_sim.apis.cel.functions.declarations import URL, Overload, Special, function, method
+from kube32_sim.apis.cel.functions.declarations import URL, OpaqueValue, Overload, function, method
 
 _SCHEME = re.compile(r"[a-zA-Z][a-zA-Z0-9+.-]*")
 _CONTROL = re.compile(r"[\x00-\x1f\x7f]")
 _ESCAPE = re.compile(r"%(?![0-9a-fA-F]{2})(.{0,2})", re.DOTALL)
 _USER = re.compile(r"[A-Za-z0-9\-._:~!$&'()*+,;=%@]*")
-_HOST_WRONG = re.compile(r"[ \"<>\\^`{|}]")
-_PATH_KEPT = "$&+,/:;=@!'()*~%[]-._"
+_INVALID_HOST_CHAR = re.compile(r"[ \"<>\\^`{|}]")
+_PATH_SAFE_CHARS = "$&+,/:;=@!'()*~%[]-._"
 
 
 class GoUrl(NamedTuple):
@@ -59,7 +59,7 @@ def _parse(text: str) -> GoUrl:
         raise ValueError("net/url: invalid control character in URL")
     if not text:
         raise ValueError("empty url")
-    scheme, rest = _scheme(text)
+    scheme, rest = _split_scheme(text)
     rest, _, _fragment = rest.partition("#")
     rest, _, query = rest.partition("?")
     if not rest.startswith("/"):
@@ -69,12 +69,12 @@ def _parse(text: str) -> GoUrl:
     host = ""
     if rest.startswith("//") and (scheme or not rest.startswith("///")):
         authority, slash, path = rest[2:].partition("/")
-        host, rest = _host(authority), slash + path
+        host, rest = _parse_host(authority), slash + path
     _check_escapes(rest)
-    return GoUrl(scheme, host, quote(rest, safe=_PATH_KEPT), query)
+    return GoUrl(scheme, host, quote(rest, safe=_PATH_SAFE_CHARS), query)
 
 
-def _scheme(text: str) -> tuple[str, str]:
+def _split_scheme(text: str) -> tuple[str, str]:
     before, colon, rest = text.partition(":")
     if not colon or re.search(r"[^a-zA-Z0-9+.-]", before):
         return "", text
@@ -85,7 +85,7 @@ def _scheme(text: str) -> tuple[str, str]:
     return before.lower(), rest
 
 
-def _host(authority: str) -> str:
+def _parse_host(authority: str) -> str:
     user, at, host = authority.rpartition("@")
     if at and not _USER.fullmatch(user):
         raise ValueError("net/url: invalid userinfo")
@@ -97,7 +97,7 @@ def _host(authority: str) -> str:
         _check_escapes(inside)
     else:
         _check_port(host[host.rindex(":") :] if ":" in host else "", host)
-    wrong = _HOST_WRONG.search(host)
+    wrong = _INVALID_HOST_CHAR.search(host)
     if wrong:
         raise ValueError(f"invalid character {json.dumps(wrong[0])} in host name")
     _check_escapes(host)
@@ -116,12 +116,12 @@ def _check_escapes(text: str) -> None:
         raise ValueError(f"invalid URL escape {json.dumps('%' + wrong[1], ensure_ascii=False)}")
 
 
-def _url(text: str) -> Special:
+def _url(text: str) -> OpaqueValue:
     try:
         parse_request_uri(text)
     except ValueError as error:
         raise ValueError(f"URL parse error during conversion from string: {error}") from None
-    return Special(URL, text)
+    return OpaqueValue(URL, text)
 
 
 def _is_url(text: str) -> bool:
@@ -132,7 +132,7 @@ def _is_url(text: str) -> bool:
     return True
 
 
-def _read(value: Special) -> GoUrl:
+def _read(value: OpaqueValue) -> GoUrl:
     return parse_request_uri(value.text)
 
 

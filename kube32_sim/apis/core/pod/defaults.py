@@ -9,14 +9,14 @@ from __future__ import annotations
 import re
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.validation.resources import aggregate, is_huge_page, is_pod_level
+from kube32_sim.apis.core.pod.validation.resources import aggregate_resources, is_huge_page, is_pod_level
 
-_REFERENCE = re.compile(
+_IMAGE_REFERENCE_RE = re.compile(
     r"[A-Za-z0-9][A-Za-z0-9.:/_-]*?"
     r"(?::(?P<tag>[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}))?"
     r"(?P<digest>@[A-Za-z0-9_+.-]+:[0-9a-fA-F]{32,})?"
 ).fullmatch
-_MODE = 0o644
+_DEFAULT_FILE_MODE = 0o644
 _DISABLED_PROJECTIONS = ("clusterTrustBundle", "podCertificate")
 """They wait for the feature gates ClusterTrustBundleProjection and PodCertificateRequest, off in Kubernetes 1.36."""
 _VOLUME_MODES = ("configMap", "secret", "downwardAPI", "projected")
@@ -56,13 +56,13 @@ def _default_pod_resources(spec: JsonObject) -> None:
     resources = spec["resources"]
     if not resources.get("limits") and not resources.get("requests"):
         return
-    for name, amount in aggregate(spec, "limits").items():
+    for name, amount in aggregate_resources(spec, "limits").items():
         if is_huge_page(name) and name not in (resources.get("requests") or {}):
             resources.setdefault("limits", {}).setdefault(name, amount.text)
     if not resources.get("limits"):
         return
     requests = resources.setdefault("requests", {})
-    for name, amount in aggregate(spec, "requests").items():
+    for name, amount in aggregate_resources(spec, "requests").items():
         if name in ("cpu", "memory"):
             requests.setdefault(name, amount.text)
     for name, quantity in resources["limits"].items():
@@ -116,7 +116,7 @@ def _drop_disabled(container: JsonObject) -> None:
 
 def default_container(container: JsonObject) -> None:
     if "imagePullPolicy" not in container:
-        container["imagePullPolicy"] = pull_policy(container.get("image", ""))
+        container["imagePullPolicy"] = default_pull_policy(container.get("image", ""))
     container.setdefault("resources", {})
     container.setdefault("terminationMessagePath", "/dev/termination-log")
     container.setdefault("terminationMessagePolicy", "File")
@@ -135,9 +135,9 @@ def default_container(container: JsonObject) -> None:
             _default_http_get(handler["httpGet"])
 
 
-def pull_policy(image: str) -> str:
+def default_pull_policy(image: str) -> str:
     """Always for the tag `latest` or none at all (without a digest), IfNotPresent otherwise and for bad references."""
-    match = _REFERENCE(image)
+    match = _IMAGE_REFERENCE_RE(image)
     if match is None or (image != image.lower() and _has_upper_name(image)):
         return "IfNotPresent"
     tag = match["tag"]
@@ -183,7 +183,7 @@ def default_volume(volume: JsonObject) -> None:
         return
     for field in _VOLUME_MODES:
         if field in volume:
-            volume[field].setdefault("defaultMode", _MODE)
+            volume[field].setdefault("defaultMode", _DEFAULT_FILE_MODE)
     if "downwardAPI" in volume:
         _default_downward_items(volume["downwardAPI"])
     for source in (volume.get("projected") or {}).get("sources") or ():
@@ -196,7 +196,7 @@ def default_volume(volume: JsonObject) -> None:
     if "hostPath" in volume:
         volume["hostPath"].setdefault("type", "")
     if "image" in volume and not volume["image"].get("pullPolicy"):
-        volume["image"]["pullPolicy"] = pull_policy(volume["image"].get("reference", ""))
+        volume["image"]["pullPolicy"] = default_pull_policy(volume["image"].get("reference", ""))
     if "ephemeral" in volume:
         template = volume["ephemeral"].get("volumeClaimTemplate") or {}
         claim = template.setdefault("spec", {})

@@ -51,7 +51,7 @@ def _requirements(keys: Sequence[str], operator: str, labels: JsonObject) -> lis
     return [{"key": key, "operator": operator, "values": [labels[key]]} for key in keys if key in labels]
 
 
-def profiles_from_annotations(pod: JsonObject) -> None:
+def apply_app_armor_annotations(pod: JsonObject) -> None:
     """Give containers the AppArmor profile that only an annotation names."""
     annotations = pod["metadata"].get("annotations") or {}
     for container, profile in annotated_profiles(annotations, pod["spec"]):

@@ -13,7 +13,7 @@ DEFAULT_MEMORY = 16 * 1024
 """Bytes, of a pod in which no container says how much memory it wants: what a board sets aside for it."""
 
 
-def declared(container: JsonObject) -> Mapping[str, Any]:
+def container_requests_or_limits(container: JsonObject) -> Mapping[str, Any]:
     """Quantities by resource: the container's request, or its limit where it has no request."""
     resources = container.get("resources")
     if not resources:

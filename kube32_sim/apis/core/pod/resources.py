@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from kube32_sim.apimachinery.quantity import Quantity, add, parse
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.validation.resources import aggregate
+from kube32_sim.apis.core.pod.validation.resources import aggregate_resources
 
-Amounts = dict[str, Quantity]
+ResourceList = dict[str, Quantity]
 
 
 _POD_LEVEL = ("cpu", "memory")
 """What a pod may say of itself as a whole, besides huge pages; that stands in the place of the containers' sums."""
 
 
-def pod_totals(spec: JsonObject) -> tuple[Amounts, Amounts]:
+def pod_requests_and_limits(spec: JsonObject) -> tuple[ResourceList, ResourceList]:
     """(requests, limits) of a pod: its containers together, or its largest init container where that is more.
 
     Sidecars (init containers that restart always) run beside the containers and beside later init containers.
@@ -21,8 +21,8 @@ def pod_totals(spec: JsonObject) -> tuple[Amounts, Amounts]:
     return _total(spec, "requests"), _total(spec, "limits")
 
 
-def _total(spec: JsonObject, kind: str) -> Amounts:
-    total = aggregate(spec, kind)
+def _total(spec: JsonObject, kind: str) -> ResourceList:
+    total = aggregate_resources(spec, kind)
     for name, text in ((spec.get("resources") or {}).get(kind) or {}).items():
         if name in _POD_LEVEL or name.startswith("hugepages-"):
             total[name] = parse(text)
@@ -32,7 +32,7 @@ def _total(spec: JsonObject, kind: str) -> Amounts:
     return total
 
 
-COMPUTE = ("cpu", "memory")
+QOS_RESOURCES = ("cpu", "memory")
 
 
 def qos_class(spec: JsonObject) -> str:
@@ -51,19 +51,19 @@ def qos_class(spec: JsonObject) -> str:
         parts = [container.get("resources") or {} for container in containers]
     if not any(parts):
         return "BestEffort"
-    requests = [_amounts(part.get("requests")) for part in parts]
-    limits = [_amounts(part.get("limits")) for part in parts]
+    requests = [_positive_amounts(part.get("requests")) for part in parts]
+    limits = [_positive_amounts(part.get("limits")) for part in parts]
     if not any(requests) and not any(limits):
         return "BestEffort"
-    if all(len(limit) == len(COMPUTE) for limit in limits) and _sum_amounts(requests) == _sum_amounts(limits):
+    if all(len(limit) == len(QOS_RESOURCES) for limit in limits) and _sum_amounts(requests) == _sum_amounts(limits):
         return "Guaranteed"
     return "Burstable"
 
 
-def _amounts(resources: JsonObject | None) -> dict[str, int]:
+def _positive_amounts(resources: JsonObject | None) -> dict[str, int]:
     if not resources:
         return {}
-    amounts = {name: parse(resources[name]).nanos for name in COMPUTE if name in resources}
+    amounts = {name: parse(resources[name]).nanos for name in QOS_RESOURCES if name in resources}
     return {name: amount for name, amount in amounts.items() if amount > 0}
 
 

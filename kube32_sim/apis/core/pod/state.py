@@ -8,11 +8,11 @@ SCHEDULER_NAMES = frozenset(("", "default-scheduler"))
 """Values of spec.schedulerName that mean the simulator's scheduler; other pods are left to others, as upstream does."""
 
 
-def terminating(pod: JsonObject) -> bool:
+def is_terminating(pod: JsonObject) -> bool:
     return "deletionTimestamp" in pod["metadata"]
 
 
-def finished(pod: JsonObject) -> bool:
+def is_finished(pod: JsonObject) -> bool:
     return (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
 
 
@@ -27,8 +27,8 @@ def is_unsettled(status: JsonObject) -> bool:
     return any("waiting" in (container.get("state") or ()) for container in statuses)
 
 
-def active(pod: JsonObject) -> bool:
-    return not terminating(pod) and not finished(pod)
+def is_active(pod: JsonObject) -> bool:
+    return not is_terminating(pod) and not is_finished(pod)
 
 
 def ready_condition(pod: JsonObject) -> JsonObject | None:
@@ -39,5 +39,5 @@ def ready_condition(pod: JsonObject) -> JsonObject | None:
     return None
 
 
-def ready(pod: JsonObject) -> bool:
+def is_ready(pod: JsonObject) -> bool:
     return ready_condition(pod) is not None

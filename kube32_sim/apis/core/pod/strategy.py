@@ -8,12 +8,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from kube32_sim.apimachinery.errors import FieldError
-from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.validation.names import dns1123_subdomain
-from kube32_sim.apis.base_strategies import keep_all_but_status
+from kube32_sim.apimachinery.validation.names import validate_dns1123_subdomain
+from kube32_sim.apis.base_strategies import reset_non_status_fields
 from kube32_sim.apis.core.pod.defaults import default_pod
-from kube32_sim.apis.core.pod.prepare import merge_label_keys, profiles_from_annotations
+from kube32_sim.apis.core.pod.prepare import apply_app_armor_annotations, merge_label_keys
 from kube32_sim.apis.core.pod.resources import qos_class
 from kube32_sim.apis.core.pod.validation.spec import validate_pod
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template as validate_pod_template
@@ -22,7 +22,7 @@ from kube32_sim.apis.core.pod.validation.update import validate_ephemeral_update
 from kube32_sim.apis.core.pod.validation.warnings import pod_template_warnings as pod_template_warnings
 from kube32_sim.apis.core.pod.validation.warnings import pod_warnings
 
-FINISHED = ("Succeeded", "Failed")
+TERMINAL_PHASES = ("Succeeded", "Failed")
 
 
 class PodStrategy(Strategy):
@@ -32,16 +32,16 @@ class PodStrategy(Strategy):
         default_pod(obj)
         status = obj.get("status")
         if status and "podIP" in status:
-            agree_on_addresses(status)
+            sync_pod_ips(status)
 
     def grace_period(self, obj: JsonObject, requested: int | None) -> int | None:
         """As asked, or the pod's own; none where no board runs it or it has ended."""
-        if not obj["spec"].get("nodeName") or obj.get("status", {}).get("phase") in FINISHED:
+        if not obj["spec"].get("nodeName") or obj.get("status", {}).get("phase") in TERMINAL_PHASES:
             return 0
         period = obj["spec"].get("terminationGracePeriodSeconds", 0) if requested is None else requested
         return 1 if period < 0 else int(period)
 
-    def prepare_create(self, obj: JsonObject, context: Context) -> None:
+    def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         obj["metadata"]["generation"] = 1
         status: JsonObject = {"phase": "Pending", "qosClass": qos_class(obj["spec"])}
         if obj["spec"].get("schedulingGates"):
@@ -56,53 +56,53 @@ class PodStrategy(Strategy):
             ]
         obj["status"] = status
         merge_label_keys(obj)
-        profiles_from_annotations(obj)
+        apply_app_armor_annotations(obj)
 
-    def prepare_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+    def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         obj["status"] = old.get("status", {})
         if context.subresource == "ephemeralcontainers":
             obj["spec"] = _with_ephemeral(obj, old)
-            obj["metadata"] = _kept_metadata(obj, old)
+            obj["metadata"] = _preserve_metadata(obj, old)
         elif context.subresource == "resize":
             obj["spec"] = _with_resources(obj, old)
-            obj["metadata"] = _kept_metadata(obj, old)
+            obj["metadata"] = _preserve_metadata(obj, old)
         generation = old["metadata"].get("generation", 1)
         changed = obj["spec"] != old["spec"]
         obj["metadata"]["generation"] = generation + 1 if changed else generation
 
-    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         """Status and metadata change, but for owners; what a report leaves out of what was observed stays."""
-        keep_all_but_status(obj, old, "ownerReferences", "deletionTimestamp")
+        reset_non_status_fields(obj, old, "ownerReferences", "deletionTimestamp")
         status, before = obj["status"], old.get("status", {})
         for field in ("qosClass", "observedGeneration"):
             if field in before and not status.get(field):
                 status[field] = before[field]
-        _keep_observed(status.get("conditions") or (), before.get("conditions") or ())
+        _preserve_observed_generation(status.get("conditions") or (), before.get("conditions") or ())
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
-        return dns1123_subdomain(name, prefix=prefix)
+        return validate_dns1123_subdomain(name, prefix=prefix)
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_pod(obj)
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         if context.subresource == "ephemeralcontainers":
             return validate_ephemeral_update(obj, old)
         if context.subresource == "resize":
             return validate_resize(obj, old)
         return validate_pod_update(obj, old)
 
-    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_pod_status(obj, old)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         """About new pods, and about addresses in reports: what changes a pod is hardly ever a person."""
         if context.subresource == "status":
             return pod_status_warnings(obj)
         return pod_warnings(obj) if old is None else []
 
 
-def agree_on_addresses(status: JsonObject) -> None:
+def sync_pod_ips(status: JsonObject) -> None:
     """podIP rules over podIPs: a list that does not start with it becomes that one address."""
     address = status["podIP"]
     if address:
@@ -111,7 +111,7 @@ def agree_on_addresses(status: JsonObject) -> None:
             status["podIPs"] = [{"ip": address}]
 
 
-def _keep_observed(conditions: Sequence[JsonObject], old: Sequence[JsonObject]) -> None:
+def _preserve_observed_generation(conditions: Sequence[JsonObject], old: Sequence[JsonObject]) -> None:
     """A condition that does not say which generation it is about is about the one it was about."""
     observed: dict[str, list[int]] = {}
     for condition in old:
@@ -140,19 +140,19 @@ def _with_resources(obj: JsonObject, old: JsonObject) -> JsonObject:
         if [each.get("name") for each in new] != [each.get("name") for each in before]:
             spec[field] = new
         elif before:
-            spec[field] = [_resized(now, then) for now, then in zip(new, before, strict=True)]
+            spec[field] = [_resize_container(now, then) for now, then in zip(new, before, strict=True)]
     return spec
 
 
-def _resized(new: JsonObject, old: JsonObject) -> JsonObject:
-    kept = {key: value for key, value in old.items() if key not in _RESIZED}
-    return kept | {key: new[key] for key in _RESIZED if key in new}
+def _resize_container(new: JsonObject, old: JsonObject) -> JsonObject:
+    kept = {key: value for key, value in old.items() if key not in _RESIZE_FIELDS}
+    return kept | {key: new[key] for key in _RESIZE_FIELDS if key in new}
 
 
-_RESIZED = ("resources", "resizePolicy")
+_RESIZE_FIELDS = ("resources", "resizePolicy")
 
 
-def _kept_metadata(obj: JsonObject, old: JsonObject) -> JsonObject:
+def _preserve_metadata(obj: JsonObject, old: JsonObject) -> JsonObject:
     """A subresource that changes the spec leaves metadata alone, apart from what the write itself brings."""
     kept = dict(old["metadata"])
     for key in ("resourceVersion", "managedFields", "uid", "deletionGracePeriodSeconds"):

@@ -15,32 +15,32 @@ from kube32_sim.apimachinery.errors import (
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
-from kube32_sim.apimachinery.validation.meta import IMMUTABLE, validate_labels
-from kube32_sim.apis.ip_validation import cidr_errors, ip_errors, is_ipv6, parse_ip, special_ip_errors
-from kube32_sim.apis.validation import PROTOCOLS, one_of
+from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG, validate_labels
+from kube32_sim.apis.ip_validation import is_ipv6, parse_ip, validate_cidr, validate_ip, validate_non_special_ip
+from kube32_sim.apis.validation import PROTOCOLS, validate_one_of
 
 # Validation of what a Service says about its addresses: `clusterIP`, `clusterIPs`, `ipFamilies`, `ipFamilyPolicy`.
 # Rules, order and words are upstream's `ValidateServiceClusterIPsRelatedFields`, and those of its
 # `ValidateServiceUpdate` about them. A client may give the singular field, the plural one, or both; then they have to
 # agree.
 
-NO_IP = "None"
+CLUSTER_IP_NONE = "None"
 FAMILIES = ("IPv4", "IPv6")
 POLICIES = ("PreferDualStack", "RequireDualStack", "SingleStack")
 _IPS, _FAMILIES = "spec.clusterIPs", "spec.ipFamilies"
-_FIXED = "may not change once set"
+_IMMUTABLE_MSG = "may not change once set"
 
 
 def is_headless(spec: JsonObject) -> bool:
     addresses = spec.get("clusterIPs") or [spec.get("clusterIP", "")]
-    return len(addresses) == 1 and addresses[0] == NO_IP
+    return len(addresses) == 1 and addresses[0] == CLUSTER_IP_NONE
 
 
-def validate_addresses(spec: JsonObject) -> list[FieldError]:
+def validate_cluster_ips(spec: JsonObject) -> list[FieldError]:
     if spec.get("type") == "ExternalName":
         return []
     addresses, families = spec.get("clusterIPs") or [], spec.get("ipFamilies") or []
-    found = _synced(spec.get("clusterIP", ""), addresses)
+    found = _validate_primary_ip(spec.get("clusterIP", ""), addresses)
     for index, family in enumerate(families):
         if family not in FAMILIES:
             found.append(not_supported(f"{_FAMILIES}[{index}]", family, FAMILIES))
@@ -49,96 +49,96 @@ def validate_addresses(spec: JsonObject) -> list[FieldError]:
     policy = spec.get("ipFamilyPolicy")
     if policy is not None and policy not in POLICIES:
         found.append(not_supported("spec.ipFamilyPolicy", policy, POLICIES))
-    broken = _each(addresses)
+    broken = _validate_ips(addresses)
     found += broken
     if len(addresses) > 2:
         found.append(invalid_value(_IPS, addresses, "may only hold up to 2 values"))
-    return found if broken else found + _families_fit(addresses, families)
+    return found if broken else found + _validate_families_match(addresses, families)
 
 
-def _synced(first: str, addresses: list[str]) -> list[FieldError]:
+def _validate_primary_ip(first: str, addresses: list[str]) -> list[FieldError]:
     if not first:
-        why = "must be empty when `clusterIP` is not specified"
-        return [invalid_value(_IPS, addresses, why)] if addresses else []
+        reason = "must be empty when `clusterIP` is not specified"
+        return [invalid_value(_IPS, addresses, reason)] if addresses else []
     if not addresses:
         return [required(_IPS)]
     return [] if addresses[0] == first else [invalid_value(_IPS, addresses, "first value must match `clusterIP`")]
 
 
-def _each(addresses: list[str]) -> list[FieldError]:
+def _validate_ips(addresses: list[str]) -> list[FieldError]:
     found: list[FieldError] = []
     for index, text in enumerate(addresses):
-        if index == 0 and text == NO_IP:
+        if index == 0 and text == CLUSTER_IP_NONE:
             if len(addresses) > 1:
                 found.append(invalid_value(_IPS, addresses, "'None' must be the first and only value"))
         else:
-            found += ip_errors(text, f"{_IPS}[{index}]")
+            found += validate_ip(text, f"{_IPS}[{index}]")
     return found
 
 
-def _families_fit(addresses: list[str], families: list[str]) -> list[FieldError]:
+def _validate_families_match(addresses: list[str], families: list[str]) -> list[FieldError]:
     found: list[FieldError] = []
     if len(addresses) > 1 and not (len(addresses) == 2 and is_ipv6(addresses[0]) != is_ipv6(addresses[1])):
         found.append(invalid_value(_IPS, addresses, "may specify no more than one IP for each IP family"))
-    if addresses == [NO_IP]:
+    if addresses == [CLUSTER_IP_NONE]:
         return found
     for index, (address, family) in enumerate(zip(addresses, families, strict=False)):
         if family in FAMILIES and (family == "IPv6") != is_ipv6(address):
-            why = f"expected an {family} value as indicated by `ipFamilies[{index}]`"
-            found.append(invalid_value(f"{_IPS}[{index}]", address, why))
+            reason = f"expected an {family} value as indicated by `ipFamilies[{index}]`"
+            found.append(invalid_value(f"{_IPS}[{index}]", address, reason))
     return found
 
 
-def addresses_fixed(spec: JsonObject, before: JsonObject) -> list[FieldError]:
+def validate_cluster_ips_update(spec: JsonObject, before: JsonObject) -> list[FieldError]:
     """Failures of a change: the primary address and family stay, unless the Service is or was an external name."""
     if "ExternalName" in (spec.get("type"), before.get("type")):
         return []
     headless, was = is_headless(spec), is_headless(before)
     if headless and was:
         return []
-    found = _ips_fixed(spec, before)
-    return found if headless != was else found + _families_fixed(spec, before)
+    found = _validate_ips_update(spec, before)
+    return found if headless != was else found + _validate_families_update(spec, before)
 
 
-def _ips_fixed(spec: JsonObject, before: JsonObject) -> list[FieldError]:
+def _validate_ips_update(spec: JsonObject, before: JsonObject) -> list[FieldError]:
     new, old, path = spec.get("clusterIPs") or [], before.get("clusterIPs") or [], _IPS
     if len(new) == len(old):
         pairs = enumerate(zip(new, old, strict=True))
-        return [invalid_value(f"{path}[{index}]", new, _FIXED) for index, (now, was) in pairs if now != was]
+        return [invalid_value(f"{path}[{index}]", new, _IMMUTABLE_MSG) for index, (now, was) in pairs if now != was]
     found: list[FieldError] = []
     if not new:
         found.append(invalid_value(f"{path}[0]", None, "primary clusterIP can not be unset"))
     elif old and new[0] != old[0]:
-        found.append(invalid_value(f"{path}[0]", new, _FIXED))
-    return found + _released(spec, new, old, "clusterIP")
+        found.append(invalid_value(f"{path}[0]", new, _IMMUTABLE_MSG))
+    return found + _validate_downgrade(spec, new, old, "clusterIP")
 
 
-def _families_fixed(spec: JsonObject, before: JsonObject) -> list[FieldError]:
+def _validate_families_update(spec: JsonObject, before: JsonObject) -> list[FieldError]:
     new, old, path = spec.get("ipFamilies") or [], before.get("ipFamilies") or [], f"{_FAMILIES}[0]"
     if len(new) == len(old):
-        return [invalid_value(path, new, _FIXED) for now, was in zip(new, old, strict=True) if now != was]
+        return [invalid_value(path, new, _IMMUTABLE_MSG) for now, was in zip(new, old, strict=True) if now != was]
     found: list[FieldError] = []
     if len(new) < len(old) and not spec.get("clusterIPs"):
         found.append(invalid_value(path, new or None, "primary ipFamily can not be unset"))
     if new and old and new[0] != old[0]:
-        found.append(invalid_value(path, spec.get("clusterIPs"), _FIXED))
-    return found + _released(spec, new, old, "ipFamily")
+        found.append(invalid_value(path, spec.get("clusterIPs"), _IMMUTABLE_MSG))
+    return found + _validate_downgrade(spec, new, old, "ipFamily")
 
 
-def _released(spec: JsonObject, new: list[str], old: list[str], called: str) -> list[FieldError]:
+def _validate_downgrade(spec: JsonObject, new: list[str], old: list[str], called: str) -> list[FieldError]:
     """The second one goes only with the policy that says so."""
     policy = spec.get("ipFamilyPolicy")
     if len(new) != 1 or len(old) < 2 or policy == "SingleStack":
         return []
-    why = f"must be set to 'SingleStack' when releasing the secondary {called}"
-    return [invalid_value("spec.ipFamilyPolicy", policy, why)]
+    reason = f"must be set to 'SingleStack' when releasing the secondary {called}"
+    return [invalid_value("spec.ipFamilyPolicy", policy, reason)]
 
 
 TYPES = ("ClusterIP", "ExternalName", "LoadBalancer", "NodePort")
 _DISTRIBUTIONS = ("PreferClose", "PreferSameNode", "PreferSameZone")
-_TRAFFIC = ("Cluster", "Local")
-_DAY = 86400
-_ONLY_LOAD_BALANCER = "may only be used when `type` is 'LoadBalancer'"
+_TRAFFIC_POLICIES = ("Cluster", "Local")
+_MAX_AFFINITY_SECONDS = 86400
+_ONLY_LOAD_BALANCER_MSG = "may only be used when `type` is 'LoadBalancer'"
 _SOURCE_RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"
 
 
@@ -155,90 +155,94 @@ def validate_service(service: JsonObject) -> list[FieldError]:
     """Failures of a Service.  Those of its addresses come alone: upstream gives out addresses before all else."""
     spec = service["spec"]
     ports, kind = spec.get("ports") or [], spec.get("type", "")
-    if found := validate_addresses(spec):
+    if found := validate_cluster_ips(spec):
         return found
-    found += _topology(service["metadata"].get("annotations") or {})
+    found += _validate_topology(service["metadata"].get("annotations") or {})
     if not ports and not is_headless(spec) and kind != "ExternalName":
         found.append(required("spec.ports"))
-    found += _of_type(spec, kind)
+    found += _validate_type_fields(spec, kind)
     seen: set[str] = set()
     for index, port in enumerate(ports):
-        found += _port(port, len(ports) > 1, seen, f"spec.ports[{index}]")
+        found += _validate_port(port, len(ports) > 1, seen, f"spec.ports[{index}]")
     if spec.get("selector"):
         found += validate_labels(spec["selector"], "spec.selector")
-    found += _session_affinity(spec)
+    found += _validate_session_affinity(spec)
     for index, address in enumerate(spec.get("externalIPs") or ()):
         path = f"spec.externalIPs[{index}]"
-        found += ip_errors(address, path) or special_ip_errors(address, path)
-    found += one_of(spec, "spec", "type", TYPES)
-    found += _port_numbers(ports, kind)
-    found += _load_balancer(service, spec, kind)
-    return found + _traffic(spec, kind)
+        found += validate_ip(address, path) or validate_non_special_ip(address, path)
+    found += validate_one_of(spec, "spec", "type", TYPES)
+    found += _validate_port_numbers(ports, kind)
+    found += _validate_load_balancer(service, spec, kind)
+    return found + _validate_traffic(spec, kind)
 
 
 TOPOLOGY_HINTS, TOPOLOGY_MODE = "service.kubernetes.io/topology-aware-hints", "service.kubernetes.io/topology-mode"
 
 
-def _topology(annotations: Mapping[str, str]) -> list[FieldError]:
+def _validate_topology(annotations: Mapping[str, str]) -> list[FieldError]:
     hints = annotations.get(TOPOLOGY_HINTS)
     if hints is None or annotations.get(TOPOLOGY_MODE, hints) == hints:
         return []
-    why = f"must match annotations[{TOPOLOGY_HINTS}] when both are specified"
-    return [invalid_value(f"metadata.annotations[{TOPOLOGY_MODE}]", annotations[TOPOLOGY_MODE], why)]
+    reason = f"must match annotations[{TOPOLOGY_HINTS}] when both are specified"
+    return [invalid_value(f"metadata.annotations[{TOPOLOGY_MODE}]", annotations[TOPOLOGY_MODE], reason)]
 
 
-def _of_type(spec: JsonObject, kind: str) -> list[FieldError]:
+def _validate_type_fields(spec: JsonObject, kind: str) -> list[FieldError]:
     if kind == "ExternalName":
-        return _external_name(spec)
+        return _validate_external_name(spec)
     if kind in ("LoadBalancer", "NodePort") and is_headless(spec):
-        return [invalid_value("spec.clusterIPs[0]", NO_IP, f"may not be set to 'None' for {kind} services")]
+        return [invalid_value("spec.clusterIPs[0]", CLUSTER_IP_NONE, f"may not be set to 'None' for {kind} services")]
     return []
 
 
-def _external_name(spec: JsonObject) -> list[FieldError]:
-    why = "may not be set for ExternalName services"
+def _validate_external_name(spec: JsonObject) -> list[FieldError]:
+    reason = "may not be set for ExternalName services"
     found = [
-        forbidden_field(f"spec.{field}", why)
+        forbidden_field(f"spec.{field}", reason)
         for field in ("clusterIPs", "ipFamilies", "ipFamilyPolicy")
         if spec.get(field)
     ]
     name = spec.get("externalName", "").removesuffix(".")
     if not name:
         return [*found, required("spec.externalName")]
-    return found + [invalid_value("spec.externalName", name, why) for why in names.dns1123_subdomain(name)]
+    return found + [
+        invalid_value("spec.externalName", name, reason) for reason in names.validate_dns1123_subdomain(name)
+    ]
 
 
-def _port(port: JsonObject, named: bool, seen: set[str], path: str) -> list[FieldError]:
+def _validate_port(port: JsonObject, named: bool, seen: set[str], path: str) -> list[FieldError]:
     found: list[FieldError] = []
     name, number, target = port.get("name", ""), port.get("port", 0), port.get("targetPort", 0)
     if name:
-        found += [invalid_value(f"{path}.name", name, why) for why in names.dns1123_label(name)]
+        found += [invalid_value(f"{path}.name", name, reason) for reason in names.validate_dns1123_label(name)]
         if name in seen:
             found.append(duplicate(f"{path}.name", name))
         seen.add(name)
     elif named:
         found.append(required(f"{path}.name"))
-    found += [invalid_value(f"{path}.port", number, why) for why in names.port_number(number)]
-    found += one_of(port, path, "protocol", PROTOCOLS)
-    whys = names.port_name(target) if isinstance(target, str) else names.port_number(target)
-    found += [invalid_value(f"{path}.targetPort", target, why) for why in whys]
+    found += [invalid_value(f"{path}.port", number, reason) for reason in names.validate_port_number(number)]
+    found += validate_one_of(port, path, "protocol", PROTOCOLS)
+    whys = names.validate_port_name(target) if isinstance(target, str) else names.validate_port_number(target)
+    found += [invalid_value(f"{path}.targetPort", target, reason) for reason in whys]
     protocol = port.get("appProtocol")
     if protocol is not None:
-        found += [invalid_value(f"{path}.appProtocol", protocol, why) for why in names.qualified_name(protocol)]
+        found += [
+            invalid_value(f"{path}.appProtocol", protocol, reason) for reason in names.validate_qualified_name(protocol)
+        ]
     return found
 
 
-def _session_affinity(spec: JsonObject) -> list[FieldError]:
-    found = one_of(spec, "spec", "sessionAffinity", ("ClientIP", "None"))
+def _validate_session_affinity(spec: JsonObject) -> list[FieldError]:
+    found = validate_one_of(spec, "spec", "sessionAffinity", ("ClientIP", "None"))
     config, path = spec.get("sessionAffinityConfig"), "spec.sessionAffinityConfig"
     if spec.get("sessionAffinity") == "ClientIP":
-        found += _client_ip(config, path)
+        found += _validate_client_ip(config, path)
     elif spec.get("sessionAffinity") == "None" and config is not None:
         found.append(forbidden_field(path, "must not be set when session affinity is None"))
     return found
 
 
-def _client_ip(config: JsonObject | None, path: str) -> list[FieldError]:
+def _validate_client_ip(config: JsonObject | None, path: str) -> list[FieldError]:
     if config is None:
         return [required(path, "when session affinity type is ClientIP")]
     client = config.get("clientIP")
@@ -248,15 +252,17 @@ def _client_ip(config: JsonObject | None, path: str) -> list[FieldError]:
     path += ".clientIP.timeoutSeconds"
     if seconds is None:
         return [required(path, "when session affinity type is ClientIP")]
-    why = f"must be greater than 0 and less than {_DAY}"
-    return [] if 0 < seconds <= _DAY else [invalid_value(path, seconds, why)]
+    reason = f"must be greater than 0 and less than {_MAX_AFFINITY_SECONDS}"
+    return [] if 0 < seconds <= _MAX_AFFINITY_SECONDS else [invalid_value(path, seconds, reason)]
 
 
-def _port_numbers(ports: list[JsonObject], kind: str) -> list[FieldError]:
+def _validate_port_numbers(ports: list[JsonObject], kind: str) -> list[FieldError]:
     found: list[FieldError] = []
     if kind == "ClusterIP":
-        why = "may not be used when `type` is 'ClusterIP'"
-        found += [forbidden_field(f"spec.ports[{i}].nodePort", why) for i, p in enumerate(ports) if p.get("nodePort")]
+        reason = "may not be used when `type` is 'ClusterIP'"
+        found += [
+            forbidden_field(f"spec.ports[{i}].nodePort", reason) for i, p in enumerate(ports) if p.get("nodePort")
+        ]
     node_ports: set[tuple[Any, Any]] = set()
     for index, port in enumerate(ports):
         number = port.get("nodePort")
@@ -267,12 +273,12 @@ def _port_numbers(ports: list[JsonObject], kind: str) -> list[FieldError]:
     for index, port in enumerate(ports):
         key = (port.get("protocol", ""), port.get("port", 0))
         if key in seen:
-            found.append(duplicate(f"spec.ports[{index}]", _only_protocol_and_port(*key)))
+            found.append(duplicate(f"spec.ports[{index}]", _format_port_key(*key)))
         seen.add(key)
     return found
 
 
-def asks_twice_for_a_node_port(spec: JsonObject) -> bool:
+def has_duplicate_node_port(spec: JsonObject) -> bool:
     """Whether a new Service cannot be given its node ports: only ports of one number may share theirs.
 
     Upstream gives them out before it validates, so this is all such a Service hears of.
@@ -287,57 +293,59 @@ def asks_twice_for_a_node_port(spec: JsonObject) -> bool:
     )
 
 
-def _only_protocol_and_port(protocol: str, port: int) -> JsonObject:
+def _format_port_key(protocol: str, port: int) -> JsonObject:
     return {"Name": "", "Protocol": protocol, "AppProtocol": None, "Port": port, "TargetPort": 0, "NodePort": 0}
 
 
-def _load_balancer(service: JsonObject, spec: JsonObject, kind: str) -> list[FieldError]:
-    found = _source_ranges(service["metadata"].get("annotations") or {}, spec.get("loadBalancerSourceRanges"), kind)
+def _validate_load_balancer(service: JsonObject, spec: JsonObject, kind: str) -> list[FieldError]:
+    found = _validate_source_ranges(
+        service["metadata"].get("annotations") or {}, spec.get("loadBalancerSourceRanges"), kind
+    )
     if spec.get("allocateLoadBalancerNodePorts") is not None and kind != "LoadBalancer":
-        found.append(forbidden_field("spec.allocateLoadBalancerNodePorts", _ONLY_LOAD_BALANCER))
-    return found + _balancer_class(spec)
+        found.append(forbidden_field("spec.allocateLoadBalancerNodePorts", _ONLY_LOAD_BALANCER_MSG))
+    return found + _validate_balancer_class(spec)
 
 
-def _balancer_class(spec: JsonObject) -> list[FieldError]:
+def _validate_balancer_class(spec: JsonObject) -> list[FieldError]:
     balancer, path = spec.get("loadBalancerClass"), "spec.loadBalancerClass"
     if balancer is None:
         return []
     if spec.get("type") != "LoadBalancer":
-        return [forbidden_field(path, _ONLY_LOAD_BALANCER)]
-    return [invalid_value(path, balancer, why) for why in names.qualified_name(balancer)]
+        return [forbidden_field(path, _ONLY_LOAD_BALANCER_MSG)]
+    return [invalid_value(path, balancer, reason) for reason in names.validate_qualified_name(balancer)]
 
 
-def _source_ranges(annotations: Mapping[str, str], ranges: list[str] | None, kind: str) -> list[FieldError]:
+def _validate_source_ranges(annotations: Mapping[str, str], ranges: list[str] | None, kind: str) -> list[FieldError]:
     """The field, or the annotation that was there before it."""
     if not ranges and _SOURCE_RANGES not in annotations:
         return []
     path = "spec.LoadBalancerSourceRanges" if ranges else f"metadata.annotations[{_SOURCE_RANGES}]"
-    found = [] if kind == "LoadBalancer" else [forbidden_field(path, _ONLY_LOAD_BALANCER)]
+    found = [] if kind == "LoadBalancer" else [forbidden_field(path, _ONLY_LOAD_BALANCER_MSG)]
     if ranges:
         for index, text in enumerate(ranges):
-            found += cidr_errors(text.strip(), f"{path}[{index}]")
+            found += validate_cidr(text.strip(), f"{path}[{index}]")
     elif annotations[_SOURCE_RANGES].strip():
         for text in annotations[_SOURCE_RANGES].split(","):
-            found += cidr_errors(text.strip(), path)
+            found += validate_cidr(text.strip(), path)
     return found
 
 
-def _traffic(spec: JsonObject, kind: str) -> list[FieldError]:
+def _validate_traffic(spec: JsonObject, kind: str) -> list[FieldError]:
     found: list[FieldError] = []
     external = spec.get("externalTrafficPolicy", "")
     if is_externally_accessible(spec):
-        found += one_of(spec, "spec", "externalTrafficPolicy", _TRAFFIC)
+        found += validate_one_of(spec, "spec", "externalTrafficPolicy", _TRAFFIC_POLICIES)
     elif external:
-        why = "may only be set for externally-accessible services"
-        found.append(invalid_value("spec.externalTrafficPolicy", external, why))
+        reason = "may only be set for externally-accessible services"
+        found.append(invalid_value("spec.externalTrafficPolicy", external, reason))
     health, path = spec.get("healthCheckNodePort", 0), "spec.healthCheckNodePort"
     if health and needs_health_check(spec):
-        found += [invalid_value(path, health, why) for why in names.port_number(health)]
+        found += [invalid_value(path, health, reason) for reason in names.validate_port_number(health)]
     elif health:
-        why = "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'"
-        found.append(invalid_value(path, health, why))
+        reason = "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'"
+        found.append(invalid_value(path, health, reason))
     if kind in ("ClusterIP", "LoadBalancer", "NodePort") or "internalTrafficPolicy" in spec:
-        found += one_of(spec, "spec", "internalTrafficPolicy", _TRAFFIC)
+        found += validate_one_of(spec, "spec", "internalTrafficPolicy", _TRAFFIC_POLICIES)
     distribution = spec.get("trafficDistribution")
     if distribution is not None and distribution not in _DISTRIBUTIONS:
         found.append(not_supported("spec.trafficDistribution", distribution, _DISTRIBUTIONS))
@@ -347,16 +355,16 @@ def _traffic(spec: JsonObject, kind: str) -> list[FieldError]:
 def validate_service_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
     """Failures of the change alone, before those of the new Service; those of its addresses come alone."""
     spec, before = new["spec"], old["spec"]
-    if validate_addresses(spec):
+    if validate_cluster_ips(spec):
         return []
-    found = addresses_fixed(spec, before)
+    found = validate_cluster_ips_update(spec, before)
     balancer = spec.get("loadBalancerClass")
     if before.get("type") == spec.get("type") == "LoadBalancer" and balancer != before.get("loadBalancerClass"):
         found.append(invalid_value("spec.loadBalancerClass", balancer, "may not change once set"))
-    found += _balancer_class(spec)
+    found += _validate_balancer_class(spec)
     checked = needs_health_check(spec) and needs_health_check(before)
     if checked and spec.get("healthCheckNodePort", 0) != before.get("healthCheckNodePort", 0):
-        found.append(forbidden_field("spec.healthCheckNodePort", IMMUTABLE))
+        found.append(forbidden_field("spec.healthCheckNodePort", IMMUTABLE_MSG))
     return found
 
 
@@ -370,21 +378,21 @@ def validate_service_status(service: JsonObject) -> list[FieldError]:
     for index, entry in enumerate(status.get("ingress") or ()):
         path, ip, mode = f"status.loadBalancer.ingress[{index}]", entry.get("ip", ""), entry.get("ipMode")
         if ip:
-            found += ip_errors(ip, f"{path}.ip")
+            found += validate_ip(ip, f"{path}.ip")
         if mode is None:
             found += [required(f"{path}.ipMode", "must be specified when `ip` is set")] if ip else []
         elif not ip:
             found.append(forbidden_field(f"{path}.ipMode", "may not be specified when `ip` is not set"))
         elif mode not in _IP_MODES:
             found.append(not_supported(f"{path}.ipMode", mode, _IP_MODES))
-        found += balancer_host_errors(entry.get("hostname", ""), f"{path}.hostname")
+        found += validate_balancer_host(entry.get("hostname", ""), f"{path}.hostname")
     return found
 
 
-def balancer_host_errors(host: str, path: str) -> list[FieldError]:
+def validate_balancer_host(host: str, path: str) -> list[FieldError]:
     if not host:
         return []
-    found = [invalid_value(path, host, why) for why in names.dns1123_subdomain(host)]
+    found = [invalid_value(path, host, reason) for reason in names.validate_dns1123_subdomain(host)]
     if parse_ip(host) is not None:
         found.append(invalid_value(path, host, "must be a DNS name, not an IP address"))
     return found

@@ -16,30 +16,30 @@ def service_warnings(service: JsonObject) -> list[str]:
     if TOPOLOGY_HINTS in (service["metadata"].get("annotations") or {}):
         found.append(f"annotation {TOPOLOGY_HINTS} is deprecated, please use {TOPOLOGY_MODE} instead")
     if spec.get("type") == "ClusterIP" and spec.get("clusterIP") == "None":
-        found += _headless(spec)
+        found += _headless_warnings(spec)
     else:
-        found += _addresses(spec, "clusterIPs")
-    found += _addresses(spec, "externalIPs")
+        found += _address_warnings(spec, "clusterIPs")
+    found += _address_warnings(spec, "externalIPs")
     found += ip_warnings(spec.get("loadBalancerIP", ""), "spec.loadBalancerIP")
     for index, text in enumerate(spec.get("loadBalancerSourceRanges") or ()):
         found += cidr_warnings(text.strip(), f"spec.loadBalancerSourceRanges[{index}]")
-    return found + _of_type(spec)
+    return found + _type_warnings(spec)
 
 
-def _addresses(spec: JsonObject, field: str) -> list[str]:
+def _address_warnings(spec: JsonObject, field: str) -> list[str]:
     return [
         each for index, text in enumerate(spec.get(field) or ()) for each in ip_warnings(text, f"spec.{field}[{index}]")
     ]
 
 
-def _headless(spec: JsonObject) -> list[str]:
+def _headless_warnings(spec: JsonObject) -> list[str]:
     fields = [field for field in ("loadBalancerIP", "externalIPs") if spec.get(field)]
     if spec.get("sessionAffinity", "None") != "None":
         fields.append("SessionAffinity")
     return [f"spec.{field} is ignored for headless services" for field in fields]
 
 
-def _of_type(spec: JsonObject) -> list[str]:
+def _type_warnings(spec: JsonObject) -> list[str]:
     found: list[str] = []
     external = spec.get("type") == "ExternalName"
     if external and spec.get("externalIPs"):
@@ -53,7 +53,7 @@ def _of_type(spec: JsonObject) -> list[str]:
     return found
 
 
-def balancer_warnings(obj: JsonObject) -> list[str]:
+def load_balancer_warnings(obj: JsonObject) -> list[str]:
     """About the status of a Service or an Ingress."""
     balancer = (obj.get("status") or {}).get("loadBalancer") or {}
     return [

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import FieldError
-from kube32_sim.apimachinery.strategy import Context, Strategy
+from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.base_strategies import SpecStrategy
 from kube32_sim.apis.core.pod.defaults import default_volume
 from kube32_sim.apis.core.volume import validation
 
 
-class PersistentVolume(SpecStrategy):
+class PersistentVolumeStrategy(SpecStrategy):
     returns_deleted = True
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
@@ -22,34 +22,34 @@ class PersistentVolume(SpecStrategy):
         if not status.get("phase"):
             status["phase"] = "Pending"
 
-    def prepare_create(self, obj: JsonObject, context: Context) -> None:
+    def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         obj["status"] = {"phase": "Pending", "lastPhaseTransitionTime": context.now}
 
-    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_status_update(obj, old, context)
         before = old.get("status") or {}
-        status = obj["status"] = _with_phase(obj["status"])
+        status = obj["status"] = _with_default_phase(obj["status"])
         if status["phase"] != before.get("phase"):
             status["lastPhaseTransitionTime"] = context.now
         elif "lastPhaseTransitionTime" in before:
             status.setdefault("lastPhaseTransitionTime", before["lastPhaseTransitionTime"])
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validation.validate_persistent_volume(obj)
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
-        return self.validate(obj, context) + validation.persistent_volume_fixed(obj, old)
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
+        return self.validate(obj, context) + validation.validate_persistent_volume_update(obj, old)
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return [] if context.subresource else validation.volume_warnings(obj)
 
 
-def _with_phase(status: JsonObject) -> JsonObject:
+def _with_default_phase(status: JsonObject) -> JsonObject:
     """A status as it is read: a phase that is not told is the first."""
     return {**status, "phase": status.get("phase") or "Pending"}
 
 
-class PersistentVolumeClaim(SpecStrategy):
+class PersistentVolumeClaimStrategy(SpecStrategy):
     returns_deleted = True
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
@@ -61,32 +61,36 @@ class PersistentVolumeClaim(SpecStrategy):
     def reset_status(self, obj: JsonObject) -> None:
         obj["status"] = {"phase": "Pending"}
 
-    def prepare_create(self, obj: JsonObject, context: Context) -> None:
+    def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)
-        validation.agree_on_source(obj["spec"], None)
+        validation.normalize_data_sources(obj["spec"], None)
 
-    def prepare_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+    def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_update(obj, old, context)
-        validation.agree_on_source(obj["spec"], old["spec"])
+        validation.normalize_data_sources(obj["spec"], old["spec"])
 
-    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> None:
+    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_status_update(obj, old, context)
-        obj["status"] = _with_phase(obj["status"])
+        obj["status"] = _with_default_phase(obj["status"])
 
-    def validate(self, obj: JsonObject, context: Context) -> list[FieldError]:
+    def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validation.validate_claim(obj["spec"])
 
-    def validate_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
-        return self.validate(obj, context) + validation.claim_fixed(obj, old)
+    def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
+        return self.validate(obj, context) + validation.validate_claim_update(obj, old)
 
-    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: Context) -> list[FieldError]:
+    def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return validation.validate_claim_status(obj.get("status") or {})
 
-    def warnings(self, obj: JsonObject, old: JsonObject | None, context: Context) -> list[str]:
-        return [] if context.subresource else validation.deprecated_class(obj) + validation.claim_warnings(obj["spec"])
+    def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+        return (
+            []
+            if context.subresource
+            else validation.deprecated_class_warnings(obj) + validation.claim_warnings(obj["spec"])
+        )
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {
-    ("", "PersistentVolume"): PersistentVolume(),
-    ("", "PersistentVolumeClaim"): PersistentVolumeClaim(),
+    ("", "PersistentVolume"): PersistentVolumeStrategy(),
+    ("", "PersistentVolumeClaim"): PersistentVolumeClaimStrategy(),
 }

@@ -1,14 +1,14 @@
 """Admission: what a write is changed by and refused for beyond its own kind's rules.
 
 The registry calls `mutate` before preparation and validation, and `validate` after them.  Plugins are plain functions
-over objects and `Context`, listed here in upstream's order for the types they concern; a refusal is an ApiError.
+over objects and `WriteContext`, listed here in upstream's order for the types they concern; a refusal is an ApiError.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 
-from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import unreconciled_kinds
 from kube32_sim.apiserver.admission.plugins import (
@@ -28,18 +28,18 @@ from kube32_sim.apiserver.admission.plugins import (
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig as AdmissionConfig
 from kube32_sim.apiserver.admission.request import NAMESPACES
 
-Mutator = Callable[[str, JsonObject, JsonObject | None, Context, AdmissionConfig], None]
+Mutator = Callable[[str, JsonObject, JsonObject | None, WriteContext, AdmissionConfig], None]
 
 _MUTATORS: Mapping[tuple[str, str], tuple[Mutator, ...]] = {
     ("", "pods"): (
         *(limit_ranger.mutate, service_account.mutate, priority.mutate, tolerations.mutate),
         *(runtime_class.mutate, pod_topology.mutate),
     ),
-    ("", "nodes"): (nodes.taint_new,),
-    ("", "persistentvolumeclaims"): (storage.default_class, storage.protect),
-    ("", "persistentvolumes"): (storage.protect,),
-    ("storage.k8s.io", "volumeattributesclasses"): (storage.protect,),
-    ("networking.k8s.io", "ingresses"): (storage.default_ingress_class,),
+    ("", "nodes"): (nodes.taint_new_node,),
+    ("", "persistentvolumeclaims"): (storage.set_default_storage_class, storage.add_protection_finalizer),
+    ("", "persistentvolumes"): (storage.add_protection_finalizer,),
+    ("storage.k8s.io", "volumeattributesclasses"): (storage.add_protection_finalizer,),
+    ("networking.k8s.io", "ingresses"): (storage.set_default_ingress_class,),
 }
 _PODS = ("", "pods")
 _CLAIMS = ("", "persistentvolumeclaims")
@@ -47,38 +47,42 @@ _PRIORITY_CLASSES = ("scheduling.k8s.io", "priorityclasses")
 
 
 def mutate(
-    verb: str, obj: JsonObject, old: JsonObject | None, context: Context, config: AdmissionConfig
+    verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig
 ) -> Sequence[str]:
     """Change an object as admission does; answers warnings.  verb: create or update.  Raises ApiError to refuse."""
     lifecycle.check_namespace(verb, obj, context)
     if context.subresource:
         return ()
-    storage = context.row.storage
-    for mutator in _MUTATORS.get(storage, ()):
+    group_resource = context.resource_type.group_resource
+    for mutator in _MUTATORS.get(group_resource, ()):
         mutator(verb, obj, old, context, config)
     found: Sequence[str] = ()
-    if (verb == "create" and storage == _PODS) or storage in pod_security.TEMPLATES:
+    if (verb == "create" and group_resource == _PODS) or group_resource in pod_security.POD_TEMPLATE_PATHS:
         found = pod_security.warnings(obj, context)
-    if old is not None and storage == NAMESPACES:
+    if old is not None and group_resource == NAMESPACES:
         found = pod_security.namespace_warnings(obj, old, context)
-    if verb == "create" and config.idle_warnings:
-        found = (*found, *unreconciled_kinds.warnings(storage, obj))
+    if verb == "create" and config.unreconciled_warnings:
+        found = (*found, *unreconciled_kinds.creation_warnings(group_resource, obj))
     return found
 
 
-def remarks(obj: JsonObject, old: JsonObject | None, context: Context, config: AdmissionConfig) -> Sequence[str]:
+def collect_warnings(
+    obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig
+) -> Sequence[str]:
     """Warnings about an object as it will be stored, when all others have changed it who may."""
-    if context.subresource or not config.steering_warnings:
+    if context.subresource or not config.annotation_warnings:
         return ()
-    return sim_annotations.warnings(context.row.storage, context.row.kind, obj, old)
+    return sim_annotations.warnings(context.resource_type.group_resource, context.resource_type.kind, obj, old)
 
 
-def validate(verb: str, obj: JsonObject, old: JsonObject | None, context: Context, config: AdmissionConfig) -> None:
+def validate(
+    verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig
+) -> None:
     """Refuse an object by raising ApiError.  verb: create, update or delete (obj: what is to go)."""
     if verb == "delete":
         lifecycle.check_delete(context)
         return
-    where = context.row.storage
+    where = context.resource_type.group_resource
     if context.subresource:
         if where == _PODS and context.subresource == "ephemeralcontainers":
             _check_security(obj, old, context)
@@ -94,16 +98,16 @@ def validate(verb: str, obj: JsonObject, old: JsonObject | None, context: Contex
     if where == _PRIORITY_CLASSES:
         priority.validate(obj, context)
     if where == _CLAIMS and old is not None:
-        storage.check_growth(obj, old, context)
+        storage.check_resize(obj, old, context)
     check_quota(obj, old, context, config)
 
 
-def check_quota(obj: JsonObject, old: JsonObject | None, context: Context, config: AdmissionConfig) -> None:
+def check_quota(obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig) -> None:
     """The last of `validate`, for who decides on a quota when others may have used it up since."""
-    if config.resource_quota and context.row.namespaced:
+    if config.resource_quota and context.resource_type.namespaced:
         quota.check(obj, old, context, by_status=config.quota_by_status)
 
 
-def _check_security(obj: JsonObject, old: JsonObject | None, context: Context) -> None:
-    if old is None or pod_security.is_significant(obj, old):
+def _check_security(obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:
+    if old is None or pod_security.is_significant_update(obj, old):
         pod_security.validate(obj, context)

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import ApiError, forbidden
-from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 
 
-def refuse(context: Context, obj: JsonObject, why: str) -> ApiError:
+def forbidden_error(context: WriteContext, obj: JsonObject, reason: str) -> ApiError:
     metadata = obj.get("metadata") or {}
     name = context.name or metadata.get("name") or metadata.get("generateName") or "Unknown"
-    return forbidden(context.row.group, context.row.plural, name, why)
+    return forbidden(context.resource_type.group, context.resource_type.plural, name, reason)

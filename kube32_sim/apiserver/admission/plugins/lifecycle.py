@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import forbidden, not_found
-from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.admission.plugins.errors import refuse
+from kube32_sim.apiserver.admission.plugins.errors import forbidden_error
 from kube32_sim.apiserver.admission.request import NAMESPACES
 
-_NEVER_DELETED = {
+_IMMORTAL_OBJECTS = {
     **{
         ("", "namespaces", name): "this namespace may not be deleted"
         for name in ("default", "kube-system", "kube-public")
@@ -18,12 +18,12 @@ _NEVER_DELETED = {
         for name in ("system-cluster-critical", "system-node-critical")
     },
 }
-_REVIEWS = frozenset(("LocalSubjectAccessReview", "Binding"))
+_EXEMPT_KINDS = frozenset(("LocalSubjectAccessReview", "Binding"))
 
 
-def check_namespace(verb: str, obj: JsonObject, context: Context) -> None:
+def check_namespace(verb: str, obj: JsonObject, context: WriteContext) -> None:
     """404 where the namespace is missing, 403 for something new in one that is being terminated."""
-    if not context.row.namespaced or context.row.kind in _REVIEWS:
+    if not context.resource_type.namespaced or context.resource_type.kind in _EXEMPT_KINDS:
         return
     namespace = context.cluster.get(NAMESPACES, "", context.namespace)
     if namespace is None:
@@ -32,8 +32,8 @@ def check_namespace(verb: str, obj: JsonObject, context: Context) -> None:
         return
     if verb == "create" and namespace.get("status", {}).get("phase") == "Terminating":
         where = context.namespace
-        why = f"unable to create new content in namespace {where} because it is being terminated"
-        error = refuse(context, obj, why)
+        reason = f"unable to create new content in namespace {where} because it is being terminated"
+        error = forbidden_error(context, obj, reason)
         cause = {
             "reason": "NamespaceTerminating",
             "message": f"namespace {where} is being terminated",
@@ -43,8 +43,8 @@ def check_namespace(verb: str, obj: JsonObject, context: Context) -> None:
         raise error
 
 
-def check_delete(context: Context) -> None:
-    group, plural = context.row.storage
-    why = _NEVER_DELETED.get((group, plural, context.name))
-    if why is not None:
-        raise forbidden(group, plural, context.name, why)
+def check_delete(context: WriteContext) -> None:
+    group, plural = context.resource_type.group_resource
+    reason = _IMMORTAL_OBJECTS.get((group, plural, context.name))
+    if reason is not None:
+        raise forbidden(group, plural, context.name, reason)

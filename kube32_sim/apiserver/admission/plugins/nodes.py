@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
 
 _TAINT = {"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}
 
 
-def taint_new(verb: str, obj: JsonObject, old: JsonObject | None, context: Context, config: AdmissionConfig) -> None:
+def taint_new_node(
+    verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig
+) -> None:
     if verb != "create" or not config.taint_new_nodes:
         return
     taints = obj["spec"].get("taints") or []

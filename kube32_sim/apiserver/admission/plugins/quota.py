@@ -9,90 +9,102 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from kube32_sim.apimachinery.quantity import add, parse_all, sub
-from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.quantity import add, parse_resource_list, sub
+from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.resources import Amounts
+from kube32_sim.apis.core.pod.resources import ResourceList
 from kube32_sim.apis.core.quota_usage import (
     CLAIMS,
     PODS,
     SERVICES,
     ZERO,
-    covers,
+    find_missing_resources,
     hard_limits,
-    share,
-    total,
-    unspecified,
+    matches_scopes,
+    scoped_usage,
+    total_usage,
 )
-from kube32_sim.apiserver.admission.plugins.errors import refuse
+from kube32_sim.apiserver.admission.plugins.errors import forbidden_error
 
 QUOTAS = ("", "resourcequotas")
-_CHANGING = (SERVICES, CLAIMS)
+_CHECKED_ON_UPDATE = (SERVICES, CLAIMS)
 """Types that may count for more after an update."""
 
 
-def check(obj: JsonObject, old: JsonObject | None, context: Context, *, by_status: bool) -> None:
+def check(obj: JsonObject, old: JsonObject | None, context: WriteContext, *, by_status: bool) -> None:
     """403 where a new object, or one that grows, exceeds a quota of its namespace; old: what it was."""
-    storage = context.row.storage
-    if old is not None and storage not in _CHANGING:
+    group_resource = context.resource_type.group_resource
+    if old is not None and group_resource not in _CHECKED_ON_UPDATE:
         return
-    concerned: list[tuple[JsonObject, Amounts, Amounts]] = []
+    concerned: list[tuple[JsonObject, ResourceList, ResourceList]] = []
     for quota in context.cluster.list(QUOTAS, context.namespace):
-        hard = parse_all((quota.get("status") or {}).get("hard")) if by_status else hard_limits(quota)
-        wanted = share(quota.get("spec") or {}, sorted(hard), storage, obj)
-        figures = _figures(quota, hard, obj, context)
+        hard = parse_resource_list((quota.get("status") or {}).get("hard")) if by_status else hard_limits(quota)
+        wanted = scoped_usage(quota.get("spec") or {}, sorted(hard), group_resource, obj)
+        figures = _describe_missing_resources(quota, hard, obj, context)
         if figures:
-            raise refuse(context, obj, f"failed quota: {quota['metadata']['name']}: must specify {figures}")
+            raise forbidden_error(context, obj, f"failed quota: {quota['metadata']['name']}: must specify {figures}")
         if wanted:
             concerned.append((quota, hard, wanted))
     for quota, hard, wanted in concerned:
-        _check_quota(quota, hard, _more(quota, wanted, old, context), obj, context, by_status=by_status)
+        _check_quota(quota, hard, _compute_usage_delta(quota, wanted, old, context), obj, context, by_status=by_status)
 
 
-def _figures(quota: JsonObject, hard: Amounts, obj: JsonObject, context: Context) -> str:
+def _describe_missing_resources(quota: JsonObject, hard: ResourceList, obj: JsonObject, context: WriteContext) -> str:
     """What the containers of a pod should have said."""
-    if context.row.storage != PODS or not covers(quota.get("spec") or {}, PODS, obj):
+    if context.resource_type.group_resource != PODS or not matches_scopes(quota.get("spec") or {}, PODS, obj):
         return ""
-    missing = unspecified(hard, obj["spec"])
+    missing = find_missing_resources(hard, obj["spec"])
     return "; ".join(f"{resource} for: {','.join(containers)}" for resource, containers in missing.items())
 
 
-def _more(quota: JsonObject, wanted: Amounts, old: JsonObject | None, context: Context) -> Amounts:
+def _compute_usage_delta(
+    quota: JsonObject, wanted: ResourceList, old: JsonObject | None, context: WriteContext
+) -> ResourceList:
     """What an object counts for beyond what it counted for already."""
-    had = {} if old is None else share(quota.get("spec") or {}, wanted, context.row.storage, old)
+    had = (
+        {} if old is None else scoped_usage(quota.get("spec") or {}, wanted, context.resource_type.group_resource, old)
+    )
     more = {name: sub(amount, had.get(name, ZERO)) for name, amount in wanted.items()}
     return {name: amount for name, amount in more.items() if amount.nanos > 0}
 
 
 def _check_quota(
-    quota: JsonObject, hard: Amounts, wanted: Amounts, obj: JsonObject, context: Context, *, by_status: bool
+    quota: JsonObject,
+    hard: ResourceList,
+    wanted: ResourceList,
+    obj: JsonObject,
+    context: WriteContext,
+    *,
+    by_status: bool,
 ) -> None:
-    storage, name = context.row.storage, quota["metadata"]["name"]
+    group_resource, name = context.resource_type.group_resource, quota["metadata"]["name"]
     if by_status:
-        used = parse_all((quota.get("status") or {}).get("used"))
+        used = parse_resource_list((quota.get("status") or {}).get("used"))
         if unknown := [resource for resource in wanted if resource not in used]:
-            raise refuse(context, obj, f"status unknown for quota: {name}, resources: {','.join(unknown)}")
+            raise forbidden_error(context, obj, f"status unknown for quota: {name}, resources: {','.join(unknown)}")
     else:
-        used = total(quota["spec"], wanted, storage, context.cluster.list(storage, context.namespace))
+        used = total_usage(
+            quota["spec"], wanted, group_resource, context.cluster.list(group_resource, context.namespace)
+        )
     over = [name for name in wanted if used[name].nanos + wanted[name].nanos > hard[name].nanos]
     if over:
-        why = (
-            f"exceeded quota: {name}, requested: {_shown(over, wanted)}, "
-            f"used: {_shown(over, used)}, limited: {_shown(over, hard)}"
+        reason = (
+            f"exceeded quota: {name}, requested: {_format_amounts(over, wanted)}, "
+            f"used: {_format_amounts(over, used)}, limited: {_format_amounts(over, hard)}"
         )
-        raise refuse(context, obj, why)
+        raise forbidden_error(context, obj, reason)
 
 
-def _shown(names: Iterable[str], amounts: Amounts) -> str:
+def _format_amounts(names: Iterable[str], amounts: ResourceList) -> str:
     return ",".join(f"{name}={amounts[name].text}" for name in names)
 
 
-def charged(quota: JsonObject, storage: tuple[str, str], obj: JsonObject) -> JsonObject | None:
+def add_usage(quota: JsonObject, group_resource: tuple[str, str], obj: JsonObject) -> JsonObject | None:
     """A quota's status with what a new object counts for added to what is used; None where that is nothing."""
     status = quota.get("status") or {}
-    counted = share(quota.get("spec") or {}, sorted(status.get("hard") or ()), storage, obj)
+    counted = scoped_usage(quota.get("spec") or {}, sorted(status.get("hard") or ()), group_resource, obj)
     if not counted:
         return None
-    used = parse_all(status.get("used"))
+    used = parse_resource_list(status.get("used"))
     more = {name: add(used.get(name, ZERO), amount).text for name, amount in counted.items()}
     return {**status, "used": {**(status.get("used") or {}), **more}}

@@ -2,30 +2,36 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig
-from kube32_sim.apiserver.admission.plugins.errors import refuse
+from kube32_sim.apiserver.admission.plugins.errors import forbidden_error
 
 SERVICE_ACCOUNTS = ("", "serviceaccounts")
-DEFAULT = "default"
-MIRROR = "kubernetes.io/config.mirror"
+DEFAULT_SERVICE_ACCOUNT = "default"
+MIRROR_POD_ANNOTATION = "kubernetes.io/config.mirror"
 
 
-def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: Context, config: AdmissionConfig) -> None:
+def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig) -> None:
     """The default account where none is named, and the account's pull secrets where the pod brings none.
 
     A named account must exist; that of the name `default` may still be on its way in a new namespace.
     """
-    if verb != "create" or not config.service_accounts or MIRROR in (obj["metadata"].get("annotations") or {}):
+    if (
+        verb != "create"
+        or not config.service_accounts
+        or MIRROR_POD_ANNOTATION in (obj["metadata"].get("annotations") or {})
+    ):
         return
     spec = obj["spec"]
-    name = spec.get("serviceAccountName") or DEFAULT
+    name = spec.get("serviceAccountName") or DEFAULT_SERVICE_ACCOUNT
     spec["serviceAccountName"] = spec["serviceAccount"] = name
     account = context.cluster.get(SERVICE_ACCOUNTS, context.namespace, name)
     if account is None:
-        if name != DEFAULT:
+        if name != DEFAULT_SERVICE_ACCOUNT:
             where = f"{context.namespace}/{name}"
-            raise refuse(context, obj, f'error looking up service account {where}: serviceaccount "{name}" not found')
+            raise forbidden_error(
+                context, obj, f'error looking up service account {where}: serviceaccount "{name}" not found'
+            )
     elif account.get("imagePullSecrets") and not spec.get("imagePullSecrets"):
         spec["imagePullSecrets"] = [dict(secret) for secret in account["imagePullSecrets"]]

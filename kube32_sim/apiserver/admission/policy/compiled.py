@@ -13,12 +13,17 @@ from kube32_sim.apimachinery.errors import ApiError, forbidden
 from kube32_sim.apimachinery.groupkinds import split_version
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.selectors import label_selector
-from kube32_sim.apimachinery.strategy import Lookup
+from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import conversion
-from kube32_sim.apis.admissionregistration.expressions import Expression, Scope
-from kube32_sim.apiserver.admission.matching import Equivalents, RequestMatcher, namespace_name, of_policy
-from kube32_sim.apiserver.admission.policy.evaluation import Conditions
+from kube32_sim.apis.admissionregistration.expressions import Expression, ExpressionCompiler
+from kube32_sim.apiserver.admission.matching import (
+    EquivalentResourceMapper,
+    RequestMatcher,
+    build_policy_matcher,
+    namespace_name,
+)
+from kube32_sim.apiserver.admission.policy.evaluation import MatchConditions
 from kube32_sim.apiserver.admission.request import AdmissionRequest
 
 # The objects of parameters that a policy is evaluated with: what its paramKind and the paramRef of a binding mean.
@@ -29,33 +34,40 @@ class PolicyConfigurationError(ValueError):
     """A policy or binding that cannot be used as it is, in upstream's words."""
 
 
-def params_row(kind: JsonObject, table: ResourceTable) -> ResourceType:
+def resolve_param_kind(kind: JsonObject, table: ResourceTable) -> ResourceType:
     """The type that a paramKind names; raises Misconfigured."""
     group, version = split_version(kind["apiVersion"])
-    row = table.by_kind(group, version, kind["kind"])
-    if row is None or not row.stored:
+    resource_type = table.by_kind(group, version, kind["kind"])
+    if resource_type is None or not resource_type.stored:
         named = f"{group}/{version}, Kind={kind['kind']}"
         raise PolicyConfigurationError(f"failed to find resource referenced by paramKind: '{named}'")
-    return row
+    return resource_type
 
 
 def find_params(
-    row: ResourceType, reference: JsonObject, namespace: str, cluster: Lookup
+    resource_type: ResourceType, reference: JsonObject, namespace: str, cluster: ObjectReader
 ) -> Sequence[JsonObject | None]:
     """The objects that a paramRef means, with apiVersion and kind; raises Misconfigured.
 
     namespace: of the request.  No objects: there are none, and the binding allows that.
     """
-    where = _namespace(row, reference, namespace)
-    found = _found(row, reference, where, cluster)
+    where = _resolve_namespace(resource_type, reference, namespace)
+    found = _select_params(resource_type, reference, where, cluster)
     if not found and reference.get("parameterNotFoundAction") == "Deny":
         raise PolicyConfigurationError("no params found for policy binding with `Deny` parameterNotFoundAction")
-    return [{"apiVersion": row.api_version, "kind": row.kind, **conversion.to_view(row, obj)} for obj in found]
+    return [
+        {
+            "apiVersion": resource_type.api_version,
+            "kind": resource_type.kind,
+            **conversion.from_storage_version(resource_type, obj),
+        }
+        for obj in found
+    ]
 
 
-def _namespace(row: ResourceType, reference: JsonObject, namespace: str) -> str:
+def _resolve_namespace(resource_type: ResourceType, reference: JsonObject, namespace: str) -> str:
     given: str = reference.get("namespace") or ""
-    if not row.namespaced:
+    if not resource_type.namespaced:
         if given:
             raise PolicyConfigurationError("paramRef.namespace must not be provided for a cluster-scoped `paramKind`")
         return ""
@@ -66,58 +78,60 @@ def _namespace(row: ResourceType, reference: JsonObject, namespace: str) -> str:
     return given or namespace
 
 
-def _found(row: ResourceType, reference: JsonObject, namespace: str, cluster: Lookup) -> Sequence[JsonObject]:
+def _select_params(
+    resource_type: ResourceType, reference: JsonObject, namespace: str, cluster: ObjectReader
+) -> Sequence[JsonObject]:
     if reference.get("name"):
-        one = cluster.get(row.storage, namespace, reference["name"])
+        one = cluster.get(resource_type.group_resource, namespace, reference["name"])
         return [] if one is None else [one]
     selector = label_selector(reference.get("selector"))
-    everything = cluster.list(row.storage, namespace)
+    everything = cluster.list(resource_type.group_resource, namespace)
     return [one for one in everything if selector.matches(one["metadata"].get("labels") or {})]
 
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """ignore: of its failurePolicy.  param_kind: None where it has no parameters."""
+    """fail_open: of its failurePolicy.  param_kind: None where it has no parameters."""
 
     name: str
-    matching: RequestMatcher
-    ignore: bool
+    matcher: RequestMatcher
+    fail_open: bool
     param_kind: JsonObject | None
-    conditions: Conditions
+    conditions: MatchConditions
     variables: Mapping[str, Expression]
 
 
 class Binding(NamedTuple):
-    """matching: None where it is for all that its policy is for.  actions: of a ValidatingAdmissionPolicyBinding."""
+    """matcher: None where it is for all that its policy is for.  actions: of a ValidatingAdmissionPolicyBinding."""
 
     name: str
     policy: str
-    matching: RequestMatcher | None
+    matcher: RequestMatcher | None
     param_ref: JsonObject | None
     actions: tuple[str, ...]
 
 
-class Common(NamedTuple):
+class CommonPolicyFields(NamedTuple):
     """The fields of a `Policy`, and the scope in which its other expressions are compiled."""
 
     fields: JsonObject
-    scope: Scope
+    scope: ExpressionCompiler
 
 
-def common_of(obj: JsonObject) -> Common:
+def compile_common_fields(obj: JsonObject) -> CommonPolicyFields:
     """What a stored policy of either kind has."""
     spec = obj["spec"]
     params, ignore = spec.get("paramKind"), spec.get("failurePolicy") == "Ignore"
-    scope = Scope(params=params is not None, composed=True)
+    scope = ExpressionCompiler(params=params is not None, composed=True)
     fields = {
         "name": obj["metadata"]["name"],
-        "matching": of_policy(spec["matchConstraints"]),
+        "matching": build_policy_matcher(spec["matchConstraints"]),
         "ignore": ignore,
         "param_kind": params,
-        "conditions": Conditions(spec.get("matchConditions") or (), params=params is not None, ignore=ignore),
+        "conditions": MatchConditions(spec.get("matchConditions") or (), params=params is not None, ignore=ignore),
         "variables": {one["name"]: scope.add(one["name"], one["expression"]) for one in spec.get("variables") or ()},
     }
-    return Common(fields, scope)
+    return CommonPolicyFields(fields, scope)
 
 
 def compile_binding(obj: JsonObject) -> Binding:
@@ -127,18 +141,19 @@ def compile_binding(obj: JsonObject) -> Binding:
     return Binding(
         obj["metadata"]["name"],
         spec["policyName"],
-        None if match is None else of_policy(match),
+        None if match is None else build_policy_matcher(match),
         spec.get("paramRef"),
         tuple(spec.get("validationActions") or ()),
     )
 
 
 class Invocation(NamedTuple):
-    """A policy that is to be evaluated.  row: the type as which it sees the request.  params: None for none."""
+    """A policy that is to be evaluated.  resource_type: the type as which it sees the request.  params: None for
+    none."""
 
     policy: Policy
     binding: Binding
-    row: ResourceType
+    resource_type: ResourceType
     params: JsonObject | None
 
     @property
@@ -147,7 +162,7 @@ class Invocation(NamedTuple):
         return (self.policy.name, self.binding.name, metadata.get("namespace", ""), metadata.get("name", ""))
 
 
-class Failure(NamedTuple):
+class PolicyFailure(NamedTuple):
     """A policy, or a binding of it, that cannot be used for a request.  why: upstream's words."""
 
     policy: Policy
@@ -155,51 +170,53 @@ class Failure(NamedTuple):
     why: str
 
 
-Bound = tuple[Policy, Sequence[Binding]]
+PolicyWithBindings = tuple[Policy, Sequence[Binding]]
 
 
-def invocations(
-    bound: Iterable[Bound], request: AdmissionRequest, equivalents: Equivalents
-) -> Iterator[Invocation | Failure]:
+def find_invocations(
+    bound: Iterable[PolicyWithBindings], request: AdmissionRequest, equivalents: EquivalentResourceMapper
+) -> Iterator[Invocation | PolicyFailure]:
     """What the policies that a request matches are to be evaluated with."""
     for policy, bindings in bound:
         try:
-            row = policy.matching.row(request, equivalents, request.cluster)
+            resource_type = policy.matcher.match_type(request, equivalents, request.cluster)
             of_params = (
-                None if policy.param_kind is None or row is None else params_row(policy.param_kind, request.table)
+                None
+                if policy.param_kind is None or resource_type is None
+                else resolve_param_kind(policy.param_kind, request.table)
             )
         except (ApiError, PolicyConfigurationError) as error:
-            yield Failure(policy, None, f"failed to configure policy: {_why(error)}")
+            yield PolicyFailure(policy, None, f"failed to configure policy: {_error_message(error)}")
             continue
-        if row is None:
+        if resource_type is None:
             continue
         for binding in bindings:
             try:
-                for params in _params(binding, of_params, request, equivalents):
-                    yield Invocation(policy, binding, row, params)
+                for params in _collect_params(binding, of_params, request, equivalents):
+                    yield Invocation(policy, binding, resource_type, params)
             except (ApiError, PolicyConfigurationError) as error:
-                yield Failure(policy, binding, f"failed to configure binding: {_why(error)}")
+                yield PolicyFailure(policy, binding, f"failed to configure binding: {_error_message(error)}")
 
 
-def _why(error: ApiError | PolicyConfigurationError) -> str:
+def _error_message(error: ApiError | PolicyConfigurationError) -> str:
     return error.message if isinstance(error, ApiError) else str(error)
 
 
-def _params(
-    binding: Binding, of_params: ResourceType | None, request: AdmissionRequest, equivalents: Equivalents
+def _collect_params(
+    binding: Binding, of_params: ResourceType | None, request: AdmissionRequest, equivalents: EquivalentResourceMapper
 ) -> Sequence[JsonObject | None]:
     """No parameters at all: the binding is not for this request, or says that it is nothing without them."""
-    if binding.matching is not None and binding.matching.row(request, equivalents, request.cluster) is None:
+    if binding.matcher is not None and binding.matcher.match_type(request, equivalents, request.cluster) is None:
         return ()
     if of_params is None or binding.param_ref is None:
         return (None,)
     return find_params(of_params, binding.param_ref, namespace_name(request), request.cluster)
 
 
-def refusal(request: AdmissionRequest, message: str) -> ApiError:
+def forbidden_error(request: AdmissionRequest, message: str) -> ApiError:
     """403 with the name that the object has, or will have; its causes tell the message by itself."""
     metadata = (request.obj or {}).get("metadata") or {}
     name = request.name or metadata.get("name") or metadata.get("generateName") or "Unknown"
-    error = forbidden(request.row.group, request.row.plural, name, message)
+    error = forbidden(request.resource_type.group, request.resource_type.plural, name, message)
     error.details = {**(error.details or {}), "causes": [{"message": message}]}
     return error

@@ -15,22 +15,22 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.admissionregistration.expressions import Expression, ExpressionError
 from kube32_sim.apis.cel.types import BOOL, NULL, STRING
-from kube32_sim.apiserver.admission.matching import Equivalents
+from kube32_sim.apiserver.admission.matching import EquivalentResourceMapper
 from kube32_sim.apiserver.admission.policy.compiled import (
     Binding,
-    Bound,
-    Failure,
     Policy,
-    common_of,
-    invocations,
-    refusal,
+    PolicyFailure,
+    PolicyWithBindings,
+    compile_common_fields,
+    find_invocations,
+    forbidden_error,
 )
-from kube32_sim.apiserver.admission.policy.evaluation import Run
+from kube32_sim.apiserver.admission.policy.evaluation import Evaluation
 from kube32_sim.apiserver.admission.request import AdmissionRequest
 
-_FAULT = ""
-_CODES = {"Forbidden": 403, "Invalid": 422, "RequestEntityTooLarge": 413, "Unauthorized": 401}
-LONGEST_MESSAGE = 5 * 1024
+_EVALUATION_ERROR = ""
+_CODES_BY_REASON = {"Forbidden": 403, "Invalid": 422, "RequestEntityTooLarge": 413, "Unauthorized": 401}
+MAX_MESSAGE_BYTES = 5 * 1024
 """Bytes of what a messageExpression makes; of a longer one nothing is used."""
 
 
@@ -50,15 +50,15 @@ class ValidatingPolicy(Policy):
 
 
 class Denial(NamedTuple):
-    """reason: _FAULT where an expression went wrong."""
+    """reason: _EVALUATION_ERROR where an expression went wrong."""
 
     message: str
-    reason: str = _FAULT
+    reason: str = _EVALUATION_ERROR
 
 
 def compile_validating(obj: JsonObject) -> ValidatingPolicy:
     """A stored ValidatingAdmissionPolicy."""
-    fields, scope = common_of(obj)
+    fields, scope = compile_common_fields(obj)
     spec = obj["spec"]
     validations = []
     for each in spec.get("validations") or ():
@@ -79,19 +79,22 @@ def compile_validating(obj: JsonObject) -> ValidatingPolicy:
 
 
 def validate(
-    bound: Iterable[Bound], request: AdmissionRequest, equivalents: Equivalents, authorizer: Authorizer
+    bound: Iterable[PolicyWithBindings],
+    request: AdmissionRequest,
+    equivalents: EquivalentResourceMapper,
+    authorizer: Authorizer,
 ) -> list[str]:
     """Ask all policies (ValidatingPolicy ones) that are for a request.  Answers warnings; raises ApiError to refuse."""
     refusals: list[tuple[Policy, Binding | None, Denial]] = []
     warnings: list[str] = []
-    for invoked in invocations(bound, request, equivalents):
-        if isinstance(invoked, Failure):
-            if not invoked.policy.ignore:
+    for invoked in find_invocations(bound, request, equivalents):
+        if isinstance(invoked, PolicyFailure):
+            if not invoked.policy.fail_open:
                 refusals.append((invoked.policy, invoked.binding, Denial(invoked.why)))
             continue
         policy, binding = invoked.policy, invoked.binding
         assert isinstance(policy, ValidatingPolicy)
-        run = Run(request, invoked.row, authorizer, params=invoked.params, variables=policy.variables)
+        run = Evaluation(request, invoked.resource_type, authorizer, params=invoked.params, variables=policy.variables)
         denials, unusable = _evaluate(policy, run)
         for denial in denials:
             if "Deny" in binding.actions:
@@ -101,21 +104,21 @@ def validate(
                 warnings.append(f"Validation failed for {where}: {denial.message}")
         refusals += [(policy, binding, denial) for denial in unusable]
     if refusals:
-        error = _refused(request, *refusals[0])
+        error = _denied_error(request, *refusals[0])
         error.warnings = warnings
         raise error
     return warnings
 
 
-def _refused(request: AdmissionRequest, policy: Policy, binding: Binding | None, denial: Denial) -> ApiError:
+def _denied_error(request: AdmissionRequest, policy: Policy, binding: Binding | None, denial: Denial) -> ApiError:
     by = f"ValidatingAdmissionPolicy '{policy.name}'" + (f" with binding '{binding.name}'" if binding else "")
-    error = refusal(request, f"{by} denied request: {denial.message}")
+    error = forbidden_error(request, f"{by} denied request: {denial.message}")
     error.reason = denial.reason or "Invalid"
-    error.code = _CODES.get(error.reason, 422)
+    error.code = _CODES_BY_REASON.get(error.reason, 422)
     return error
 
 
-def _evaluate(policy: ValidatingPolicy, run: Run) -> tuple[list[Denial], list[Denial]]:
+def _evaluate(policy: ValidatingPolicy, run: Evaluation) -> tuple[list[Denial], list[Denial]]:
     """What is wrong with the request, and which audit annotations are, which always refuse it.
 
     What goes wrong itself counts unless the policy says that it is to be ignored.
@@ -129,7 +132,7 @@ def _evaluate(policy: ValidatingPolicy, run: Run) -> tuple[list[Denial], list[De
     for validation in policy.validations:
         try:
             if run.value(validation.expression) is not True:
-                denials.append(Denial(_message(validation, run), validation.reason))
+                denials.append(Denial(_evaluate_message(validation, run), validation.reason))
         except ExpressionError as fault:
             denials.append(Denial(str(fault)))
     unusable: list[Denial] = []
@@ -138,12 +141,12 @@ def _evaluate(policy: ValidatingPolicy, run: Run) -> tuple[list[Denial], list[De
             run.value(annotation)
         except ExpressionError as fault:
             unusable.append(Denial(str(fault)))
-    if policy.ignore:
-        return [denial for denial in denials if denial.reason != _FAULT], []
+    if policy.fail_open:
+        return [denial for denial in denials if denial.reason != _EVALUATION_ERROR], []
     return denials, unusable
 
 
-def _message(validation: Validation, run: Run) -> str:
+def _evaluate_message(validation: Validation, run: Evaluation) -> str:
     """A messageExpression that goes wrong, or makes several lines, nothing or far too much, is as if it were not."""
     made: Any = ""
     if validation.message is not None:
@@ -152,5 +155,5 @@ def _message(validation: Validation, run: Run) -> str:
         except ExpressionError:
             made = ""
     text = made.strip() if isinstance(made, str) else ""
-    usable = text and "\n" not in text and len(text.encode()) <= LONGEST_MESSAGE
+    usable = text and "\n" not in text and len(text.encode()) <= MAX_MESSAGE_BYTES
     return text if usable else validation.fallback

@@ -15,11 +15,11 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.patch import PatchNotApplicableError, apply_json_patch
-from kube32_sim.apimachinery.redaction import is_confidential
+from kube32_sim.apimachinery.redaction import is_sensitive
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
-from kube32_sim.apimachinery.strategy import Lookup
+from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.util.clock import Clock
-from kube32_sim.apimachinery.util.ids import Ids
+from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apiserver.admission.request import AdmissionRequest
 from kube32_sim.apiserver.admission.webhook import review
 from kube32_sim.apiserver.admission.webhook.client import WebhookClient, WebhookUnreachableError
@@ -28,31 +28,37 @@ from kube32_sim.storage.interface import Store
 
 log = logging.getLogger(__name__)
 
-NOTE = "webhooks"
+REINVOCATION_KEY = "webhooks"
 
 
 @dataclass(slots=True)
-class _Rounds:
+class _ReinvocationContext:
     """What is remembered of a request between its two rounds.
 
-    asked: who may be asked again.  again: who is to be.  changes: of the request, when the round was over.
+    invoked: who may be asked again.  to_reinvoke: who is to be.  changes: of the request, when the round was over.
     """
 
-    asked: set[tuple[str, str]] = field(default_factory=set)
-    again: set[tuple[str, str]] = field(default_factory=set)
+    invoked: set[tuple[str, str]] = field(default_factory=set)
+    to_reinvoke: set[tuple[str, str]] = field(default_factory=set)
     changes: int = 0
 
     def changed(self) -> None:
         """The object is another one: all who were asked before are to be asked again."""
-        self.again |= self.asked
-        self.asked.clear()
+        self.to_reinvoke |= self.invoked
+        self.invoked.clear()
 
 
 class Dispatcher:
-    """See `apiserver.registry.dynamic_admission.Webhooks`."""
+    """See `apiserver.registry.dynamic_admission.WebhookDispatcher`."""
 
     def __init__(
-        self, table: ResourceTable, store: Store, cluster: Lookup, authorizer: Authorizer, clock: Clock, ids: Ids
+        self,
+        table: ResourceTable,
+        store: Store,
+        cluster: ObjectReader,
+        authorizer: Authorizer,
+        clock: Clock,
+        ids: IdGenerator,
     ) -> None:
         """authorizer: whom conditions ask.  ids: for the uids of reviews."""
         self._mutating = WebhookConfigurations(table, store, MUTATING)
@@ -61,134 +67,147 @@ class Dispatcher:
         self._authorizer = authorizer
         self._clock = clock
         self._ids = ids
-        self._caller = WebhookClient(cluster)
+        self._client = WebhookClient(cluster)
 
     async def stop(self) -> None:
         self._mutating.stop()
         self._validating.stop()
-        await self._caller.close()
+        await self._client.close()
 
     @property
     def active(self) -> bool:
         return bool(self._mutating) or bool(self._validating)
 
-    def concerns(self, row: ResourceType, subresource: str, operation: str) -> bool:
-        return bool(self._mutating.of(row, subresource, operation) or self._validating.of(row, subresource, operation))
+    def handles(self, resource_type: ResourceType, subresource: str, operation: str) -> bool:
+        return bool(
+            self._mutating.find(resource_type, subresource, operation)
+            or self._validating.find(resource_type, subresource, operation)
+        )
 
     # changing
 
     async def mutate(self, request: AdmissionRequest, *, again: bool) -> Sequence[str]:
-        rounds: _Rounds = request.notes.setdefault(NOTE, _Rounds())
+        rounds: _ReinvocationContext = request.notes.setdefault(REINVOCATION_KEY, _ReinvocationContext())
         if again and request.changes != rounds.changes:
             rounds.changed()
         found: list[str] = []
-        hooks = self._mutating.of(request.row, request.subresource, request.operation)
+        hooks = self._mutating.find(request.resource_type, request.subresource, request.operation)
         try:
             for hook in hooks:
-                row = self._wanted(hook, request, self._mutating)
-                if row is None or (again and hook.key not in rounds.again):
+                resource_type = self._match(hook, request, self._mutating)
+                if resource_type is None or (again and hook.key not in rounds.to_reinvoke):
                     continue
-                if await self._changed(hook, request, row, found):
+                if await self._call_mutating(hook, request, resource_type, found):
                     rounds.changed()
-                if hook.again:
-                    rounds.asked.add(hook.key)
+                if hook.reinvoke:
+                    rounds.invoked.add(hook.key)
         except ApiError as error:
             error.warnings = (*found, *error.warnings)
             raise
         rounds.changes = request.changes
         return found
 
-    async def _changed(self, hook: Webhook, request: AdmissionRequest, row: ResourceType, found: list[str]) -> bool:
+    async def _call_mutating(
+        self, hook: Webhook, request: AdmissionRequest, resource_type: ResourceType, found: list[str]
+    ) -> bool:
         """Whether the webhook made another object of the request's."""
-        answer = await self._asked(hook, request, row, mutating=True)
+        answer = await self._call_with_failure_policy(hook, request, resource_type, mutating=True)
         if answer is None:
             return False
         found += answer.warnings
         if not answer.allowed:
-            raise review.denied(hook.name, answer.status)
+            raise review.denied_error(hook.name, answer.status)
         if not answer.patch:
             return False
-        shown = request.shown(row)
+        shown = request.versioned_object(resource_type)
         if shown is None:
-            raise review.not_patchable(hook.name)
-        return request.change(_patched(shown, answer.patch), row)
+            raise review.patch_unsupported_error(hook.name)
+        return request.change(_apply_patch(shown, answer.patch), resource_type)
 
     # refusing
 
     async def validate(self, request: AdmissionRequest) -> Sequence[str]:
-        hooks = self._validating.of(request.row, request.subresource, request.operation)
-        wanted = [(hook, self._wanted(hook, request, self._validating)) for hook in hooks]
-        calls = [self._allowed(hook, request, row) for hook, row in wanted if row is not None]
+        hooks = self._validating.find(request.resource_type, request.subresource, request.operation)
+        wanted = [(hook, self._match(hook, request, self._validating)) for hook in hooks]
+        calls = [
+            self._call_validating(hook, request, resource_type)
+            for hook, resource_type in wanted
+            if resource_type is not None
+        ]
         if not calls:
             return ()
         results = await asyncio.gather(*calls, return_exceptions=True)
-        return _together(results)
+        return _merge_results(results)
 
-    async def _allowed(self, hook: Webhook, request: AdmissionRequest, row: ResourceType) -> Sequence[str]:
-        answer = await self._asked(hook, request, row, mutating=False)
+    async def _call_validating(
+        self, hook: Webhook, request: AdmissionRequest, resource_type: ResourceType
+    ) -> Sequence[str]:
+        answer = await self._call_with_failure_policy(hook, request, resource_type, mutating=False)
         if answer is None or answer.allowed:
             return answer.warnings if answer is not None else ()
-        error = review.denied(hook.name, answer.status)
+        error = review.denied_error(hook.name, answer.status)
         error.warnings = answer.warnings
         raise error
 
     # asking
 
-    def _wanted(self, hook: Webhook, request: AdmissionRequest, hooks: WebhookConfigurations) -> ResourceType | None:
+    def _match(self, hook: Webhook, request: AdmissionRequest, hooks: WebhookConfigurations) -> ResourceType | None:
         """The version in which the webhook is to be asked; None: it is not."""
-        row = hook.matching.row(request, hooks.equivalents, self._cluster)
-        if row is None or hook.conditions is None:
-            return row
+        resource_type = hook.matcher.match_type(request, hooks.equivalents, self._cluster)
+        if resource_type is None or hook.conditions is None:
+            return resource_type
         from kube32_sim.apis.admissionregistration.expressions import ExpressionError
-        from kube32_sim.apiserver.admission.policy.evaluation import Run
+        from kube32_sim.apiserver.admission.policy.evaluation import Evaluation
 
         try:
-            matches = hook.conditions.match(Run(request, row, self._authorizer))
+            matches = hook.conditions.match(Evaluation(request, resource_type, self._authorizer))
         except ExpressionError as fault:
-            raise errors.forbidden(request.row.group, request.row.plural, request.name, str(fault)) from None
-        return row if matches else None
+            raise errors.forbidden(
+                request.resource_type.group, request.resource_type.plural, request.name, str(fault)
+            ) from None
+        return resource_type if matches else None
 
-    async def _asked(
-        self, hook: Webhook, request: AdmissionRequest, row: ResourceType, *, mutating: bool
+    async def _call_with_failure_policy(
+        self, hook: Webhook, request: AdmissionRequest, resource_type: ResourceType, *, mutating: bool
     ) -> review.AdmissionResponse | None:
         """None where it could not be asked, and need not be."""
         if request.dry_run and not hook.dry_run:
-            raise review.no_dry_run(hook.name)
+            raise review.dry_run_unsupported_error(hook.name)
         try:
-            return await self._call(hook, request, row, mutating=mutating)
+            return await self._call(hook, request, resource_type, mutating=mutating)
         except (WebhookUnreachableError, review.InvalidResponseError) as failure:
-            quotes = isinstance(failure, review.InvalidResponseError) and is_confidential(request.row)
-            why = "its answer cannot be used" if quotes else str(failure)
-            if not hook.ignores:
-                raise review.failed(hook.name, why) from None
-            log.warning("failed calling webhook, failing open %s: %s", hook.name, why)
+            quotes = isinstance(failure, review.InvalidResponseError) and is_sensitive(request.resource_type)
+            reason = "its answer cannot be used" if quotes else str(failure)
+            if not hook.fail_open:
+                raise review.call_failed_error(hook.name, reason) from None
+            log.warning("failed calling webhook, failing open %s: %s", hook.name, reason)
             return None
 
     async def _call(
-        self, hook: Webhook, request: AdmissionRequest, row: ResourceType, *, mutating: bool
+        self, hook: Webhook, request: AdmissionRequest, resource_type: ResourceType, *, mutating: bool
     ) -> review.AdmissionResponse:
         if not hook.version:
             raise review.InvalidResponseError(review.UNKNOWN_VERSIONS)
         uid = self._ids.uid()
-        body = review.review(uid, hook.version, request, row)
-        with self._clock.outside():
-            code, data = await self._caller.call(hook.client, body, hook.timeout)
-        return review.read_answer(code, data, uid, hook.version, mutating=mutating)
+        body = review.build_review(uid, hook.version, request, resource_type)
+        with self._clock.external_wait():
+            code, data = await self._client.call(hook.client, body, hook.timeout)
+        return review.parse_response(code, data, uid, hook.version, mutating=mutating)
 
 
-def _patched(shown: dict[str, Any], patch: Any) -> dict[str, Any]:
+def _apply_patch(shown: dict[str, Any], patch: Any) -> dict[str, Any]:
     try:
         made = apply_json_patch(shown, patch)
     except PatchNotApplicableError as failure:
-        raise review.not_applicable(failure.why) from None
+        raise review.patch_failed_error(failure.why) from None
     except ApiError as failure:
-        raise review.not_applicable(failure.message) from None
+        raise review.patch_failed_error(failure.message) from None
     if not isinstance(made, dict):
-        raise review.not_applicable("json: cannot unmarshal array into Go value of type map[string]interface {}")
+        raise review.patch_failed_error("json: cannot unmarshal array into Go value of type map[string]interface {}")
     return made
 
 
-def _together(results: Iterable[Sequence[str] | BaseException]) -> list[str]:
+def _merge_results(results: Iterable[Sequence[str] | BaseException]) -> list[str]:
     """The warnings of all; raises the first failure, with these."""
     found: list[str] = []
     first: BaseException | None = None

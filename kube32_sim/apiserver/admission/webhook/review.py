@@ -13,7 +13,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError, go_value
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import jsontext
-from kube32_sim.apimachinery.serializer.decode.diagnose import describe
+from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.request import (
     NAMESPACES,
@@ -23,12 +23,12 @@ from kube32_sim.apiserver.admission.request import (
 )
 
 GROUP, KIND = "admission.k8s.io", "AdmissionReview"
-LONGEST = 16 << 20
+MAX_RESPONSE_BYTES = 16 << 20
 """Bytes that an answer may have: the object may be as large as a body, and the patch says it anew in base64."""
 UNKNOWN_VERSIONS = (
     "could not create admission objects: webhook does not accept known AdmissionReview versions (v1, v1beta1)"
 )
-_SHOWN = 2048
+_MAX_ERROR_BODY_BYTES = 2048
 
 
 class InvalidResponseError(Exception):
@@ -44,25 +44,25 @@ class AdmissionResponse(NamedTuple):
     warnings: Sequence[str]
 
 
-def review(uid: str, version: str, request: AdmissionRequest, row: ResourceType) -> JsonObject:
-    """What to send.  row: the version that the webhook knows the object in."""
-    of, asked = request.kind_row(row), request.kind_row()
+def build_review(uid: str, version: str, request: AdmissionRequest, resource_type: ResourceType) -> JsonObject:
+    """What to send.  resource_type: the version that the webhook knows the object in."""
+    of, asked = request.object_type(resource_type), request.object_type()
     body: JsonObject = {
         "uid": uid,
         "kind": group_version_kind(of),
-        "resource": group_version_resource(row),
+        "resource": group_version_resource(resource_type),
         "requestKind": group_version_kind(asked),
-        "requestResource": group_version_resource(request.row),
+        "requestResource": group_version_resource(request.resource_type),
         "operation": request.operation,
         "userInfo": request.user.info(),
-        "object": request.shown(row),
-        "oldObject": request.shown_old(row),
+        "object": request.versioned_object(resource_type),
+        "oldObject": request.versioned_old_object(resource_type),
         "dryRun": request.dry_run,
         "options": request.options,
     }
     if request.subresource:
         body["subResource"] = body["requestSubResource"] = request.subresource
-    namespace = request.name if request.row.storage == NAMESPACES else request.namespace
+    namespace = request.name if request.resource_type.group_resource == NAMESPACES else request.namespace
     for name, value in (("name", request.name), ("namespace", namespace)):
         if value:
             body[name] = value
@@ -72,57 +72,63 @@ def review(uid: str, version: str, request: AdmissionRequest, row: ResourceType)
 # the answer
 
 
-def read_answer(code: int, data: bytes, uid: str, version: str, *, mutating: bool) -> AdmissionResponse:
+def parse_response(code: int, data: bytes, uid: str, version: str, *, mutating: bool) -> AdmissionResponse:
     """What the webhook says; raises Unusable."""
     if not 200 <= code <= 206:
-        raise _failed(_http_failure(code, data))
+        raise _call_error(_format_http_error(code, data))
     if not data:
-        raise _failed(f"0-length response with status code: {code} and content type: application/json")
-    answer = _review(data)
+        raise _call_error(f"0-length response with status code: {code} and content type: application/json")
+    answer = _decode_review(data)
     response = answer.get("response")
     if response is None:
-        raise _invalid("webhook response was absent")
+        raise _invalid_response_error("webhook response was absent")
     if not isinstance(response, dict):
-        raise _failed(_wrong_type(response, "response", "AdmissionResponse"))
+        raise _call_error(_format_type_error(response, "response", "AdmissionResponse"))
     if version == "v1":
         _check_v1(answer, response, uid)
-    return _answer(response, version, mutating=mutating)
+    return _convert_response(response, version, mutating=mutating)
 
 
-def _failed(why: str) -> InvalidResponseError:
-    return InvalidResponseError(f"failed to call webhook: {why}")
+def _call_error(reason: str) -> InvalidResponseError:
+    return InvalidResponseError(f"failed to call webhook: {reason}")
 
 
-def _invalid(why: str) -> InvalidResponseError:
-    return InvalidResponseError(f"received invalid webhook response: {why}")
+def _invalid_response_error(reason: str) -> InvalidResponseError:
+    return InvalidResponseError(f"received invalid webhook response: {reason}")
 
 
-def _review(data: bytes) -> JsonObject:
+def _decode_review(data: bytes) -> JsonObject:
     try:
         answer = jsontext.loads(data)
-        jsontext.check_extent(answer)
+        jsontext.check_limits(answer)
     except jsontext.JsonError as error:
-        raise _failed(f"couldn't get version/kind; json parse error: {error}") from None
+        raise _call_error(f"couldn't get version/kind; json parse error: {error}") from None
     if not isinstance(answer, dict):
-        raise _failed("couldn't get version/kind; json parse error: json: cannot unmarshal the answer, it is no object")
+        raise _call_error(
+            "couldn't get version/kind; json parse error: json: cannot unmarshal the answer, it is no object"
+        )
     for name, shown in (("kind", "Kind"), ("apiVersion", "apiVersion")):
         if not isinstance(answer.get(name), str) or not answer[name]:
-            raise _failed(f"Object '{shown}' is missing in '{data[:_SHOWN].decode('utf-8', 'replace')}'")
+            raise _call_error(
+                f"Object '{shown}' is missing in '{data[:_MAX_ERROR_BODY_BYTES].decode('utf-8', 'replace')}'"
+            )
     if answer["kind"] != KIND or not answer["apiVersion"].startswith(f"{GROUP}/"):
-        raise _failed(f'no kind "{answer["kind"]}" is registered for version "{answer["apiVersion"]}"')
+        raise _call_error(f'no kind "{answer["kind"]}" is registered for version "{answer["apiVersion"]}"')
     return answer
 
 
 def _check_v1(answer: JsonObject, response: JsonObject, uid: str) -> None:
     given = response.get("uid", "")
     if given != uid:
-        raise _invalid(f"expected response.uid={go_value(uid)}, got {go_value(given)}")
+        raise _invalid_response_error(f"expected response.uid={go_value(uid)}, got {go_value(given)}")
     if answer["apiVersion"] != f"{GROUP}/v1":
         wanted = f"{GROUP}/v1, Kind={KIND}"
-        raise _invalid(f"expected webhook response of {wanted}, got {answer['apiVersion']}, Kind={answer['kind']}")
+        raise _invalid_response_error(
+            f"expected webhook response of {wanted}, got {answer['apiVersion']}, Kind={answer['kind']}"
+        )
 
 
-_TYPES: Mapping[str, tuple[type, str]] = {
+_RESPONSE_FIELD_TYPES: Mapping[str, tuple[type, str]] = {
     "allowed": (bool, "bool"),
     "status": (dict, "v1.Status"),
     "warnings": (list, "[]string"),
@@ -130,20 +136,20 @@ _TYPES: Mapping[str, tuple[type, str]] = {
 """Of an answer's fields: what they are, and what Go calls it."""
 
 
-def _answer(response: JsonObject, version: str, *, mutating: bool) -> AdmissionResponse:
-    for name, (kind, shown) in _TYPES.items():
+def _convert_response(response: JsonObject, version: str, *, mutating: bool) -> AdmissionResponse:
+    for name, (kind, shown) in _RESPONSE_FIELD_TYPES.items():
         value = response.get(name)
         if value is not None and not isinstance(value, kind):
-            raise _failed(_wrong_type(value, f"response.{name}", shown))
-    patch = _patch(response, version, mutating=mutating)
+            raise _call_error(_format_type_error(value, f"response.{name}", shown))
+    patch = _extract_patch(response, version, mutating=mutating)
     warnings = [text for text in response.get("warnings") or () if isinstance(text, str)]
     return AdmissionResponse(bool(response.get("allowed")), response.get("status") or {}, patch, warnings)
 
 
-def _patch(response: JsonObject, version: str, *, mutating: bool) -> Any:
+def _extract_patch(response: JsonObject, version: str, *, mutating: bool) -> Any:
     encoded, kind = response.get("patch") or "", response.get("patchType")
     if not isinstance(encoded, str):
-        raise _failed(_wrong_type(encoded, "response.patch", "[]uint8"))
+        raise _call_error(_format_type_error(encoded, "response.patch", "[]uint8"))
     if version == "v1":
         _check_patch_type(encoded, kind, mutating=mutating)
     if not mutating or not encoded:
@@ -151,43 +157,43 @@ def _patch(response: JsonObject, version: str, *, mutating: bool) -> Any:
     try:
         data = base64.b64decode(encoded, validate=True)
     except binascii.Error:
-        raise _failed("illegal base64 data in response.patch") from None
-    return _decoded_patch(data) if data else None
+        raise _call_error("illegal base64 data in response.patch") from None
+    return _decode_patch(data) if data else None
 
 
 def _check_patch_type(encoded: str, kind: object, *, mutating: bool) -> None:
     if not mutating:
         if encoded:
-            raise _invalid("validating webhook may not return response.patch")
+            raise _invalid_response_error("validating webhook may not return response.patch")
         if kind is not None:
-            raise _invalid("validating webhook may not return response.patchType")
+            raise _invalid_response_error("validating webhook may not return response.patchType")
         return
     if encoded and kind is None:
-        raise _invalid("webhook returned response.patch but not response.patchType")
+        raise _invalid_response_error("webhook returned response.patch but not response.patchType")
     if not encoded and kind is not None:
-        raise _invalid("webhook returned response.patchType but not response.patch")
+        raise _invalid_response_error("webhook returned response.patchType but not response.patch")
     if kind == "":
-        raise _invalid('webhook returned invalid response.patchType of ""')
+        raise _invalid_response_error('webhook returned invalid response.patchType of ""')
     if encoded and kind != "JSONPatch":
         raise InvalidResponseError(f"unsupported patch type {go_value(kind)}")
 
 
-def _decoded_patch(data: bytes) -> Any:
+def _decode_patch(data: bytes) -> Any:
     try:
         patch = orjson.loads(data)
     except orjson.JSONDecodeError as error:
         raise InvalidResponseError(f"received undecodable patch in webhook response: {error}") from None
     if patch is not None and not (isinstance(patch, list) and all(isinstance(each, dict) for each in patch)):
-        why = "json: cannot unmarshal it into Go value of type jsonpatch.Patch"
-        raise InvalidResponseError(f"received undecodable patch in webhook response: {why}")
+        reason = "json: cannot unmarshal it into Go value of type jsonpatch.Patch"
+        raise InvalidResponseError(f"received undecodable patch in webhook response: {reason}")
     return patch
 
 
-def _wrong_type(value: object, path: str, kind: str) -> str:
-    return f"json: cannot unmarshal {describe(value)} into Go struct field AdmissionReview.{path} of type {kind}"
+def _format_type_error(value: object, path: str, kind: str) -> str:
+    return f"json: cannot unmarshal {json_type_name(value)} into Go struct field AdmissionReview.{path} of type {kind}"
 
 
-_SAID: Mapping[int, str] = {
+_STATUS_MESSAGES: Mapping[int, str] = {
     400: "the server rejected our request for an unknown reason",
     401: "the server has asked for the client to provide credentials",
     404: "the server could not find the requested resource",
@@ -201,11 +207,11 @@ _SAID: Mapping[int, str] = {
 """What client-go makes of an HTTP status."""
 
 
-def _http_failure(code: int, data: bytes) -> str:
-    said = _SAID.get(code)
+def _format_http_error(code: int, data: bytes) -> str:
+    said = _STATUS_MESSAGES.get(code)
     if said is not None:
         return said
-    text = data[:_SHOWN].decode("utf-8", "replace").strip() or "unknown"
+    text = data[:_MAX_ERROR_BODY_BYTES].decode("utf-8", "replace").strip() or "unknown"
     if code in (403, 406, 415):
         return text
     if code >= 500:
@@ -216,26 +222,26 @@ def _http_failure(code: int, data: bytes) -> str:
 # what follows from it
 
 
-def failed(name: str, why: str) -> ApiError:
+def call_failed_error(name: str, reason: str) -> ApiError:
     """A webhook that could not be asked, and has to be."""
-    return errors.internal_error(f"failed calling webhook {go_value(name)}: {why}")
+    return errors.internal_error(f"failed calling webhook {go_value(name)}: {reason}")
 
 
-def no_dry_run(name: str) -> ApiError:
+def dry_run_unsupported_error(name: str) -> ApiError:
     return errors.bad_request(f"admission webhook {go_value(name)} does not support dry run")
 
 
-def not_patchable(name: str) -> ApiError:
-    why = "attempted to modify the object, which is not supported for this operation"
-    return errors.internal_error(f"admission webhook {go_value(name)} {why}")
+def patch_unsupported_error(name: str) -> ApiError:
+    reason = "attempted to modify the object, which is not supported for this operation"
+    return errors.internal_error(f"admission webhook {go_value(name)} {reason}")
 
 
-def not_applicable(why: str) -> ApiError:
-    """why: which operation does not apply, and why; upstream does not say whose it is."""
-    return errors.internal_error(why)
+def patch_failed_error(reason: str) -> ApiError:
+    """reason: which operation does not apply, and why; upstream does not say whose it is."""
+    return errors.internal_error(reason)
 
 
-def denied(name: str, status: JsonObject) -> ApiError:
+def denied_error(name: str, status: JsonObject) -> ApiError:
     """The refusal of a webhook.  status: as it says it; what it leaves out is upstream's: code 400, and no reason."""
     code, reason, details = status.get("code"), status.get("reason"), status.get("details")
     reason = reason if isinstance(reason, str) else ""

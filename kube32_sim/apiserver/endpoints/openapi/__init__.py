@@ -6,7 +6,7 @@ operations, parameters, wording: paths and their operations.  schemas, defaults,
 of either version.  custom: those of custom types.  protobuf: version 2 for clients that want it so.
 """
 
-from kube32_sim.apiserver.endpoints.openapi.documents import NoDefinitions, StoredDefinitions
-from kube32_sim.apiserver.endpoints.openapi.handler import OpenAPI, OpenAPIResponse
+from kube32_sim.apiserver.endpoints.openapi.documents import CRDSource, EmptyCRDSource
+from kube32_sim.apiserver.endpoints.openapi.handler import OpenAPIHandler, OpenAPIResponse
 
-__all__ = ["NoDefinitions", "OpenAPI", "OpenAPIResponse", "StoredDefinitions"]
+__all__ = ["CRDSource", "EmptyCRDSource", "OpenAPIHandler", "OpenAPIResponse"]

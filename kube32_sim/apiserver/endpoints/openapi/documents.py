@@ -17,10 +17,27 @@ from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.serializer.negotiation import JSON
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.endpoints.discovery import groups_in_order
-from kube32_sim.apiserver.endpoints.openapi.custom import Kind, Published, definitions_of, of_row, published
-from kube32_sim.apiserver.endpoints.openapi.operations import PRODUCED, RESOURCE_LIST, Operations, group_words, tag_of
+from kube32_sim.apiserver.endpoints.openapi.custom import (
+    GroupVersionKind,
+    PublishedVersion,
+    build_crd_definitions,
+    from_resource_type,
+    get_published_versions,
+)
+from kube32_sim.apiserver.endpoints.openapi.operations import (
+    RESOURCE_LIST,
+    RESPONSE_MEDIA_TYPES,
+    OperationBuilder,
+    camel_case_group,
+    format_tag,
+)
 from kube32_sim.apiserver.endpoints.openapi.protobuf import encode
-from kube32_sim.apiserver.endpoints.openapi.schemas import Flavour, definitions, has_definition, references
+from kube32_sim.apiserver.endpoints.openapi.schemas import (
+    OpenAPIVersion,
+    collect_definitions,
+    find_references,
+    has_definition,
+)
 from kube32_sim.version import GIT_VERSION
 
 _INFO = {"title": "Kubernetes", "version": GIT_VERSION}
@@ -40,7 +57,7 @@ _SECURITY = {
 }
 
 
-class StoredDefinitions(Protocol):
+class CRDSource(Protocol):
     """The CustomResourceDefinitions that are stored."""
 
     def all(self) -> Mapping[Hashable, Callable[[], JsonObject]]:
@@ -48,20 +65,20 @@ class StoredDefinitions(Protocol):
         ...
 
 
-class NoDefinitions:
+class EmptyCRDSource:
     def all(self) -> Mapping[Hashable, Callable[[], JsonObject]]:
         return {}
 
 
-class Documents:
+class DocumentCache:
     """The documents of one table, by name: `v2`, and those of version 3 such as `apis/apps/v1`."""
 
-    def __init__(self, table: ResourceTable, stored: StoredDefinitions) -> None:
+    def __init__(self, table: ResourceTable, stored: CRDSource) -> None:
         self._table = table
-        self._stored = stored
-        self._changed = -1
-        self._revisions: dict[Hashable, dict[Kind, Published]] = {}
-        self._custom: dict[Kind, Published] = {}
+        self._crds = stored
+        self._table_version = -1
+        self._revisions: dict[Hashable, dict[GroupVersionKind, PublishedVersion]] = {}
+        self._custom: dict[GroupVersionKind, PublishedVersion] = {}
         self._sources: dict[str, bytes] = {}
         self._bodies: dict[str, bytes] = {}
 
@@ -70,12 +87,14 @@ class Documents:
 
     def refresh(self) -> None:
         """Forget what is no longer true.  To be called before anything else is asked for."""
-        stored = self._stored.all()
-        if self._changed == self._table.changed and self._revisions.keys() == stored.keys():
+        stored = self._crds.all()
+        if self._table_version == self._table.changed and self._revisions.keys() == stored.keys():
             return
-        self._changed = self._table.changed
+        self._table_version = self._table.changed
         known = self._revisions
-        self._revisions = {key: known[key] if key in known else published(load()) for key, load in stored.items()}
+        self._revisions = {
+            key: known[key] if key in known else get_published_versions(load()) for key, load in stored.items()
+        }
         self._custom = {kind: each for found in self._revisions.values() for kind, each in found.items()}
         sources = dict(self._inputs())
         if sources != self._sources:
@@ -96,7 +115,7 @@ class Documents:
     def json(self, name: str) -> bytes:
         body = self._bodies.get(name)
         if body is None:
-            body = self._bodies[name] = orjson.dumps(self._v2() if name == "v2" else self._v3(name))
+            body = self._bodies[name] = orjson.dumps(self._build_v2() if name == "v2" else self._build_v3(name))
         return body
 
     def protobuf(self) -> bytes:
@@ -106,7 +125,7 @@ class Documents:
             body = self._bodies["protobuf"] = encode(orjson.loads(self.json("v2")))
         return body
 
-    def v2_tag(self) -> str:
+    def v2_etag(self) -> str:
         """What tells one version 2 document from another."""
         tag = self._bodies.get("tag")
         if tag is None:
@@ -118,12 +137,25 @@ class Documents:
         for name in ("version", "api", "apis"):
             yield name, GIT_VERSION.encode()
         for group in groups_in_order(self._table):
-            if group and any(has_definition(row) for row in self._table.rows(group)):
+            if group and any(has_definition(resource_type) for resource_type in self._table.resource_types(group)):
                 yield f"apis/{group}", group.encode()
         for group, version in self._group_versions():
-            rows = self._table.rows(group, version)
-            source = [(row.schema, row.plural, row.kind, row.namespaced, row.verbs) for row in rows]
-            subs = [(row.plural, sub.name, sub.verbs, sub.kind) for row in rows for sub in row.subresources]
+            rows = self._table.resource_types(group, version)
+            source = [
+                (
+                    resource_type.schema,
+                    resource_type.plural,
+                    resource_type.kind,
+                    resource_type.namespaced,
+                    resource_type.verbs,
+                )
+                for resource_type in rows
+            ]
+            subs = [
+                (resource_type.plural, sub.name, sub.verbs, sub.kind)
+                for resource_type in rows
+                for sub in resource_type.subresources
+            ]
             custom = [each.hash for each in self._published(group, version)]
             name = f"apis/{group}/{version}" if group else f"api/{version}"
             yield name, orjson.dumps([GIT_VERSION, source, subs, custom])
@@ -133,79 +165,95 @@ class Documents:
         served = [(group, version) for group, versions in groups_in_order(self._table).items() for version in versions]
         return list(dict.fromkeys([*served, *sorted((each.group, each.version) for each in self._custom.values())]))
 
-    def _published(self, group: str, version: str) -> list[Published]:
+    def _published(self, group: str, version: str) -> list[PublishedVersion]:
         found = {kind: each for kind, each in self._custom.items() if kind[:2] == (group, version)}
-        for row in self._table.rows(group, version):
-            if not has_definition(row):
-                found.setdefault((row.group, row.version, row.kind), of_row(row))
+        for resource_type in self._table.resource_types(group, version):
+            if not has_definition(resource_type):
+                found.setdefault(
+                    (resource_type.group, resource_type.version, resource_type.kind), from_resource_type(resource_type)
+                )
         return [found[kind] for kind in sorted(found)]
 
-    def _v3(self, name: str) -> JsonObject:
+    def _build_v3(self, name: str) -> JsonObject:
         prefix, _, rest = name.partition("/")
         group, _, version = rest.rpartition("/") if prefix == "apis" else ("", "", rest)
         if prefix == "apis" and rest and not group:
             group, version = version, ""
         if not version:
-            return self._summary(name, group)
-        rows = self._table.rows(group, version)
+            return self._build_discovery(name, group)
+        rows = self._table.resource_types(group, version)
         custom = self._published(group, version)
-        paths = Operations(3, _list_keys(custom)).paths(rows)
-        builtin = any(has_definition(row) for row in rows)
+        paths = OperationBuilder(3, _list_keys(custom)).paths(rows)
+        builtin = any(has_definition(resource_type) for resource_type in rows)
         if builtin:
-            paths[f"/{name}/"] = _resources(3, group, version)
+            paths[f"/{name}/"] = _build_resource_list_path(3, group, version)
         info = _INFO if builtin else _CUSTOM_INFO
-        return _document(3, dict(sorted(paths.items())), _definitions(paths, custom, 3), info)
+        return _build_document(3, dict(sorted(paths.items())), _collect_definitions(paths, custom, 3), info)
 
-    def _summary(self, name: str, group: str) -> JsonObject:
+    def _build_discovery(self, name: str, group: str) -> JsonObject:
         """The documents of /version, /api, /apis and /apis/GROUP: one operation each."""
-        path, entry = _one(3, name, group)
-        return _document(3, {path: entry}, _definitions({path: entry}, (), 3))
+        path, entry = _build_discovery_path(3, name, group)
+        return _build_document(3, {path: entry}, _collect_definitions({path: entry}, (), 3))
 
-    def _v2(self) -> JsonObject:
+    def _build_v2(self) -> JsonObject:
         rows = list(self._table)
         custom = [each for group, version in self._group_versions() for each in self._published(group, version)]
-        paths = Operations(2, _list_keys(custom)).paths(rows)
+        paths = OperationBuilder(2, _list_keys(custom)).paths(rows)
         for name in (name for name in self._sources if name.count("/") < 2 and not name.startswith("api/")):
-            path, entry = _one(2, name, name.partition("/")[2])
+            path, entry = _build_discovery_path(2, name, name.partition("/")[2])
             paths[path] = entry
-        for group, version in dict.fromkeys((row.group, row.version) for row in rows if has_definition(row)):
+        for group, version in dict.fromkeys(
+            (resource_type.group, resource_type.version) for resource_type in rows if has_definition(resource_type)
+        ):
             path = f"/apis/{group}/{version}/" if group else f"/api/{version}/"
-            paths[path] = _resources(2, group, version)
-        return _document(2, dict(sorted(paths.items())), _definitions(paths, custom, 2))
+            paths[path] = _build_resource_list_path(2, group, version)
+        return _build_document(2, dict(sorted(paths.items())), _collect_definitions(paths, custom, 2))
 
 
-def _definitions(paths: JsonObject, custom: Iterable[Published], flavour: Flavour) -> dict[str, JsonObject]:
+def _collect_definitions(
+    paths: JsonObject, custom: Iterable[PublishedVersion], flavour: OpenAPIVersion
+) -> dict[str, JsonObject]:
     """All that paths refer to, and the custom types whether they have paths or not."""
-    made = {key: schema for each in custom for key, schema in definitions_of(each, flavour).items()}
-    return definitions([*made, *references(paths)], flavour, made)
+    made = {key: schema for each in custom for key, schema in build_crd_definitions(each, flavour).items()}
+    return collect_definitions([*made, *find_references(paths)], flavour, made)
 
 
-def _list_keys(custom: Iterable[Published]) -> dict[str, str]:
+def _list_keys(custom: Iterable[PublishedVersion]) -> dict[str, str]:
     return {each.key: each.list_key for each in custom}
 
 
-def _one(flavour: Flavour, name: str, group: str) -> tuple[str, JsonObject]:
+def _build_discovery_path(flavour: OpenAPIVersion, name: str, group: str) -> tuple[str, JsonObject]:
     """The path of what is no group version, with its only operation."""
-    operations = Operations(flavour)
+    operations = OperationBuilder(flavour)
     told: tuple[str, str, str, str, tuple[str, ...]]
     if name == "version":
         told = ("getCodeVersion", name, "get the version of the server", _VERSION, (JSON,))
     elif name == "api":
-        told = ("getCoreAPIVersions", "core", "get available API versions", _VERSIONS, PRODUCED)
+        told = ("getCoreAPIVersions", "core", "get available API versions", _VERSIONS, RESPONSE_MEDIA_TYPES)
     elif name == "apis":
-        told = ("getAPIVersions", name, "get available API versions", _GROUPS, PRODUCED)
+        told = ("getAPIVersions", name, "get available API versions", _GROUPS, RESPONSE_MEDIA_TYPES)
     else:
-        told = (f"get{group_words(group)}APIGroup", tag_of(group), "get information of a group", _GROUP, PRODUCED)
-    return f"/{name}/", operations.reading(*told)
+        told = (
+            f"get{camel_case_group(group)}APIGroup",
+            format_tag(group),
+            "get information of a group",
+            _GROUP,
+            RESPONSE_MEDIA_TYPES,
+        )
+    return f"/{name}/", operations.build_get_path(*told)
 
 
-def _resources(flavour: Flavour, group: str, version: str) -> JsonObject:
-    words = f"{group_words(group)}{version[:1].upper()}{version[1:]}"
+def _build_resource_list_path(flavour: OpenAPIVersion, group: str, version: str) -> JsonObject:
+    words = f"{camel_case_group(group)}{version[:1].upper()}{version[1:]}"
     told = "get available resources"
-    return Operations(flavour).reading(f"get{words}APIResources", tag_of(group, version), told, RESOURCE_LIST, PRODUCED)
+    return OperationBuilder(flavour).build_get_path(
+        f"get{words}APIResources", format_tag(group, version), told, RESOURCE_LIST, RESPONSE_MEDIA_TYPES
+    )
 
 
-def _document(flavour: Flavour, paths: JsonObject, schemas: JsonObject, info: JsonObject = _INFO) -> JsonObject:
+def _build_document(
+    flavour: OpenAPIVersion, paths: JsonObject, schemas: JsonObject, info: JsonObject = _INFO
+) -> JsonObject:
     if flavour == 3:
         components: JsonObject = {"schemas": schemas, "securitySchemes": _SECURITY}
         return {"openapi": "3.0.0", "info": info, "paths": paths, "components": components}

@@ -12,7 +12,7 @@ from typing import Any
 
 import orjson
 
-from kube32_sim.apimachinery.serializer.protobuf.wire import put, put_number, put_real
+from kube32_sim.apimachinery.serializer.protobuf.wire import put_bytes, put_double, put_number
 from kube32_sim.apimachinery.types import JsonObject
 
 # Document
@@ -25,7 +25,7 @@ _TITLE, _VERSION = 1, 2
 # Definitions, Properties: entries; NamedSchema, NamedAny: name and value
 _ENTRY, _NAME, _VALUE = 1, 1, 2
 # Schema
-_SCHEMA_TEXTS = {"$ref": 1, "format": 2, "title": 3, "description": 4, "pattern": 13}
+_SCHEMA_STRINGS = {"$ref": 1, "format": 2, "title": 3, "description": 4, "pattern": 13}
 _SCHEMA_NUMBERS = {"multipleOf": 6, "maximum": 7, "minimum": 9}
 _SCHEMA_FLAGS = {"exclusiveMaximum": 8, "exclusiveMinimum": 10, "uniqueItems": 16}
 _SCHEMA_COUNTS = {
@@ -48,7 +48,7 @@ _PATH = 2
 _METHODS = {"get": 2, "put": 3, "post": 4, "delete": 5, "options": 6, "head": 7, "patch": 8}
 _PATH_PARAMETERS, _PATH_EXTENSION = 9, 10
 # Operation
-_OPERATION_TEXTS = {"description": 3, "operationId": 5}
+_OPERATION_STRINGS = {"description": 3, "operationId": 5}
 _OPERATION_LISTS = {"tags": 1, "produces": 6, "consumes": 7, "schemes": 10}
 _PARAMETERS, _RESPONSES, _OPERATION_EXTENSION = 8, 9, 13
 # ParametersItem, Parameter: what kind of parameter it is
@@ -65,110 +65,125 @@ _PARAMETER_REQUIRED = 1
 _RESPONSE, _RESPONSE_DESCRIPTION, _RESPONSE_SCHEMA = 1, 1, 2
 
 
-def _any(value: Any) -> bytes:
-    return put(_YAML, orjson.dumps(value) + b"\n")
+def _encode_any(value: Any) -> bytes:
+    return put_bytes(_YAML, orjson.dumps(value) + b"\n")
 
 
-def _flag(number: int, value: bool) -> bytes:
+def _encode_bool(number: int, value: bool) -> bytes:
     return put_number(number, int(value)) if value else b""
 
 
-def _texts(numbers: Mapping[str, int], source: JsonObject) -> bytes:
-    return b"".join(put(number, source[name]) for name, number in numbers.items() if source.get(name))
+def _encode_strings(numbers: Mapping[str, int], source: JsonObject) -> bytes:
+    return b"".join(put_bytes(number, source[name]) for name, number in numbers.items() if source.get(name))
 
 
-def _extensions(number: int, source: JsonObject) -> bytes:
-    return _named(((name, _any(value)) for name, value in source.items() if name.startswith("x-")), number)
+def _encode_extensions(number: int, source: JsonObject) -> bytes:
+    return _encode_named_entries(
+        ((name, _encode_any(value)) for name, value in source.items() if name.startswith("x-")), number
+    )
 
 
-def _named(entries: Iterable[tuple[str, bytes]], number: int = _ENTRY) -> bytes:
-    return b"".join(put(number, put(_NAME, name) + put(_VALUE, value)) for name, value in entries)
+def _encode_named_entries(entries: Iterable[tuple[str, bytes]], number: int = _ENTRY) -> bytes:
+    return b"".join(put_bytes(number, put_bytes(_NAME, name) + put_bytes(_VALUE, value)) for name, value in entries)
 
 
-def _additional(value: JsonObject | bool) -> bytes:
+def _encode_additional_properties(value: JsonObject | bool) -> bytes:
     if isinstance(value, bool):
         return put_number(_BOOLEAN, int(value))
-    return put(_SCHEMA, _schema(value))
+    return put_bytes(_SCHEMA, _encode_schema(value))
 
 
-def _limits(schema: JsonObject) -> bytes:
+def _encode_constraints(schema: JsonObject) -> bytes:
     """What the values of a custom type's field are limited to."""
-    doubles = (put_real(number, schema[name]) for name, number in _SCHEMA_NUMBERS.items() if name in schema)
+    doubles = (put_double(number, schema[name]) for name, number in _SCHEMA_NUMBERS.items() if name in schema)
     counts = (put_number(number, schema[name]) for name, number in _SCHEMA_COUNTS.items() if name in schema)
-    flags = (_flag(number, schema.get(name, False)) for name, number in _SCHEMA_FLAGS.items())
+    flags = (_encode_bool(number, schema.get(name, False)) for name, number in _SCHEMA_FLAGS.items())
     return b"".join((*doubles, *counts, *flags))
 
 
-def _schema(schema: JsonObject) -> bytes:
-    parts = [_texts(_SCHEMA_TEXTS, schema), _limits(schema)]
-    parts += (put(_REQUIRED, name) for name in schema.get("required", ()))
-    parts += (put(_ENUM, _any(value)) for value in schema.get("enum", ()))
+def _encode_schema(schema: JsonObject) -> bytes:
+    parts = [_encode_strings(_SCHEMA_STRINGS, schema), _encode_constraints(schema)]
+    parts += (put_bytes(_REQUIRED, name) for name in schema.get("required", ()))
+    parts += (put_bytes(_ENUM, _encode_any(value)) for value in schema.get("enum", ()))
     if "additionalProperties" in schema:
-        parts.append(put(_ADDITIONAL, _additional(schema["additionalProperties"])))
+        parts.append(put_bytes(_ADDITIONAL, _encode_additional_properties(schema["additionalProperties"])))
     if "type" in schema:
-        parts.append(put(_TYPE, put(1, schema["type"])))
+        parts.append(put_bytes(_TYPE, put_bytes(1, schema["type"])))
     if "items" in schema:
-        parts.append(put(_ITEMS, put(1, _schema(schema["items"]))))
+        parts.append(put_bytes(_ITEMS, put_bytes(1, _encode_schema(schema["items"]))))
     if "properties" in schema:
         properties: Mapping[str, JsonObject] = schema["properties"]
-        parts.append(put(_PROPERTIES, _named((name, _schema(value)) for name, value in properties.items())))
-    parts.append(_extensions(_EXTENSION, schema))
+        parts.append(
+            put_bytes(
+                _PROPERTIES, _encode_named_entries((name, _encode_schema(value)) for name, value in properties.items())
+            )
+        )
+    parts.append(_encode_extensions(_EXTENSION, schema))
     return b"".join(parts)
 
 
-def _parameter(parameter: JsonObject) -> bytes:
+def _encode_parameter(parameter: JsonObject) -> bytes:
     """A ParametersItem."""
     place = parameter["in"]
     required = parameter.get("required", False)
     if place == "body":
-        body = _texts(_BODY_FIELDS, parameter) + _flag(_BODY_REQUIRED, required)
-        return put(_PARAMETER, put(_BODY, body + put(_BODY_SCHEMA, _schema(parameter["schema"]))))
+        body = _encode_strings(_BODY_FIELDS, parameter) + _encode_bool(_BODY_REQUIRED, required)
+        return put_bytes(
+            _PARAMETER, put_bytes(_BODY, body + put_bytes(_BODY_SCHEMA, _encode_schema(parameter["schema"])))
+        )
     kind, type_ = _KINDS[place]
-    told = _flag(_PARAMETER_REQUIRED, required) + _texts(_PARAMETER_FIELDS, parameter) + put(type_, parameter["type"])
-    told += _flag(_UNIQUE[place], parameter.get("uniqueItems", False))
-    return put(_PARAMETER, put(_NON_BODY, put(kind, told)))
+    told = (
+        _encode_bool(_PARAMETER_REQUIRED, required)
+        + _encode_strings(_PARAMETER_FIELDS, parameter)
+        + put_bytes(type_, parameter["type"])
+    )
+    told += _encode_bool(_UNIQUE[place], parameter.get("uniqueItems", False))
+    return put_bytes(_PARAMETER, put_bytes(_NON_BODY, put_bytes(kind, told)))
 
 
-def _response(response: JsonObject) -> bytes:
+def _encode_response(response: JsonObject) -> bytes:
     """A ResponseValue."""
-    told = _texts({"description": _RESPONSE_DESCRIPTION}, response)
+    told = _encode_strings({"description": _RESPONSE_DESCRIPTION}, response)
     if "schema" in response:
-        told += put(_RESPONSE_SCHEMA, put(_SCHEMA, _schema(response["schema"])))
-    return put(_RESPONSE, told)
+        told += put_bytes(_RESPONSE_SCHEMA, put_bytes(_SCHEMA, _encode_schema(response["schema"])))
+    return put_bytes(_RESPONSE, told)
 
 
-def _operation(operation: JsonObject) -> bytes:
-    lists = (put(number, value) for name, number in _OPERATION_LISTS.items() for value in operation.get(name, ()))
-    parameters = (put(_PARAMETERS, _parameter(parameter)) for parameter in operation.get("parameters", ()))
-    responses = _named((code, _response(response)) for code, response in operation["responses"].items())
+def _encode_operation(operation: JsonObject) -> bytes:
+    lists = (put_bytes(number, value) for name, number in _OPERATION_LISTS.items() for value in operation.get(name, ()))
+    parameters = (put_bytes(_PARAMETERS, _encode_parameter(parameter)) for parameter in operation.get("parameters", ()))
+    responses = _encode_named_entries(
+        (code, _encode_response(response)) for code, response in operation["responses"].items()
+    )
     return b"".join(
         (
-            _texts(_OPERATION_TEXTS, operation),
+            _encode_strings(_OPERATION_STRINGS, operation),
             *lists,
             *parameters,
-            put(_RESPONSES, responses),
-            _extensions(_OPERATION_EXTENSION, operation),
+            put_bytes(_RESPONSES, responses),
+            _encode_extensions(_OPERATION_EXTENSION, operation),
         )
     )
 
 
-def _path(item: JsonObject) -> bytes:
+def _encode_path(item: JsonObject) -> bytes:
     """A PathItem."""
-    operations = (put(number, _operation(item[name])) for name, number in _METHODS.items() if name in item)
-    parameters = (put(_PATH_PARAMETERS, _parameter(parameter)) for parameter in item.get("parameters", ()))
-    return b"".join((*operations, *parameters, _extensions(_PATH_EXTENSION, item)))
+    operations = (put_bytes(number, _encode_operation(item[name])) for name, number in _METHODS.items() if name in item)
+    parameters = (put_bytes(_PATH_PARAMETERS, _encode_parameter(parameter)) for parameter in item.get("parameters", ()))
+    return b"".join((*operations, *parameters, _encode_extensions(_PATH_EXTENSION, item)))
 
 
-def _security(document: JsonObject) -> bytes:
+def _encode_security(document: JsonObject) -> bytes:
     """What is required, and what it is: the one way in that documents tell of, tokens."""
     required = b"".join(
-        put(_SECURITY, _named((name, b"") for name in requirement)) for requirement in document["security"]
+        put_bytes(_SECURITY, _encode_named_entries((name, b"") for name in requirement))
+        for requirement in document["security"]
     )
     schemes = (
-        (name, put(_API_KEY, _texts(_API_KEY_FIELDS, scheme)))
+        (name, put_bytes(_API_KEY, _encode_strings(_API_KEY_FIELDS, scheme)))
         for name, scheme in document["securityDefinitions"].items()
     )
-    return required + put(_SCHEMES, _named(schemes))
+    return required + put_bytes(_SCHEMES, _encode_named_entries(schemes))
 
 
 def encode(document: JsonObject) -> bytes:
@@ -178,10 +193,15 @@ def encode(document: JsonObject) -> bytes:
     paths: Mapping[str, JsonObject] = document["paths"]
     return b"".join(
         (
-            put(_SWAGGER, document["swagger"]),
-            put(_INFO, put(_TITLE, info["title"]) + put(_VERSION, info["version"])),
-            put(_PATHS, _named(((name, _path(item)) for name, item in paths.items()), _PATH)),
-            put(_DEFINITIONS, _named((name, _schema(value)) for name, value in definitions.items())),
-            _security(document),
+            put_bytes(_SWAGGER, document["swagger"]),
+            put_bytes(_INFO, put_bytes(_TITLE, info["title"]) + put_bytes(_VERSION, info["version"])),
+            put_bytes(
+                _PATHS, _encode_named_entries(((name, _encode_path(item)) for name, item in paths.items()), _PATH)
+            ),
+            put_bytes(
+                _DEFINITIONS,
+                _encode_named_entries((name, _encode_schema(value)) for name, value in definitions.items()),
+            ),
+            _encode_security(document),
         )
     )

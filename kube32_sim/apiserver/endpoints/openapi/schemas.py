@@ -13,17 +13,17 @@ from typing import Any, Literal
 
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.schema import all_definitions, json_type
-from kube32_sim.apimachinery.serializer.decode.types import Struct, Type, struct
+from kube32_sim.apimachinery.serializer.decode.types import GoStruct, GoType, struct_for
 from kube32_sim.apimachinery.types import JsonObject
 
 # The defaults that OpenAPI v3 documents state: what Go has where a field is missing, and what a type says itself.
 # Version 2 states none. A struct that is no pointer has `{}`, a scalar that is always written has its zero value; items
 # of lists and values of maps are no pointers. Types that write themselves (times, quantities) state none.
 
-_ZEROS: Mapping[str, Any] = {"struct": {}, "string": "", "bool": False, "int": 0, "float": 0}
+_ZERO_VALUES: Mapping[str, Any] = {"struct": {}, "string": "", "bool": False, "int": 0, "float": 0}
 
-_IDENTITY = ("apiVersion", "kind")
-_MARKED: Mapping[str, Mapping[str, Any]] = {
+_TYPE_META_FIELDS = ("apiVersion", "kind")
+_EXPLICIT_DEFAULTS: Mapping[str, Mapping[str, Any]] = {
     "ConfigMapEnvSource": {"name": ""},
     "ConfigMapKeySelector": {"name": ""},
     "ConfigMapProjection": {"name": ""},
@@ -46,20 +46,20 @@ _MARKED: Mapping[str, Mapping[str, Any]] = {
 """Kind -> field -> the default that the field itself is marked with."""
 
 
-def field_default(struct: Struct, name: str) -> Any:
+def field_default(struct: GoStruct, name: str) -> Any:
     """The default of a field of a struct, None where none is stated."""
-    marked = _MARKED.get(struct.name, {})
+    marked = _EXPLICIT_DEFAULTS.get(struct.name, {})
     if name in marked:
         return marked[name]
     found = struct.field(name)
-    if found is None or not found.always or (struct.whole and name in _IDENTITY):
+    if found is None or not found.always_written or (struct.whole and name in _TYPE_META_FIELDS):
         return None
-    return of_element(found.type)
+    return get_element_default(found.type)
 
 
-def of_element(kind: Type) -> Any:
+def get_element_default(kind: GoType) -> Any:
     """The default of the items of a list or the values of a map."""
-    return _ZEROS.get(kind.kind)
+    return _ZERO_VALUES.get(kind.kind)
 
 
 # The values that fields of a fixed set of values may have, as documents and `kubectl explain` state them. The schema
@@ -67,7 +67,7 @@ def of_element(kind: Type) -> Any:
 # fields of another fixed set that it does not mark have none here either.
 
 
-def _table(text: str) -> Mapping[tuple[str, str], list[str]]:
+def _parse_table(text: str) -> Mapping[tuple[str, str], list[str]]:
     """Lines of `Kind.field …: values`; a group may stand first, and what one line cannot hold the next goes on with."""
     found: dict[tuple[str, str], list[str]] = {}
     for line in text.strip().splitlines():
@@ -78,7 +78,7 @@ def _table(text: str) -> Mapping[tuple[str, str], list[str]]:
     return {field: sorted(values) for field, values in found.items()}
 
 
-FIELDS = _table("""
+FIELD_ENUMS = _parse_table("""
 AppArmorProfile.type: Localhost RuntimeDefault Unconfined
 AzureDiskVolumeSource.cachingMode: None ReadOnly ReadWrite
 AzureDiskVolumeSource.kind: Dedicated Managed Shared
@@ -156,7 +156,7 @@ PodDisruptionBudgetSpec.unhealthyPodEvictionPolicy: AlwaysAllow IfHealthyBudget
 Mutation.patchType: ApplyConfiguration JSONPatch
 """)
 
-LISTS = _table("""
+ITEM_ENUMS = _parse_table("""
 NamedRuleWithOperations.operations RuleWithOperations.operations: * CONNECT CREATE DELETE UPDATE
 NetworkPolicySpec.policyTypes: Egress Ingress
 PersistentVolumeClaimSpec.accessModes: ReadOnlyMany ReadWriteMany ReadWriteOnce ReadWriteOncePod
@@ -172,21 +172,21 @@ ValidatingAdmissionPolicyBindingSpec.validationActions: Audit Deny Warn
 
 def field_enum(group: str, kind: str, name: str) -> list[str] | None:
     """The values of a field of type string, None where any will do.  group: `core` of `io.k8s.api.core.v1.Event`."""
-    return FIELDS.get((kind, name)) or FIELDS.get((f"{group}.{kind}", name))
+    return FIELD_ENUMS.get((kind, name)) or FIELD_ENUMS.get((f"{group}.{kind}", name))
 
 
-def of_items(kind: str, name: str) -> list[str] | None:
+def get_item_enum(kind: str, name: str) -> list[str] | None:
     """The values of the items of a list."""
-    return LISTS.get((kind, name))
+    return ITEM_ENUMS.get((kind, name))
 
 
-Flavour = Literal[2, 3]
+OpenAPIVersion = Literal[2, 3]
 
-PREFIX: dict[Flavour, str] = {2: "#/definitions/", 3: "#/components/schemas/"}
+REF_PREFIX: dict[OpenAPIVersion, str] = {2: "#/definitions/", 3: "#/components/schemas/"}
 QUANTITY = "io.k8s.apimachinery.pkg.api.resource.Quantity"
 INT_OR_STRING = "io.k8s.apimachinery.pkg.util.intstr.IntOrString"
 
-_OLD_PREFIX = len("#/$defs/")
+_DEFS_PREFIX_LENGTH = len("#/$defs/")
 
 _QUANTITY: JsonObject = {
     "description": (
@@ -203,7 +203,7 @@ _INT_OR_STRING: JsonObject = {
     ),
     "format": "int-or-string",
 }
-_SPECIAL: dict[tuple[str, Flavour], JsonObject] = {
+_OVERRIDES: dict[tuple[str, OpenAPIVersion], JsonObject] = {
     (QUANTITY, 2): {**_QUANTITY, "type": "string"},
     (QUANTITY, 3): {**_QUANTITY, "oneOf": [{"type": "string"}, {"type": "number"}]},
     (INT_OR_STRING, 2): {**_INT_OR_STRING, "type": "string"},
@@ -216,56 +216,56 @@ _NESTED = ("items", "additionalProperties")
 class _Converter:
     """Converts definitions; every definition that one refers to is reported to `used`."""
 
-    def __init__(self, flavour: Flavour, used: Callable[[str], None]) -> None:
-        self._flavour: Flavour = flavour
-        self._used = used
+    def __init__(self, flavour: OpenAPIVersion, used: Callable[[str], None]) -> None:
+        self._openapi_version: OpenAPIVersion = flavour
+        self._on_reference = used
 
     def definition(self, key: str, schema: JsonObject) -> JsonObject:
-        special = _SPECIAL.get((key, self._flavour), {})
+        special = _OVERRIDES.get((key, self._openapi_version), {})
         made = {name: value for name, value in schema.items() if name not in ("properties", "type", "oneOf")}
         kind = json_type(schema)
         if kind is not None and "oneOf" not in special:
             made["type"] = kind
         if "properties" in schema:
-            of = struct(key)
+            of = struct_for(key)
             made["properties"] = {name: self._field(of, name, part) for name, part in schema["properties"].items()}
         return {**made, **special}
 
-    def _field(self, of: Struct, name: str, schema: JsonObject) -> JsonObject:
-        identity = of.whole and name in _IDENTITY
-        found = of.field(name)
+    def _field(self, struct: GoStruct, name: str, schema: JsonObject) -> JsonObject:
+        identity = struct.whole and name in _TYPE_META_FIELDS
+        found = struct.field(name)
         converted = self._schema(schema, found.type if found else None)
         if identity:
             converted.pop("enum", None)
         else:
-            _add_values(converted, of, name)
-        return self._complete(converted, field_default(of, name))
+            _add_enum(converted, struct, name)
+        return self._complete(converted, field_default(struct, name))
 
-    def _schema(self, schema: JsonObject, kind: Type | None) -> JsonObject:
+    def _schema(self, schema: JsonObject, kind: GoType | None) -> JsonObject:
         """A schema without its default; kind: what Go has for it."""
         made: JsonObject = {}
         for key, value in schema.items():
             if key in _NESTED and isinstance(value, dict):
                 inner = kind.elem if kind is not None else None
-                stated = of_element(inner) if inner is not None else None
+                stated = get_element_default(inner) if inner is not None else None
                 made[key] = self._complete(self._schema(value, inner), stated)
             elif key == "properties":
                 made[key] = {name: self._complete(self._schema(part, None), None) for name, part in value.items()}
             elif key == "type":
                 made[key] = json_type(schema)
             elif key == "$ref":
-                made[key] = self._reference(value[_OLD_PREFIX:])
+                made[key] = self._reference(value[_DEFS_PREFIX_LENGTH:])
             else:
                 made[key] = value
         return made
 
     def _reference(self, target: str) -> str:
-        self._used(target)
-        return PREFIX[self._flavour] + target
+        self._on_reference(target)
+        return REF_PREFIX[self._openapi_version] + target
 
     def _complete(self, converted: JsonObject, default: Any) -> JsonObject:
         """With its default, and with the reference in the form that may have something beside it."""
-        if self._flavour == 2:
+        if self._openapi_version == 2:
             return converted
         if default is not None:
             converted["default"] = default
@@ -274,13 +274,13 @@ class _Converter:
         return converted
 
 
-def _add_values(converted: JsonObject, of: Struct, name: str) -> None:
+def _add_enum(converted: JsonObject, struct: GoStruct, name: str) -> None:
     """State the values of a field that has a fixed set of them, or of the items of a list."""
-    values = field_enum(of.group, of.name, name)
+    values = field_enum(struct.group, struct.name, name)
     if values is not None:
         converted["enum"] = values
     else:
-        values = of_items(of.name, name)
+        values = get_item_enum(struct.name, name)
         if values is None:
             return
         converted["items"]["enum"] = values
@@ -289,7 +289,9 @@ def _add_values(converted: JsonObject, of: Struct, name: str) -> None:
     converted["description"] = f"{converted['description']}\n\n{text}" if converted.get("description") else text
 
 
-def definitions(roots: Iterable[str], flavour: Flavour, custom: Mapping[str, JsonObject]) -> dict[str, JsonObject]:
+def collect_definitions(
+    roots: Iterable[str], flavour: OpenAPIVersion, custom: Mapping[str, JsonObject]
+) -> dict[str, JsonObject]:
     """The roots and everything they refer to, by key, in key order.
 
     custom: definitions by key, already in the form wanted, that built-in ones do not take the place of.  Roots that
@@ -305,25 +307,25 @@ def definitions(roots: Iterable[str], flavour: Flavour, custom: Mapping[str, Jso
             continue
         if key in custom:
             found[key] = custom[key]
-            pending.extend(references(custom[key]))
+            pending.extend(find_references(custom[key]))
         elif key in known:
             found[key] = converter.definition(key, known[key])
     return dict(sorted(found.items()))
 
 
-def references(schema: Any) -> list[str]:
+def find_references(schema: Any) -> list[str]:
     """Keys of the definitions that a converted schema, or anything with such in it, refers to."""
     if isinstance(schema, list):
-        return [key for item in schema for key in references(item)]
+        return [key for item in schema for key in find_references(item)]
     if not isinstance(schema, dict):
         return []
     reference = schema.get("$ref")
     own = [reference.rpartition("/")[2]] if isinstance(reference, str) else []
-    return own + [key for value in schema.values() for key in references(value)]
+    return own + [key for value in schema.values() for key in find_references(value)]
 
 
-def has_definition(row: ResourceType) -> bool:
-    return row.schema in all_definitions()
+def has_definition(resource_type: ResourceType) -> bool:
+    return resource_type.schema in all_definitions()
 
 
 def custom_key(group: str, version: str, kind: str) -> str:
@@ -331,9 +333,13 @@ def custom_key(group: str, version: str, kind: str) -> str:
     return ".".join([*reversed(group.split(".")), version, kind])
 
 
-def key_of(row: ResourceType) -> str:
-    return row.schema if has_definition(row) else custom_key(row.group, row.version, row.kind)
+def definition_key(resource_type: ResourceType) -> str:
+    return (
+        resource_type.schema
+        if has_definition(resource_type)
+        else custom_key(resource_type.group, resource_type.version, resource_type.kind)
+    )
 
 
-def list_key(row: ResourceType) -> str:
-    return f"{key_of(row)}List"
+def list_key(resource_type: ResourceType) -> str:
+    return f"{definition_key(resource_type)}List"

@@ -11,8 +11,8 @@ from enum import StrEnum
 
 import orjson
 
-from kube32_sim.apimachinery.types import Storage
-from kube32_sim.apis.apiextensions.naming import DEFINITIONS
+from kube32_sim.apimachinery.types import GroupResource
+from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 from kube32_sim.apiserver.bootstrap import SYSTEM_NAMESPACES
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
 from kube32_sim.storage.objects import StoredObject
@@ -34,9 +34,9 @@ class ConflictResolution(StrEnum):
     """It is there already."""
 
 
-_SERVED = frozenset(("flowcontrol.apiserver.k8s.io", "apiregistration.k8s.io"))
+_BOOTSTRAP_GROUPS = frozenset(("flowcontrol.apiserver.k8s.io", "apiregistration.k8s.io"))
 """Groups of which every object may be the server's own."""
-_OWN_KEYS: Mapping[Storage, Collection[str]] = {
+_BOOTSTRAP_KEYS: Mapping[GroupResource, Collection[str]] = {
     ("", "namespaces"): SYSTEM_NAMESPACES,
     ("", "services"): ("default/kubernetes",),
     ("", "endpoints"): ("default/kubernetes",),
@@ -44,41 +44,46 @@ _OWN_KEYS: Mapping[Storage, Collection[str]] = {
     ("networking.k8s.io", "servicecidrs"): ("kubernetes",),
     ("scheduling.k8s.io", "priorityclasses"): ("system-node-critical", "system-cluster-critical"),
 }
-_OWN_NAMES: Mapping[Storage, str] = {("", "serviceaccounts"): "default", ("", "configmaps"): "kube-root-ca.crt"}
+_BOOTSTRAP_NAMES: Mapping[GroupResource, str] = {
+    ("", "serviceaccounts"): "default",
+    ("", "configmaps"): "kube-root-ca.crt",
+}
 """In every namespace."""
-_RBAC = ("rbac.authorization.k8s.io", "kubernetes.io/bootstrapping", "rbac-defaults")
+_RBAC_BOOTSTRAP_LABEL = ("rbac.authorization.k8s.io", "kubernetes.io/bootstrapping", "rbac-defaults")
 _ADDRESSES, _EVENTS, _NODES, _LEASES = (
     ("networking.k8s.io", "ipaddresses"),
     ("", "events"),
     ("", "nodes"),
     ("coordination.k8s.io", "leases"),
 )
-_NODE_LEASES = "kube-node-lease"
+_LEASE_NAMESPACE = "kube-node-lease"
 
 
-def fate(new: ValidatedObject, there: StoredObject, policy: OnConflict, played: Collection[str]) -> ConflictResolution:
+def resolve_conflict(
+    new: ValidatedObject, existing: StoredObject, policy: OnConflict, played: Collection[str]
+) -> ConflictResolution:
     """played: names of the nodes that the simulator's boards run."""
-    if new.row.storage == DEFINITIONS and _same_spec(new, there):
+    if new.resource_type.group_resource == CRD_RESOURCE and _same_spec(new, existing):
         return ConflictResolution.SAME
-    if _gives_way(there, played):
+    if _is_replaceable(existing, played):
         return ConflictResolution.REPLACE
     return ConflictResolution(policy.value.lower())
 
 
-def _gives_way(there: StoredObject, played: Collection[str]) -> bool:
-    storage = there.storage
-    if storage[0] in _SERVED or storage == _EVENTS:
+def _is_replaceable(existing: StoredObject, played: Collection[str]) -> bool:
+    group_resource = existing.group_resource
+    if group_resource[0] in _BOOTSTRAP_GROUPS or group_resource == _EVENTS:
         return True
-    if there.key in _OWN_KEYS.get(storage, ()) or _OWN_NAMES.get(storage) == there.name:
+    if existing.key in _BOOTSTRAP_KEYS.get(group_resource, ()) or _BOOTSTRAP_NAMES.get(group_resource) == existing.name:
         return True
-    if storage == _NODES or (storage == _LEASES and there.namespace == _NODE_LEASES):
-        return there.name in played
-    if storage == _ADDRESSES:
-        parent = there.object()["spec"].get("parentRef") or {}
+    if group_resource == _NODES or (group_resource == _LEASES and existing.namespace == _LEASE_NAMESPACE):
+        return existing.name in played
+    if group_resource == _ADDRESSES:
+        parent = existing.object()["spec"].get("parentRef") or {}
         return (parent.get("namespace"), parent.get("name")) == ("default", "kubernetes")
-    group, label, value = _RBAC
-    return storage[0] == group and there.labels.get(label) == value
+    group, label, value = _RBAC_BOOTSTRAP_LABEL
+    return group_resource[0] == group and existing.labels.get(label) == value
 
 
-def _same_spec(new: ValidatedObject, there: StoredObject) -> bool:
-    return bool(orjson.loads(new.raw).get("spec") == there.object().get("spec"))
+def _same_spec(new: ValidatedObject, existing: StoredObject) -> bool:
+    return bool(orjson.loads(new.raw).get("spec") == existing.object().get("spec"))

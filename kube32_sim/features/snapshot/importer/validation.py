@@ -18,31 +18,31 @@ from kube32_sim.apimachinery.meta import field_reader, object_key
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.serializer import field_validation, jsontext
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
-from kube32_sim.apimachinery.strategy import Context, Lookup
-from kube32_sim.apimachinery.types import JsonObject, Storage
+from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata
 from kube32_sim.apis import conversion
 from kube32_sim.apis.apiextensions.decoding import decode_custom
-from kube32_sim.apis.apiextensions.naming import DEFINITIONS
+from kube32_sim.apis.apiextensions.naming import CRD_RESOURCE
 from kube32_sim.options import DEFAULT_LIMITS
-from kube32_sim.storage.objects import NO_LABELS, EncodedObject, ready
+from kube32_sim.storage.objects import NO_LABELS, EncodedObject, encode_object
 
 GroupVersionKind = tuple[str, str, str]
 
-_POD, _TEMPLATE = ("spec",), ("spec", "template", "spec")
-_POD_SPECS: Mapping[tuple[str, str], tuple[str, ...]] = {
-    ("", "Pod"): _POD,
-    ("", "ReplicationController"): _TEMPLATE,
-    **{("apps", kind): _TEMPLATE for kind in ("DaemonSet", "Deployment", "ReplicaSet", "StatefulSet")},
-    ("batch", "Job"): _TEMPLATE,
+_POD_SPEC_PATH, _TEMPLATE_SPEC_PATH = ("spec",), ("spec", "template", "spec")
+_SPEC_PATH_BY_KIND: Mapping[tuple[str, str], tuple[str, ...]] = {
+    ("", "Pod"): _POD_SPEC_PATH,
+    ("", "ReplicationController"): _TEMPLATE_SPEC_PATH,
+    **{("apps", kind): _TEMPLATE_SPEC_PATH for kind in ("DaemonSet", "Deployment", "ReplicaSet", "StatefulSet")},
+    ("batch", "Job"): _TEMPLATE_SPEC_PATH,
     ("batch", "CronJob"): ("spec", "jobTemplate", "spec", "template", "spec"),
 }
 """Where containers are: without any, or without names, nobody knows what to do with a pod."""
-_MOST_SHOWN = 20
+_MAX_ERRORS = 20
 """Problems of one object that are told."""
 
 
-MOST_LABELS, MOST_SHARED = 16, 4096
+MAX_INTERNED_LABELS, MAX_INTERNED_SETS = 16, 4096
 """Of an object whose labels others may have; and sets of labels that are known."""
 
 
@@ -50,20 +50,20 @@ class ValidatedObject(NamedTuple):
     """An object as it is going to be stored, but for what follows from others.
 
     raw: its JSON without apiVersion, kind and resourceVersion.  line: where it stood in the snapshot, from 0.
-    owners: their uids.  ready: it can be stored like that, where nothing follows from others.
+    owners: their uids.  encoded: it can be stored like that, where nothing follows from others.
     """
 
-    row: ResourceType
+    resource_type: ResourceType
     key: str
     uid: str
     raw: bytes
     line: int
     owners: tuple[str, ...] = ()
-    ready: EncodedObject | None = None
+    encoded: EncodedObject | None = None
 
     @property
     def title(self) -> str:
-        return f"{self.row.kind} {self.key}"
+        return f"{self.resource_type.kind} {self.key}"
 
 
 class InvalidObjectError(Exception):
@@ -77,10 +77,10 @@ class InvalidObjectError(Exception):
 class SkippedObjectError(Exception):
     """An object that is not stored, and no problem.  what: of which kind it is; why: so that it is told once a kind."""
 
-    def __init__(self, what: str, why: str) -> None:
-        super().__init__(f"{what}: {why}")
-        self.what = what
-        self.why = why
+    def __init__(self, what: str, reason: str) -> None:
+        super().__init__(f"{what}: {reason}")
+        self.kind = what
+        self.why = reason
 
 
 @dataclass(slots=True)
@@ -88,129 +88,139 @@ class ImportValidator:
     """Of one load.  now: RFC 3339, for what has no time.  computed: types that follow from others."""
 
     table: ResourceTable
-    cluster: Lookup
+    cluster: ObjectReader
     now: str
-    computed: frozenset[Storage] = frozenset()
+    computed: frozenset[GroupResource] = frozenset()
     max_bytes: int = DEFAULT_LIMITS.max_object_bytes
     custom: dict[GroupVersionKind, ResourceType] = field(default_factory=dict)
     """Rows of the definitions in the snapshot itself, which are served only when it is stored."""
-    _rows: dict[tuple[str, str], ResourceType] = field(default_factory=dict)
+    _types: dict[tuple[str, str], ResourceType] = field(default_factory=dict)
     """Those that were found, by apiVersion and kind."""
-    _readers: dict[Storage, Callable[[JsonObject], tuple[str, ...]]] = field(default_factory=dict)
+    _readers: dict[GroupResource, Callable[[JsonObject], tuple[str, ...]]] = field(default_factory=dict)
     """Of the selectable fields."""
-    _shared: dict[tuple[tuple[str, str], ...], dict[str, str]] = field(default_factory=dict)
+    _interned_labels: dict[tuple[tuple[str, str], ...], dict[str, str]] = field(default_factory=dict)
     unknown: dict[str, int] = field(default_factory=dict)
     """Fields that a kind does not have, and how often they occurred; they are not stored."""
 
-    def judge(self, data: bytes, line: int) -> tuple[ValidatedObject, JsonObject]:
+    def validate(self, data: bytes, line: int) -> tuple[ValidatedObject, JsonObject]:
         """(what is stored, the same decoded) of a line of JSON; raises Problem and SkippedObjectError."""
         try:
             value = jsontext.loads(data)
         except jsontext.JsonError as error:
             raise InvalidObjectError([FieldError("FieldValueInvalid", "", str(error))]) from None
-        api_version, kind = _type_of(value)
-        row = self._row(api_version, kind)
+        api_version, kind = _parse_type_meta(value)
+        resource_type = self._get_type(api_version, kind)
         del value["apiVersion"], value["kind"]
-        obj = self._decoded(value, kind, row)
+        obj = self._decode(value, kind, resource_type)
         metadata = obj.setdefault("metadata", {})
         metadata.pop("resourceVersion", None)
         metadata.pop("selfLink", None)
-        if not row.namespaced:
+        if not resource_type.namespaced:
             metadata.pop("namespace", None)
         metadata.setdefault("creationTimestamp", self.now)
-        row.strategy.default(obj)
-        self._check(obj, metadata, row)
-        if row.storage == DEFINITIONS:
-            self._learn(obj)
-        stored = self.table.by_storage(row.storage) if row.custom is None else row
+        resource_type.strategy.default(obj)
+        self._check(obj, metadata, resource_type)
+        if resource_type.group_resource == CRD_RESOURCE:
+            self._register_crd(obj)
+        stored = (
+            self.table.by_group_resource(resource_type.group_resource)
+            if resource_type.custom is None
+            else resource_type
+        )
         try:
-            labels = self._labels(metadata.get("labels"))
-            known = ready(obj, labels, self._values(stored, obj), jsontext.check_extent)
+            labels = self._intern_labels(metadata.get("labels"))
+            encoded = encode_object(obj, labels, self._values(stored, obj), jsontext.check_limits)
         except jsontext.JsonError as error:
             raise InvalidObjectError([FieldError("FieldValueInvalid", "", str(error))]) from None
-        raw = known.content
+        raw = encoded.content
         if len(raw) > self.max_bytes:
-            why = f"the object has {len(raw)} bytes, more than {self.max_bytes} (--max-object-bytes)"
-            raise InvalidObjectError([FieldError("FieldValueTooLong", "", why)])
-        key = object_key(row, metadata.get("namespace", ""), metadata["name"])
-        whole = known if row.custom is None else None  # of a custom type others say which fields can be selected
-        return ValidatedObject(stored, key, known.uid, raw, line, known.owners, whole), obj
+            reason = f"the object has {len(raw)} bytes, more than {self.max_bytes} (--max-object-bytes)"
+            raise InvalidObjectError([FieldError("FieldValueTooLong", "", reason)])
+        key = object_key(resource_type, metadata.get("namespace", ""), metadata["name"])
+        whole = (
+            encoded if resource_type.custom is None else None
+        )  # of a custom type others say which fields can be selected
+        return ValidatedObject(stored, key, encoded.uid, raw, line, encoded.owners, whole), obj
 
-    def _values(self, row: ResourceType, obj: JsonObject) -> tuple[str, ...]:
-        read = self._readers.get(row.storage)
+    def _values(self, resource_type: ResourceType, obj: JsonObject) -> tuple[str, ...]:
+        read = self._readers.get(resource_type.group_resource)
         if read is None:
-            read = self._readers[row.storage] = field_reader(row)
+            read = self._readers[resource_type.group_resource] = field_reader(resource_type)
         return tuple(map(intern, read(obj)))
 
-    def _labels(self, labels: dict[str, str] | None) -> dict[str, str]:
+    def _intern_labels(self, labels: dict[str, str] | None) -> dict[str, str]:
         """The same ones, in the dict of others that have them too: it is kept for each object."""
-        if not labels or len(labels) > MOST_LABELS:
+        if not labels or len(labels) > MAX_INTERNED_LABELS:
             return labels or NO_LABELS
-        if len(self._shared) > MOST_SHARED:
-            self._shared.clear()
-        return self._shared.setdefault(tuple(labels.items()), labels)
+        if len(self._interned_labels) > MAX_INTERNED_SETS:
+            self._interned_labels.clear()
+        return self._interned_labels.setdefault(tuple(labels.items()), labels)
 
-    def _row(self, api_version: str, kind: str) -> ResourceType:
-        row = self._rows.get((api_version, kind))
-        if row is None:
-            row = self._rows[api_version, kind] = self._found(api_version, kind)
-        return row
+    def _get_type(self, api_version: str, kind: str) -> ResourceType:
+        resource_type = self._types.get((api_version, kind))
+        if resource_type is None:
+            resource_type = self._types[api_version, kind] = self._resolve_type(api_version, kind)
+        return resource_type
 
-    def _found(self, api_version: str, kind: str) -> ResourceType:
+    def _resolve_type(self, api_version: str, kind: str) -> ResourceType:
         group, _, version = api_version.rpartition("/")
         known = (group, version, kind)
-        row = self.custom.get(known) or self.table.by_kind(*known)
-        if row is None:
-            others = [row.version for row in self.table.rows(group) if row.kind == kind]
+        resource_type = self.custom.get(known) or self.table.by_kind(*known)
+        if resource_type is None:
+            others = [
+                resource_type.version
+                for resource_type in self.table.resource_types(group)
+                if resource_type.kind == kind
+            ]
             more = f", only in {' and '.join(others)}" if others else ""
             raise SkippedObjectError(f"{kind} ({api_version})", f"the simulator does not serve this type{more}")
-        if not row.stored:
+        if not resource_type.stored:
             raise SkippedObjectError(f"{kind} ({api_version})", "nothing of this type is stored")
-        if row.storage in self.computed:
+        if resource_type.group_resource in self.computed:
             raise SkippedObjectError(f"{kind} ({api_version})", "they are computed from Services and Pods")
-        return row
+        return resource_type
 
-    def _decoded(self, value: JsonObject, kind: str, row: ResourceType) -> JsonObject:
+    def _decode(self, value: JsonObject, kind: str, resource_type: ResourceType) -> JsonObject:
         try:
-            if row.schema:
-                obj, unknown = decode_value(value, row.schema)
+            if resource_type.schema:
+                obj, unknown = decode_value(value, resource_type.schema)
             else:
-                obj, unknown = decode_custom(value, kind, row)
+                obj, unknown = decode_custom(value, kind, resource_type)
         except DecodeError as error:
             raise InvalidObjectError(
-                [FieldError("FieldValueInvalid", "", f"{_called(kind, value)}: {error}")]
+                [FieldError("FieldValueInvalid", "", f"{_display_name(kind, value)}: {error}")]
             ) from None
         except errors.ApiError as error:
             raise InvalidObjectError(
-                [FieldError("FieldValueInvalid", "", f"{_called(kind, value)}: {error.message}")]
+                [FieldError("FieldValueInvalid", "", f"{_display_name(kind, value)}: {error.message}")]
             ) from None
         for path in unknown:
-            told = f"{row.kind} ({row.api_version}): {field_validation.unknown_field(path)}"
+            told = f"{resource_type.kind} ({resource_type.api_version}): {field_validation.unknown_field(path)}"
             self.unknown[told] = self.unknown.get(told, 0) + 1
-        return conversion.from_view(row, obj)
+        return conversion.to_storage_version(resource_type, obj)
 
-    def _check(self, obj: JsonObject, metadata: JsonObject, row: ResourceType) -> None:
+    def _check(self, obj: JsonObject, metadata: JsonObject, resource_type: ResourceType) -> None:
         """What the store and the loops take for granted."""
-        failures = validate_metadata(metadata, row)
-        path = _POD_SPECS.get((row.group, row.kind))
+        failures = validate_metadata(metadata, resource_type)
+        path = _SPEC_PATH_BY_KIND.get((resource_type.group, resource_type.kind))
         if path is not None:
-            failures += _missing(obj, path)
-        if row.storage == DEFINITIONS and not failures:
-            context = Context(row, "", metadata["name"], self.now, self.cluster)
-            failures = errors.failures_of(lambda: row.strategy.validate(obj, context))
+            failures += _validate_containers(obj, path)
+        if resource_type.group_resource == CRD_RESOURCE and not failures:
+            context = WriteContext(resource_type, "", metadata["name"], self.now, self.cluster)
+            failures = errors.collect_field_errors(lambda: resource_type.strategy.validate(obj, context))
         if failures:
-            raise InvalidObjectError(failures[:_MOST_SHOWN])
+            raise InvalidObjectError(failures[:_MAX_ERRORS])
 
-    def _learn(self, crd: JsonObject) -> None:
-        from kube32_sim.apis.apiextensions.resource_types import rows_of  # with all that knows schemas
+    def _register_crd(self, crd: JsonObject) -> None:
+        from kube32_sim.apis.apiextensions.resource_types import build_resource_types  # with all that knows schemas
         from kube32_sim.apis.apiextensions.version import CustomType
 
-        for row in rows_of(crd, CustomType(crd["metadata"]["name"])):
-            self.custom[row.group, row.version, row.kind] = row
-            self._rows.pop((row.api_version, row.kind), None)
+        for resource_type in build_resource_types(crd, CustomType(crd["metadata"]["name"])):
+            self.custom[resource_type.group, resource_type.version, resource_type.kind] = resource_type
+            self._types.pop((resource_type.api_version, resource_type.kind), None)
 
 
-def _type_of(value: Any) -> tuple[str, str]:
+def _parse_type_meta(value: Any) -> tuple[str, str]:
     if not isinstance(value, dict):
         raise InvalidObjectError([FieldError("FieldValueInvalid", "", "it is no object")])
     api_version, kind = value.get("apiVersion"), value.get("kind")
@@ -231,14 +241,14 @@ def _type_of(value: Any) -> tuple[str, str]:
     return value["apiVersion"], value["kind"]
 
 
-def _called(kind: str, value: JsonObject) -> str:
+def _display_name(kind: str, value: JsonObject) -> str:
     """What an object that cannot be decoded is called, as far as it says."""
     metadata = value.get("metadata") or {}
     names = [metadata[name] for name in ("namespace", "name") if isinstance(metadata.get(name), str)]
     return f"{kind} {'/'.join(names)}"
 
 
-def _missing(obj: JsonObject, path: tuple[str, ...]) -> list[FieldError]:
+def _validate_containers(obj: JsonObject, path: tuple[str, ...]) -> list[FieldError]:
     spec: Any = obj
     for name in path:
         spec = spec.get(name) or {}

@@ -40,8 +40,8 @@ class Disk:
         self._probe()
 
     async def fails(self) -> None:
-        await eventually(lambda: self._store.journal.failing, "something is undone")
+        await eventually(lambda: self._store.journal.health_error, "something is undone")
 
     async def has_room(self) -> None:
         self.full = False
-        await eventually(lambda: not self._store.journal.failing, "the store can be written again")
+        await eventually(lambda: not self._store.journal.health_error, "the store can be written again")

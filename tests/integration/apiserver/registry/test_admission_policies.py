@@ -31,21 +31,21 @@ async def test_without_policies_and_bindings_nobody_is_asked(cluster: Cluster) -
     assert not asked.active
     await cluster.client.create(BINDINGS, "", binding())
     assert not asked.active
-    assert not asked.concerns(maps, "", "CREATE")
+    assert not asked.handles(maps, "", "CREATE")
     await cluster.client.create(POLICIES, "", policy("true", rules=MAP_RULES))
     assert asked.active
-    assert asked.concerns(maps, "", "CREATE")
-    assert not asked.concerns(maps, "", "DELETE")
-    assert not asked.concerns(row(cluster, "pods"), "", "CREATE")
+    assert asked.handles(maps, "", "CREATE")
+    assert not asked.handles(maps, "", "DELETE")
+    assert not asked.handles(row(cluster, "pods"), "", "CREATE")
     await cluster.client.delete(BINDINGS, "", "b")
     assert not asked.active
-    assert not asked.concerns(maps, "", "CREATE")
+    assert not asked.handles(maps, "", "CREATE")
 
 
 async def test_policies_are_never_asked_about_policies_or_reviews(cluster: Cluster) -> None:
     await cluster.client.create(BINDINGS, "", binding())
     await cluster.client.create(POLICIES, "", policy("false"))
-    concerns = cluster.registry.dynamic.concerns
+    concerns = cluster.registry.dynamic_admission.handles
     for plural in ("policies", "policybindings"):
         assert not concerns(row(cluster, f"validatingadmission{plural}", GROUP), "", "DELETE")
         assert not concerns(row(cluster, f"mutatingadmission{plural}", GROUP), "", "DELETE")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.apiserver.registry.registry import removed
+from kube32_sim.apiserver.registry.registry import ensure_deleted
 from kube32_sim.storage.memory import MemoryStore
 
 MAPS = ("", "configmaps")
@@ -17,15 +17,15 @@ def config_map(uid: str) -> dict[str, object]:
 async def test_what_has_gone_already_is_gone() -> None:
     store = MemoryStore(builtin_table(), VirtualClock())
     seen = (await store.create(MAPS, "default/m", config_map("one"))).stored
-    last = await removed(store, seen)
+    last = await ensure_deleted(store, seen)
     assert (last.uid, last.revision, store.count(MAPS)) == ("one", store.revision, 0)
-    assert await removed(store, seen) is seen
+    assert await ensure_deleted(store, seen) is seen
 
 
 async def test_another_of_the_same_name_stays() -> None:
     store = MemoryStore(builtin_table(), VirtualClock())
     seen = (await store.create(MAPS, "default/m", config_map("one"))).stored
-    await removed(store, seen)
+    await ensure_deleted(store, seen)
     await store.create(MAPS, "default/m", config_map("two"))
-    assert await removed(store, seen) is seen
+    assert await ensure_deleted(store, seen) is seen
     assert store.count(MAPS) == 1

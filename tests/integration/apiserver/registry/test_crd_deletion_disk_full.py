@@ -22,12 +22,12 @@ NAME = "widgets.example.com"
 async def test_a_definition_goes_though_its_end_was_undone_once(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(journal, "RETRY", 0.02)
-    monkeypatch.setattr(custom_types, "LOOK_EVERY", 0.3)
+    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
+    monkeypatch.setattr(custom_types, "CHECK_INTERVAL", 0.3)
     async with Cluster(port=0, nodes=0, store=f"sqlite:{tmp_path / 'store'}") as cluster:
         store = cluster.store
         assert isinstance(store, SqliteStore)
-        disk, customs = Disk(store), cluster._customs
+        disk, customs = Disk(store), cluster._custom_types
         release = customs._release
 
         async def released(name: str) -> None:
@@ -52,5 +52,5 @@ async def test_a_definition_goes_though_its_end_was_undone_once(
 
 
 def _nobody_looks(cluster: Cluster) -> bool:
-    looking = cluster._unfinished._looking
+    looking = cluster._unfinished._task
     return looking is not None and looking.done()

@@ -66,7 +66,9 @@ async def test_a_definition_goes_with_its_last_object(cluster: Cluster) -> None:
     assert (await refused(cluster.client.list(WIDGETS))).code == 404
     assert (await refused(cluster.client.get(API_SERVICES, "", "v1.example.com"))).code == 404
 
-    assert cluster.registry.table.by_storage(("example.com", "widgets")).custom is None, "its schema is forgotten"
+    assert cluster.registry.table.by_group_resource(("example.com", "widgets")).custom is None, (
+        "its schema is forgotten"
+    )
 
     await define(cluster, scope="Cluster")
     assert (await cluster.client.list(WIDGETS)).items == []

@@ -164,7 +164,7 @@ async def test_grace_beyond_all_time_is_cut_to_what_can_be_written(cluster: Clus
 
 
 def everything(cluster: Cluster, storage: tuple[str, str]) -> WriteRequest:
-    return WriteRequest(cluster.registry.table.by_storage(storage), "default")
+    return WriteRequest(cluster.registry.table.by_group_resource(storage), "default")
 
 
 async def test_a_collection_is_deleted_as_it_was_found(cluster: Cluster) -> None:
@@ -240,7 +240,7 @@ async def test_deleting_while_others_write(cluster: Cluster) -> None:
 @pytest.mark.parametrize("condition", [DeleteOptions(uid=""), DeleteOptions(resource_version="")])
 async def test_an_empty_precondition_is_met_by_nothing(cluster: Cluster, condition: DeleteOptions) -> None:
     await cluster.client.create(MAPS, "default", config_map("a"))
-    asked = WriteRequest(cluster.registry.table.by_storage(("", "configmaps")), "default", "a")
+    asked = WriteRequest(cluster.registry.table.by_group_resource(("", "configmaps")), "default", "a")
     error = await refused(cluster.registry.delete(asked, condition))
     assert error.code == 409
     assert "in the precondition ()" in error.message

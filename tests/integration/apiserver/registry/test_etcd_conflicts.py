@@ -10,7 +10,7 @@ import pytest_asyncio
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.users import User
-from kube32_sim.apiserver.registry.binding import SCHEDULER
+from kube32_sim.apiserver.registry.binding import SCHEDULER_USER
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.etcd import Etcd, fresh_prefix
@@ -46,7 +46,7 @@ async def add_board(cluster: Cluster, name: str) -> None:
 
 def bound(cluster: Cluster) -> dict[str, list[str]]:
     found: dict[str, list[str]] = {name: [] for name in NAMES}
-    for stored in cluster.store.unordered(("", "pods")):
+    for stored in cluster.store.list_unordered(("", "pods")):
         if stored.value("spec.nodeName"):
             found[stored.value("spec.nodeName")].append(stored.name)
     return found
@@ -89,7 +89,7 @@ async def test_what_the_scheduler_chose_must_still_fit_when_it_is_bound(two: lis
         )
     last = f"p{EACH}"
     binding = {"metadata": {"name": last}, "target": {"kind": "Node", "name": NAMES[0]}}
-    scheduler = two[0].client.of("kube-scheduler", User(SCHEDULER, "", ("system:authenticated",)))
+    scheduler = two[0].client.with_identity("kube-scheduler", User(SCHEDULER_USER, "", ("system:authenticated",)))
     with pytest.raises(ApiError, match='does not fit on node "board-0": Insufficient memory') as refused:
         await scheduler.create(PODS, "default", dict(binding), subresource="binding", name=last)
     assert refused.value.code == 409

@@ -8,11 +8,11 @@ from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.features.faults.resource import MOST_TOLD, ActiveScenario
-from kube32_sim.features.faults.scenario import Request, read
+from kube32_sim.features.faults.resource import MAX_TRANSCRIPT_ENTRIES, ActiveScenario
+from kube32_sim.features.faults.scenario import RequestAttributes, read
 from tests.support.faults import rule
 
-REQUEST = Request("get", "", "pods", "default", "a", "me", "bob")
+REQUEST = RequestAttributes("get", "", "pods", "default", "a", "me", "bob")
 
 
 def running(*rules: JsonObject, seed: int = 0, clock: VirtualClock | None = None) -> ActiveScenario:
@@ -21,9 +21,9 @@ def running(*rules: JsonObject, seed: int = 0, clock: VirtualClock | None = None
     return ActiveScenario(scenario, clock or VirtualClock())
 
 
-def hits(works: ActiveScenario, many: int, request: Request = REQUEST) -> list[int]:
+def hits(works: ActiveScenario, many: int, request: RequestAttributes = REQUEST) -> list[int]:
     """The numbers, from 1, of those requests that fail."""
-    return [number for number in range(1, many + 1) if works.meet(request, "/p").failing is not None]
+    return [number for number in range(1, many + 1) if works.evaluate(request, "/p").failure is not None]
 
 
 @pytest.mark.parametrize(
@@ -69,8 +69,8 @@ def test_rules_do_not_change_each_others_chance() -> None:
 def test_a_failure_ends_the_looking_and_delays_add_up() -> None:
     late, later = rule("late", {"latency": "1s"}), rule("later", {"latency": "2s", "when": "After"})
     works = running(late, later, rule("fails"), rule("never"))
-    met = works.meet(REQUEST._replace(verb="create"), "/p")
-    assert (met.before, met.after, met.rules) == (1.0, 2.0, ("late", "later", "fails"))
+    met = works.evaluate(REQUEST._replace(verb="create"), "/p")
+    assert (met.before, met.delay_after, met.rules) == (1.0, 2.0, ("late", "later", "fails"))
     assert [counts["matched"] for counts in works.status()["rules"]] == [1, 1, 1, 0]
 
 
@@ -87,17 +87,21 @@ async def test_times_are_the_cluster_s() -> None:
 
 def test_the_transcript_is_bounded_and_counts_what_it_forgets() -> None:
     works = running(rule())
-    for _ in range(MOST_TOLD + 5):
-        works.meet(REQUEST, "/p" * 10_000)
+    for _ in range(MAX_TRANSCRIPT_ENTRIES + 5):
+        works.evaluate(REQUEST, "/p" * 10_000)
     status = works.status()
-    assert (len(status["transcript"]), status["forgotten"], status["requests"]) == (MOST_TOLD, 5, MOST_TOLD + 5)
+    assert (len(status["transcript"]), status["forgotten"], status["requests"]) == (
+        MAX_TRANSCRIPT_ENTRIES,
+        5,
+        MAX_TRANSCRIPT_ENTRIES + 5,
+    )
     assert status["transcript"][0]["n"] == 6
     assert all(len(str(met)) < 1500 for met in status["transcript"])
 
 
 REQUESTS = st.lists(
     st.builds(
-        Request,
+        RequestAttributes,
         st.sampled_from(["get", "list", "watch", "create", "update", "patch", "delete"]),
         st.sampled_from(["", "apps"]),
         st.sampled_from(["pods", "pods/status", "deployments"]),
@@ -120,9 +124,11 @@ RULES = [
 
 @settings(max_examples=60)
 @given(REQUESTS, st.integers(0, 2**31 - 1), st.permutations(RULES))
-def test_the_same_requests_meet_the_same_faults(requests: list[Request], seed: int, rules: list[JsonObject]) -> None:
+def test_the_same_requests_meet_the_same_faults(
+    requests: list[RequestAttributes], seed: int, rules: list[JsonObject]
+) -> None:
     first, second = running(*rules, seed=seed), running(*rules, seed=seed)
-    assert [first.meet(one, "/p") for one in requests] == [second.meet(one, "/p") for one in requests]
+    assert [first.evaluate(one, "/p") for one in requests] == [second.evaluate(one, "/p") for one in requests]
     status = first.status()
     assert status == second.status()
     assert sum(counts["hit"] for counts in status["rules"]) == len(status["transcript"])

@@ -23,7 +23,7 @@ def noted(cluster: Cluster) -> Callable[[], list[JournalEntry]]:
 
     def news() -> list[JournalEntry]:
         found = list(journal)
-        journal.forget()
+        journal.clear()
         return found
 
     news()
@@ -31,20 +31,20 @@ def noted(cluster: Cluster) -> Callable[[], list[JournalEntry]]:
 
 
 def short(notes: list[JournalEntry]) -> list[tuple[str, str]]:
-    return [(one.did, one.name) for one in notes]
+    return [(one.action, one.name) for one in notes]
 
 
 async def test_a_pod_comes_and_goes(cluster: Cluster, noted: Callable[[], list[JournalEntry]]) -> None:
-    client = cluster.client.of("kubectl-create")
+    client = cluster.client.with_identity("kubectl-create")
     made = await client.create(PODS, "default", pod("p", spec={"nodeName": "n"}))
     (one,) = noted()
-    assert (one.did, one.uid, one.manager, one.node) == (CREATED, made["metadata"]["uid"], "kubectl-create", "n")
+    assert (one.action, one.uid, one.manager, one.node) == (CREATED, made["metadata"]["uid"], "kubectl-create", "n")
     assert str(one.revision) == made["metadata"]["resourceVersion"]
     await client.delete(PODS, "default", "p")
     await client.delete(PODS, "default", "p")
     await client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
     asked, gone = noted()
-    assert [(one.did, one.first) for one in (asked, gone)] == [(DELETED, True), (REMOVED, False)]
+    assert [(one.action, one.first) for one in (asked, gone)] == [(DELETED, True), (REMOVED, False)]
 
 
 async def test_one_that_goes_at_once_is_asked_to_and_removed_in_one(
@@ -52,7 +52,7 @@ async def test_one_that_goes_at_once_is_asked_to_and_removed_in_one(
 ) -> None:
     await cluster.client.create(PODS, "default", pod("p"))
     await cluster.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
-    assert [(one.did, one.first) for one in noted()] == [(CREATED, False), (REMOVED, True)]
+    assert [(one.action, one.first) for one in noted()] == [(CREATED, False), (REMOVED, True)]
 
 
 async def test_reports_heartbeats_labels_and_other_types_are_not_noted(
@@ -86,7 +86,7 @@ async def test_what_is_refused_or_only_tried_is_not_noted(
     with pytest.raises(ApiError):
         await client.delete(PODS, "default", "p", options={"preconditions": {"uid": "other"}})
     await client.delete(PODS, "default", "p", options={"dryRun": ["All"]})
-    row = cluster.registry.table.by_storage(("", "pods"))
+    row = cluster.registry.table.by_group_resource(("", "pods"))
     await cluster.registry.create(WriteRequest(row, "default", "q", dry_run=True), pod("q"))
     assert noted() == []
 
@@ -118,7 +118,7 @@ async def changed(
     noted()
     await client.patch(DEPLOYMENTS, "default", "web", change)
     (one,) = noted()
-    assert one.did == CHANGED
+    assert one.action == CHANGED
     return [tuple(detail) for detail in one.details]
 
 
@@ -138,13 +138,13 @@ async def test_a_large_change_is_told_in_part(cluster: Cluster, noted: Callable[
 
 async def test_the_newest_are_kept_and_it_says_since_when_all_are(cluster: Cluster) -> None:
     journal = Journal(cluster.clock, most=3)
-    row = cluster.registry.table.by_storage(("", "pods"))
+    row = cluster.registry.table.by_group_resource(("", "pods"))
     assert journal.since == cluster.clock.now()
     for number in range(5):
         made = await cluster.client.create(PODS, "default", pod(f"p{number}"))
         stored = cluster.store.get(("", "pods"), f"default/{made['metadata']['name']}")
         assert stored is not None
-        journal.created(WriteRequest(row, "default", stored.name), stored)
+        journal.after_create(WriteRequest(row, "default", stored.name), stored)
         await cluster.advance("1s")
     assert [one.name for one in journal] == ["p2", "p3", "p4"]
     assert journal.since == cluster.clock.now() - 3

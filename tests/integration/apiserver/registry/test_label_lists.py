@@ -6,14 +6,14 @@ import random
 
 import pytest
 
-from kube32_sim.apimachinery.selectors import parse_labels
+from kube32_sim.apimachinery.selectors import parse_label_selector
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.apiserver.registry.lists import list_page, select
+from kube32_sim.apiserver.registry.lists import build_selection, list_page
 from kube32_sim.storage.memory import MemoryStore
 
 MAPS = ("", "configmaps")
-ROW = builtin_table().by_storage(MAPS)
+ROW = builtin_table().by_group_resource(MAPS)
 SELECTORS = ("", "a=1", "a==1,b=2", "b!=1", "a=1,b!=2", "a in (1)", "a=", "c=1", "b,a=2", "!a")
 
 
@@ -37,9 +37,9 @@ async def store() -> MemoryStore:
 @pytest.mark.parametrize("text", SELECTORS)
 @pytest.mark.parametrize("namespace", ["", "n", "m", "nn", "absent"])
 async def test_shortcuts_find_the_same(store: MemoryStore, namespace: str, text: str) -> None:
-    labels = parse_labels(text)
+    labels = parse_label_selector(text)
     expected = [s.key for s in store.list(MAPS, namespace) if labels.matches(s.labels)]
-    selection = select(ROW, namespace, labels)
+    selection = build_selection(ROW, namespace, labels)
     whole = list_page(store, ROW, selection)
     assert [stored.key for stored in whole.items] == expected
     assert (whole.revision, whole.continue_token, whole.remaining) == (store.revision, "", None)
@@ -57,5 +57,5 @@ async def test_shortcuts_find_the_same(store: MemoryStore, namespace: str, text:
 async def test_remaining_counts_what_is_left(store: MemoryStore, namespace: str) -> None:
     total = len(store.list(MAPS, namespace))
     assert store.count_in(MAPS, namespace) == total
-    page = list_page(store, ROW, select(ROW, namespace), limit=3)
+    page = list_page(store, ROW, build_selection(ROW, namespace), limit=3)
     assert page.remaining == (total - 3 if total > 3 else None)

@@ -9,14 +9,14 @@ import orjson
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.selectors import parse_labels
+from kube32_sim.apimachinery.selectors import parse_label_selector
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.apiserver.registry.lists import Page, list_page, select
+from kube32_sim.apiserver.registry.lists import Page, build_selection, list_page
 from kube32_sim.storage.memory import MemoryStore
 
 MAPS = ("", "configmaps")
-ROW = builtin_table().by_storage(MAPS)
+ROW = builtin_table().by_group_resource(MAPS)
 
 
 @pytest.fixture
@@ -36,7 +36,7 @@ async def drop(store: MemoryStore, namespace: str, *names: str) -> None:
 
 
 def page(store: MemoryStore, namespace: str = "", labels: str = "", **more: Any) -> Page:
-    return list_page(store, ROW, select(ROW, namespace, parse_labels(labels)), **more)
+    return list_page(store, ROW, build_selection(ROW, namespace, parse_label_selector(labels)), **more)
 
 
 def keys(found: Page) -> list[str]:

@@ -36,7 +36,7 @@ async def tell(cluster: Cluster, state: JsonObject, last: JsonObject | None = No
     await cluster.client.patch(PODS, "default", "p", {"status": {"containerStatuses": [status]}}, subresource="status")
 
 
-def read(cluster: Cluster, **wanted: Any) -> logs.Log | None:
+def read(cluster: Cluster, **wanted: Any) -> logs.ContainerLog | None:
     row = cluster.registry.table.by_path("", "v1", "pods")
     assert row is not None
     return logs.read(cluster.registry, WriteRequest(row, "default", "p", "log"), LogOptions(**wanted))

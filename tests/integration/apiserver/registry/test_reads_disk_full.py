@@ -23,7 +23,7 @@ SERVICES_PATH, ENDPOINTS_PATH = "/api/v1/namespaces/default/services", "/api/v1/
 
 @pytest_asyncio.fixture
 async def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Cluster]:
-    monkeypatch.setattr(journal, "RETRY", 0.02)
+    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
     async with Cluster(port=0, nodes=0, store=f"sqlite:{tmp_path / 'store'}") as cluster:
         await cluster.client.create(SERVICES, "default", SERVICE)
         await cluster.client.get(ENDPOINTS, "default", "web")

@@ -35,7 +35,7 @@ async def addresses(cluster: Cluster) -> tuple[int, int]:
 async def test_endpoints_that_could_not_be_kept_are_computed_anew(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, looked_before: bool
 ) -> None:
-    monkeypatch.setattr(journal, "RETRY", 0.02)
+    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
     async with Cluster(port=0, nodes=1, store=f"sqlite:{tmp_path / 'store'}") as cluster:
         store = cluster.store
         assert isinstance(store, SqliteStore)
@@ -61,13 +61,13 @@ async def test_endpoints_that_could_not_be_kept_are_computed_anew(
 async def test_a_board_does_not_keep_a_fault_that_could_not_be_kept(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(journal, "RETRY", 0.02)
+    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
     async with Cluster(port=0, nodes=1, store=f"sqlite:{tmp_path / 'store'}") as cluster:
         store = cluster.store
         assert isinstance(store, SqliteStore)
         (local,) = (part for part in cluster._stack if isinstance(part, LocalKubelets))
-        assert local._boards is not None
-        (board,) = local._boards._boards
+        assert local._kubelets is not None
+        (board,) = local._kubelets._kubelets
         await store.wait_until_durable(store.revision)
         disk = Disk(store)
         disk.full = True
@@ -106,7 +106,7 @@ async def told_of(cluster: Cluster, pod: str) -> list[str]:
 
 
 async def test_what_was_taken_back_is_no_cause(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(journal, "RETRY", 0.02)
+    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
     async with Cluster(port=0, nodes=0, controllers="none", store=f"sqlite:{tmp_path / 'store'}") as cluster:
         await cluster.client.create(PODS, "default", pod("one", labels={"app": "web"}))
         before = await told_of(cluster, "one")
@@ -115,7 +115,7 @@ async def test_what_was_taken_back_is_no_cause(tmp_path: Path, monkeypatch: pyte
             await cluster.client.create(PODS, "default", pod("two", labels={"app": "web"}))
             await cluster.client.create(DEPLOYMENTS, "default", workload("web", template("web")))
         assert await told_of(cluster, "one") == before
-        assert [(noted.did, noted.name) for noted in cluster.journal if noted.name in ("one", "two", "web")] == [
+        assert [(noted.action, noted.name) for noted in cluster.journal if noted.name in ("one", "two", "web")] == [
             ("created", "one")
         ]
         async with cluster.fork() as fork:
@@ -125,7 +125,7 @@ async def test_what_was_taken_back_is_no_cause(tmp_path: Path, monkeypatch: pyte
 async def test_where_pods_went_that_were_taken_back_is_not_recorded(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(journal, "RETRY", 0.02)
+    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
     async with Cluster(port=0, nodes=1, controllers="scheduler", store=f"sqlite:{tmp_path / 'store'}") as cluster:
 
         async def recorded() -> str:

@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.core import service_account_tokens
-from kube32_sim.apiserver.registry.tokens import LEEWAY, Tokens
+from kube32_sim.apiserver.registry.tokens import LEEWAY, BearerTokenAuthenticator
 
 ACCOUNT = {"metadata": {"name": "sa", "namespace": "ns", "uid": "u1"}}
 NOW = 1_800_000_000
@@ -43,10 +43,10 @@ class Shelf:
         return []
 
 
-def tokens(now: float = NOW, **objects: JsonObject) -> Tokens:
+def tokens(now: float = NOW, **objects: JsonObject) -> BearerTokenAuthenticator:
     """objects: of the cluster, as `pods__ns__p`."""
     found = {(key.split("__")[0], key.split("__")[1], key.split("__")[2]): obj for key, obj in objects.items()}
-    return Tokens({b"static": User("ann")}, lambda: now, Shelf(found))
+    return BearerTokenAuthenticator({b"static": User("ann")}, lambda: now, Shelf(found))
 
 
 def decoded(part: str) -> bytes:
@@ -54,15 +54,15 @@ def decoded(part: str) -> bytes:
 
 
 def test_who_has_the_key_set_can_verify_a_token() -> None:
-    token = service_account_tokens.signed(claims())
+    token = service_account_tokens.sign_token(claims())
     head, body, signature = token.split(".")
-    (key,) = service_account_tokens.key_set()["keys"]
+    (key,) = service_account_tokens.build_jwks()["keys"]
     assert orjson.loads(decoded(head)) == {"alg": "RS256", "kid": key["kid"]}
     assert (key["kty"], key["alg"], key["use"]) == ("RSA", "RS256", "sig")
     modulus, exponent = (int.from_bytes(decoded(key[name]), "big") for name in ("n", "e"))
     public = rsa.RSAPublicNumbers(exponent, modulus).public_key()
     public.verify(decoded(signature), f"{head}.{body}".encode(), padding.PKCS1v15(), SHA256())
-    assert service_account_tokens.claims_of(token) == claims()
+    assert service_account_tokens.verify_token(token) == claims()
 
 
 def forged(head: JsonObject, body: JsonObject, signature: str = "") -> str:
@@ -73,16 +73,16 @@ def forged(head: JsonObject, body: JsonObject, signature: str = "") -> str:
 @pytest.mark.parametrize("payload", [claims(), {**claims(), "exp": 1, "nbf": NOW * 2, "iat": NOW * 2, "aud": ["é"]}])
 def test_token_format_is_stable_and_verification_ignores_real_time(payload: JsonObject) -> None:
     """Tokens outlive upgrades, so build one without PyJWT, as earlier releases did."""
-    key = service_account_tokens.OF_THIS_PROCESS
+    key = service_account_tokens.PROCESS_SIGNING_KEY
     header = {"alg": "RS256", "kid": key.id}
     signature = key.private.sign(forged(header, payload).removesuffix(".").encode(), padding.PKCS1v15(), SHA256())
     token = forged(header, payload, base64.urlsafe_b64encode(signature).rstrip(b"=").decode())
-    assert service_account_tokens.claims_of(token) == payload
-    assert service_account_tokens.signed(payload) == token
+    assert service_account_tokens.verify_token(token) == payload
+    assert service_account_tokens.sign_token(payload) == token
 
 
 def test_what_nobody_here_has_signed_is_nobody_s() -> None:
-    good = service_account_tokens.signed(claims())
+    good = service_account_tokens.sign_token(claims())
     head, _, signature = good.split(".")
     key = orjson.loads(decoded(head))["kid"]
     for token in (
@@ -108,7 +108,7 @@ def test_what_nobody_here_has_signed_is_nobody_s() -> None:
 @pytest.mark.parametrize("token", ["", "x", "a.b.c", "..", "é.ü.ß", "e30.e30.e30", "W10.W10.W10", "a.b", "\udc80.a.b"])
 def test_what_is_no_token_of_ours_is_unknown(token: str) -> None:
     assert tokens().known(token) is None
-    assert service_account_tokens.claims_of(token) is None
+    assert service_account_tokens.verify_token(token) is None
 
 
 def test_static_tokens_are_for_the_api_server() -> None:
@@ -139,7 +139,7 @@ GONE = {"metadata": {**POD["metadata"], "deletionTimestamp": "2027-01-15T07:58:0
 def test_what_a_token_is_bound_to_has_to_be_there(
     details: JsonObject, objects: dict[str, JsonObject], good: bool
 ) -> None:
-    known = tokens(**objects).known(service_account_tokens.signed(claims(**details)))
+    known = tokens(**objects).known(service_account_tokens.sign_token(claims(**details)))
     assert known is not None
     assert (known.user is not None) is good
     if not good:
@@ -147,7 +147,7 @@ def test_what_a_token_is_bound_to_has_to_be_there(
 
 
 def test_what_is_being_deleted_keeps_its_tokens_for_a_moment() -> None:
-    token = service_account_tokens.signed({**claims(pod={"name": "p", "uid": "p1"}), "exp": NOW * 2})
+    token = service_account_tokens.sign_token({**claims(pod={"name": "p", "uid": "p1"}), "exp": NOW * 2})
     began = NOW - 120
     for now, good in ((began + LEEWAY, True), (began + LEEWAY + 1, False)):
         known = tokens(now, pods__ns__p=GONE).known(token)
@@ -157,7 +157,7 @@ def test_what_is_being_deleted_keeps_its_tokens_for_a_moment() -> None:
 
 def test_a_user_s_extra_tells_the_pod_and_its_node() -> None:
     details = {"pod": {"name": "p", "uid": "p1"}, "node": {"name": "n", "uid": "n1"}}
-    assert service_account_tokens.account_user(claims(**details)).extra == {
+    assert service_account_tokens.user_from_claims(claims(**details)).extra == {
         "authentication.kubernetes.io/credential-id": ["JTI=j"],
         "authentication.kubernetes.io/pod-name": ["p"],
         "authentication.kubernetes.io/pod-uid": ["p1"],
@@ -167,7 +167,7 @@ def test_a_user_s_extra_tells_the_pod_and_its_node() -> None:
 
 
 def test_why_a_token_is_nobody_s() -> None:
-    expired = tokens(NOW + 100).known(service_account_tokens.signed(claims()))
+    expired = tokens(NOW + 100).known(service_account_tokens.sign_token(claims()))
     assert expired is not None
     assert expired.failure == "service account token has expired"
     for account, failure in (
@@ -175,6 +175,6 @@ def test_why_a_token_is_nobody_s() -> None:
         ({"metadata": {**ACCOUNT["metadata"], "uid": "u2"}}, "service account UID (u2) does not match claim (u1)"),
         ({"metadata": {**ACCOUNT["metadata"], **GONE["metadata"]}}, "service account ns/sa has been deleted"),
     ):
-        known = tokens(serviceaccounts__ns__sa=account).known(service_account_tokens.signed(claims()))  # type: ignore[arg-type]
+        known = tokens(serviceaccounts__ns__sa=account).known(service_account_tokens.sign_token(claims()))  # type: ignore[arg-type]
         assert known is not None
         assert known.failure == failure

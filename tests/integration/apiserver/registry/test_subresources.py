@@ -246,7 +246,7 @@ async def test_status_and_spec_do_not_touch_each_other(
 ) -> None:
     client = cluster.client
     resource = Resource(*version.rpartition("/")[::2], plural)
-    row = asked(cluster, resource, "").row
+    row = asked(cluster, resource, "").resource_type
     namespace = "default" if row.namespaced else ""
     name = {"customresourcedefinitions": "things.x.example", "apiservices": "v1.x.example"}.get(plural, "it")
     given = {

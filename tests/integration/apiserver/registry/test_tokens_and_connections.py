@@ -10,11 +10,11 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
-from kube32_sim.apis.core.service_account_tokens import claims_of
+from kube32_sim.apis.core.service_account_tokens import verify_token
 from kube32_sim.apiserver.endpoints import reviews
 from kube32_sim.apiserver.registry import connections, subresources
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.apiserver.registry.tokens import Tokens
+from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.client import NODES, PODS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import node, pod
@@ -51,7 +51,7 @@ async def test_a_token_names_what_it_is_bound_to(cluster: Cluster, kind: str, na
     resource, namespace = {"Pod": (PODS, "default"), "Secret": (SECRETS, "default"), "Node": (NODES, "")}[kind]
     uid = (await cluster.client.get(resource, namespace, name))["metadata"]["uid"]
     answer = await token(cluster, {"kind": kind, "name": name, "uid": uid})
-    claims = claims_of(answer["status"]["token"])
+    claims = verify_token(answer["status"]["token"])
     assert claims is not None
     assert claims["kubernetes.io"][kind.lower()] == {"name": name, "uid": uid}
 
@@ -134,7 +134,7 @@ async def test_what_is_refused_before_a_connection(
     for each, spec in SPECS.items():
         await cluster.client.create(PODS, "default", pod(each, spec=spec))
     with pytest.raises(ApiError) as caught:
-        await connections.refusal(cluster.registry, asked(cluster, "pods", name, subresource), container)
+        await connections.connect_error(cluster.registry, asked(cluster, "pods", name, subresource), container)
     assert (caught.value.code, caught.value.message) == (400, message)
 
 
@@ -156,7 +156,7 @@ async def test_what_a_service_s_proxy_reaches(cluster: Cluster, name: str, code:
         await client.create(SERVICES, "default", {"metadata": {"name": each}, "spec": {"ports": [{"port": 80}]}})
     await client.create(ENDPOINTS, "default", {"metadata": {"name": "s"}})
     try:
-        error = await connections.refusal(cluster.registry, asked(cluster, "services", name, "proxy"))
+        error = await connections.connect_error(cluster.registry, asked(cluster, "services", name, "proxy"))
     except ApiError as raised:
         error = raised
     assert (error.code, error.message) == (code, message)
@@ -166,12 +166,12 @@ async def test_a_connection_that_could_be_made_is_not_supported(cluster: Cluster
     made = await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "n"}))
     for subresource in ("exec", "attach", "portforward"):
         with pytest.raises(ApiError, match=r'^nodes "n" not found$'):
-            await connections.refusal(cluster.registry, asked(cluster, "pods", "p", subresource))
+            await connections.connect_error(cluster.registry, asked(cluster, "pods", "p", subresource))
     await cluster.client.create(NODES, "", node("n"))
     ip = {"status": {"podIP": "10.0.0.1", "podIPs": [{"ip": "10.0.0.1"}]}}
     await cluster.client.patch(PODS, "default", made["metadata"]["name"], ip, subresource="status")
     for subresource in ("exec", "attach", "portforward", "proxy"):
-        refusal = await connections.refusal(cluster.registry, asked(cluster, "pods", "p", subresource))
+        refusal = await connections.connect_error(cluster.registry, asked(cluster, "pods", "p", subresource))
         assert (refusal.code, refusal.reason) == (501, "NotImplemented"), subresource
 
 
@@ -180,27 +180,27 @@ async def test_a_connection_that_could_be_made_is_not_supported(cluster: Cluster
 
 async def test_the_old_collection_binds_the_pod_that_the_binding_names(cluster: Cluster) -> None:
     await cluster.client.create(PODS, "default", pod("p"))
-    user, tokens = User("system:admin"), Tokens(None, cluster.clock.now, cluster.registry.lookup)
+    user, tokens = User("system:admin"), BearerTokenAuthenticator(None, cluster.clock.now, cluster.registry.lookup)
     body = {"metadata": {"name": "p"}, "target": {"kind": "Node", "name": "n1"}}
     posted = asked(cluster, "bindings", "", "")
-    assert (await reviews.answer(cluster.registry, posted, orjson.loads(orjson.dumps(body)), user, tokens))[
+    assert (await reviews.handle_review(cluster.registry, posted, orjson.loads(orjson.dumps(body)), user, tokens))[
         "code"
     ] == 201
     assert (await cluster.client.get(PODS, "default", "p"))["spec"]["nodeName"] == "n1"
     with pytest.raises(ApiError, match="already assigned"):
-        await reviews.answer(cluster.registry, posted, body, user, tokens)
+        await reviews.handle_review(cluster.registry, posted, body, user, tokens)
 
 
 async def test_a_local_review_is_of_the_namespace_of_its_path(cluster: Cluster) -> None:
     row = cluster.registry.table.by_path("authorization.k8s.io", "v1", "localsubjectaccessreviews")
     assert row is not None
-    tokens = Tokens(None, cluster.clock.now, cluster.registry.lookup)
+    tokens = BearerTokenAuthenticator(None, cluster.clock.now, cluster.registry.lookup)
     spec = {"user": "u", "resourceAttributes": {"verb": "get", "resource": "pods", "namespace": "default"}}
-    answer = await reviews.answer(
+    answer = await reviews.handle_review(
         cluster.registry, WriteRequest(row, "default"), {"spec": spec}, User("system:admin"), tokens
     )
     assert answer["metadata"] == {"namespace": "default"}
     assert not answer["status"]["allowed"]
     body = {"metadata": {"namespace": "other"}, "spec": spec}
     with pytest.raises(ApiError, match="does not match the namespace sent on the request"):
-        await reviews.answer(cluster.registry, WriteRequest(row, "default"), body, User("system:admin"), tokens)
+        await reviews.handle_review(cluster.registry, WriteRequest(row, "default"), body, User("system:admin"), tokens)

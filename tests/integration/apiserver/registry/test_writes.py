@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.errors import MOST_FAILURE_TEXT, ApiError
+from kube32_sim.apimachinery.errors import MAX_ERROR_TEXT_LENGTH, ApiError
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission import plugins
@@ -48,7 +48,7 @@ async def test_the_order_of_a_write(cluster: Cluster, monkeypatch: pytest.Monkey
 
         return call
 
-    strategy = asked(cluster, MAPS).row.strategy
+    strategy = asked(cluster, MAPS).resource_type.strategy
     for name in ("default", "prepare_create", "validate", "warnings", "prepare_update", "validate_update"):
         monkeypatch.setattr(strategy, name, told(name, getattr(strategy, name)))
     for name in ("mutate", "validate"):
@@ -97,7 +97,7 @@ def traces(cluster: Cluster) -> tuple[Any, ...]:
     scheduler = hooks._binder._scheduler
     return (
         cluster.store.revision,
-        [stored.raw for storage in cluster.store.storages() for stored in cluster.store.list(storage)],
+        [stored.raw for storage in cluster.store.group_resources() for stored in cluster.store.list(storage)],
         dict(allocators._taken),
         dict(allocators._node_ports._held),
         scheduler.cache.position,
@@ -307,7 +307,7 @@ async def test_an_object_with_failures_without_end_is_refused_with_some_of_them(
     obj = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "many", "ownerReferences": owners}}
     error = await refused(cluster.client.create(MAPS, "default", obj))
     assert error.code == 422
-    assert len(error.message) < 4 * MOST_FAILURE_TEXT
+    assert len(error.message) < 4 * MAX_ERROR_TEXT_LENGTH
 
 
 # whom a write means

@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 from typing import Any
 
 from kube32_sim.apiserver.server.app import ApiServer
-from kube32_sim.apiserver.server.handler import Handler
+from kube32_sim.apiserver.server.handler import ApiHandler
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import Limits
 from tests.support.loop_time import pace_event_loop
@@ -18,7 +18,7 @@ from tests.support.wire import Answer, Wire, connected
 MAPS = "/api/v1/namespaces/default/configmaps"
 
 
-def handler_of(cluster: Cluster) -> Handler:
+def handler_of(cluster: Cluster) -> ApiHandler:
     return next(part._handler for part in cluster._stack if isinstance(part, ApiServer))
 
 

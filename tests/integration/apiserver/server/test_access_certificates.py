@@ -16,7 +16,7 @@ import pytest_asyncio
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from kube32_sim.apimachinery.util.clock import RealClock
-from kube32_sim.apiserver.authentication.client_certificates import CREDENTIAL, prepare
+from kube32_sim.apiserver.authentication.client_certificates import CREDENTIAL_ID_KEY, configure_tls
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import OptionError, ServeOptions
 from tests.support.certificates import WHOAMI, Maker
@@ -70,7 +70,7 @@ async def test_the_subject_is_the_user(guarded: Cluster, maker: Maker) -> None:
     info = await who(guarded, maker.client("ann", ["devs", "testers"], uid="u-1"))
     assert (info["username"], info["uid"]) == ("ann", "u-1")
     assert info["groups"] == ["devs", "testers", "system:authenticated"]
-    assert info["extra"][CREDENTIAL][0].startswith("X509SHA256=")
+    assert info["extra"][CREDENTIAL_ID_KEY][0].startswith("X509SHA256=")
 
 
 async def test_roles_decide_what_a_certificate_opens(guarded: Cluster, maker: Maker) -> None:
@@ -159,7 +159,7 @@ async def test_kubectl_with_a_certificate(guarded: Cluster, maker: Maker, tmp_pa
 def test_old_tls_is_refused_whatever_the_system_allows() -> None:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.MINIMUM_SUPPORTED
-    prepare(context, None)
+    configure_tls(context, None)
     assert context.minimum_version == ssl.TLSVersion.TLSv1_2
     assert context.options & ssl.OP_NO_RENEGOTIATION
 
@@ -167,7 +167,7 @@ def test_old_tls_is_refused_whatever_the_system_allows() -> None:
 async def test_every_server_with_tls_is_prepared(monkeypatch: pytest.MonkeyPatch) -> None:
     seen: list[object] = []
     monkeypatch.setattr(
-        "kube32_sim.cluster.dependencies.prepare", lambda context, authorities: seen.append(authorities)
+        "kube32_sim.cluster.dependencies.configure_tls", lambda context, authorities: seen.append(authorities)
     )
     async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", tls_self_signed=True)):
         assert seen == [None]

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.apiserver.authentication.authenticator import read_tokens, token_to_show
-from kube32_sim.apiserver.filters.security_headers import NO_PAGE
-from kube32_sim.apiserver.registry.tokens import Tokens
+from kube32_sim.apiserver.authentication.authenticator import read_tokens, select_kubeconfig_token
+from kube32_sim.apiserver.filters.security_headers import DENY_ALL_CSP
+from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.apiserver.server.exposure import check_exposure
 from kube32_sim.client.kubeconfig import Access, find_access, write_kubeconfig
 from kube32_sim.cluster.cluster import Cluster
@@ -61,7 +61,7 @@ def test_who_administers_nothing_is_told_so(tmp_path: Path, caplog: pytest.LogCa
         path.write_text(tokens)
         path.chmod(0o600)
         caplog.clear()
-        shown = token_to_show(read_tokens(path), ServeOptions(token_file=path, authorization_mode=mode))
+        shown = select_kubeconfig_token(read_tokens(path), ServeOptions(token_file=path, authorization_mode=mode))
         assert shown == (b"u" if "masters" in tokens else b"t")
         expected = f"--token-file {path}: nobody there is in the group system:masters: with --authorization-mode=RBAC"
         assert [message.startswith(expected) for message in caplog.messages] == [True] * told
@@ -124,11 +124,11 @@ def test_a_password_in_a_url_is_not_a_part_of_the_address() -> None:
 
 
 def test_tokens_are_compared_by_digest_only(tmp_path: Path) -> None:
-    tokens = Tokens(read_tokens(tokens_in(tmp_path, 0o600)), lambda: 0.0, None)  # type: ignore[arg-type]
+    tokens = BearerTokenAuthenticator(read_tokens(tokens_in(tmp_path, 0o600)), lambda: 0.0, None)  # type: ignore[arg-type]
     assert not any(b"root" in digest or b"other" in digest for digest in tokens._users)
     found = [tokens.known(token) for token in ("other", "othe", "other2", "OTHER", "", "\udce9", "x" * 60_000)]
     assert [known.user.name if known and known.user else None for known in found] == ["ann", *[None] * 6]
-    again = Tokens({b"other": read_tokens(tmp_path / "tokens.csv")[b"other"]}, lambda: 0.0, None)  # type: ignore[arg-type]
+    again = BearerTokenAuthenticator({b"other": read_tokens(tmp_path / "tokens.csv")[b"other"]}, lambda: 0.0, None)  # type: ignore[arg-type]
     assert not set(again._users) & set(tokens._users)  # another key in each process
 
 
@@ -171,7 +171,7 @@ async def test_an_open_server_on_every_address_warns(caplog: pytest.LogCaptureFi
 )  # fmt: skip
 async def test_no_answer_is_a_page(wire: Wire, path: str) -> None:
     answer = await wire("GET", path)
-    assert answer.header("Content-Security-Policy") == NO_PAGE
+    assert answer.header("Content-Security-Policy") == DENY_ALL_CSP
     assert answer.header("X-Content-Type-Options") == "nosniff"
     assert {"cache-control", "server"} & set(answer.headers) == {"cache-control"}
     assert "html" not in answer.header("Content-Type")
@@ -180,7 +180,7 @@ async def test_no_answer_is_a_page(wire: Wire, path: str) -> None:
 
 async def test_refusals_and_streams_are_no_pages_either(wire: Wire) -> None:
     refused = await wire("GET", "/api", Host="evil.example", Origin="http://evil.example")
-    assert (refused.status, refused.header("Content-Security-Policy")) == (403, NO_PAGE)
+    assert (refused.status, refused.header("Content-Security-Policy")) == (403, DENY_ALL_CSP)
     await wire.ask("GET", "/api/v1/namespaces?watch=1")
     assert (await wire.begin()).header("X-Content-Type-Options") == "nosniff"
 
@@ -189,5 +189,5 @@ async def test_refusals_and_streams_are_no_pages_either(wire: Wire) -> None:
 async def test_what_is_no_request_gets_no_page(wire: Wire, junk: bytes) -> None:
     await wire.send(junk)
     answer = await wire.answer()
-    assert (answer.status, answer.header("Content-Security-Policy")) == (400, NO_PAGE)
+    assert (answer.status, answer.header("Content-Security-Policy")) == (400, DENY_ALL_CSP)
     assert answer.header("Content-Type").startswith(("text/plain", "application/json"))

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from kube32_sim.apiserver.filters.origins import Origins, origins_of
+from kube32_sim.apiserver.filters.origins import OriginFilter, build_origin_filter
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import OptionError, ServeOptions
 from tests.support.wire import Answer, Wire, connected, head
@@ -200,7 +200,7 @@ async def test_what_the_browser_says_of_the_page(called: Cluster, site: str) -> 
 # which servers look at the host
 
 
-def accepts(origins: Origins, host: str) -> bool:
+def accepts(origins: OriginFilter, host: str) -> bool:
     try:
         origins._check_host(host)
     except Exception:
@@ -209,19 +209,19 @@ def accepts(origins: Origins, host: str) -> bool:
 
 
 def test_an_open_server_on_every_address_takes_any_address_but_no_name() -> None:
-    origins = origins_of(ServeOptions(host="0.0.0.0", allow_anonymous=True))
+    origins = build_origin_filter(ServeOptions(host="0.0.0.0", allow_anonymous=True))
     assert all(accepts(origins, host) for host in ("0.0.0.0:6443", "192.168.0.1:6443", "[fe80::1]:1", "localhost"))
     assert not accepts(origins, "evil.example")
-    assert accepts(origins_of(ServeOptions(host="Sim.Local", allow_anonymous=True)), "sim.local:1")
+    assert accepts(build_origin_filter(ServeOptions(host="Sim.Local", allow_anonymous=True)), "sim.local:1")
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1", "localhost"])
 def test_a_server_on_loopback_looks_at_the_host_though_it_asks_for_tokens(host: str) -> None:
-    assert not origins_of(ServeOptions(host=host, token_file=Path("tokens.csv")))._any_host
+    assert not build_origin_filter(ServeOptions(host=host, token_file=Path("tokens.csv")))._any_host
 
 
 def test_a_server_for_others_that_asks_for_tokens_has_any_name() -> None:
-    assert origins_of(ServeOptions(host="0.0.0.0", token_file=Path("tokens.csv")))._any_host
+    assert build_origin_filter(ServeOptions(host="0.0.0.0", token_file=Path("tokens.csv")))._any_host
 
 
 @pytest.mark.parametrize("host", ["", " ", "http://a", "a:80", "*", "*.example.com", "[::1]:80", "a b", "a/b"])
@@ -244,10 +244,10 @@ async def test_programs_on_other_ports_of_this_machine_may_be_let_in() -> None:
 
 
 def test_how_many_hosts_are_remembered() -> None:
-    origins = Origins("127.0.0.1")
+    origins = OriginFilter("127.0.0.1")
     for port in range(3000):
         origins._check_host(f"localhost:{port}")
-    assert len(origins._good) <= 1000
+    assert len(origins._accepted_hosts) <= 1000
 
 
 async def test_the_made_certificate_is_good_for_every_name() -> None:

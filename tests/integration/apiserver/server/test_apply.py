@@ -230,7 +230,7 @@ async def test_what_runs_inside_is_told_apart() -> None:
     """The managers of upstream's components."""
     async with Cluster(nodes=1, clock="virtual", seed=1) as cluster:
         deployments = Resource("apps", "v1", "deployments")
-        await cluster.client.of("me").create(deployments, "default", deployment())
+        await cluster.client.with_identity("me").create(deployments, "default", deployment())
         await cluster.advance("30s")
         found = {}
         for resource in (Resource("", "v1", "pods"), deployments, Resource("", "v1", "nodes")):

@@ -9,10 +9,10 @@ from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Attributes
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.apis.rbac.authorizer import RbacAuthorizer
-from kube32_sim.apiserver.authentication.impersonation import NODE_NAME, impersonated
+from kube32_sim.apiserver.authentication.impersonation import NODE_NAME_KEY, impersonate
 from tests.support.rbac import binding, rule
 
-AGENT = User("system:serviceaccount:ns:agent", extra={NODE_NAME: ["a"]})
+AGENT = User("system:serviceaccount:ns:agent", extra={NODE_NAME_KEY: ["a"]})
 LIST = Attributes("list", "", "v1", "pods")
 
 
@@ -25,7 +25,7 @@ def acting_as(name: str, agent: User = AGENT, asked: Attributes = LIST) -> User:
     policy.put_role("", "agent", rules)
     policy.put_binding("", "agent", binding("agent", "agent", "ServiceAccount:ns/agent"))
     headers = CIMultiDictProxy(CIMultiDict({"Impersonate-User": name}))
-    return impersonated(agent, headers, policy, asked)
+    return impersonate(agent, headers, policy, asked)
 
 
 def test_its_own_node() -> None:
@@ -51,5 +51,5 @@ def test_a_name_that_is_no_text_is_one_of_replacement_characters() -> None:
     """As aiohttp hands on bytes that are no UTF-8; answers could not show them."""
     headers = {"Impersonate-User": "\udce9", "Impersonate-Group": "\udcff", "Impersonate-Uid": "\udc80"}
     many = CIMultiDictProxy(CIMultiDict(headers | {"Impersonate-Extra-a": "\udc81"}))
-    acting = impersonated(ADMIN, many, ALWAYS_ALLOW, LIST)
+    acting = impersonate(ADMIN, many, ALWAYS_ALLOW, LIST)
     assert acting == User("\ufffd", "\ufffd", ("\ufffd", "system:authenticated"), {"a": ["\ufffd"]})

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from kube32_sim.apiserver.authentication.authenticator import LineError, TokenFileError, read_tokens, records
+from kube32_sim.apiserver.authentication.authenticator import LineError, TokenFileError, parse_records, read_tokens
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import OptionError, ServeOptions
@@ -118,9 +118,9 @@ def test_lines_of_a_token_file(line: str, fields: list[str] | str | None) -> Non
     text = f"\n{line}\nnext,user,2\n"
     if isinstance(fields, str):
         with pytest.raises(LineError, match=f"^line 2: {fields}"):
-            list(records(text))
+            list(parse_records(text))
     else:
-        assert list(records(text)) == [*([(2, fields)] if fields else []), (3, ["next", "user", "2"])]
+        assert list(parse_records(text)) == [*([(2, fields)] if fields else []), (3, ["next", "user", "2"])]
 
 
 def test_groups_without_quotes_are_told(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:

@@ -12,7 +12,7 @@ import pytest_asyncio
 from kube32_sim.apimachinery import paths
 from kube32_sim.apimachinery.authorization import Attributes
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.authorization import attributes_of
+from kube32_sim.apiserver.authorization import build_attributes
 from kube32_sim.client import PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
@@ -92,7 +92,7 @@ async def allow(cluster: Cluster, name: str, subject: str, *rules: JsonObject, n
 def test_what_a_request_asks_for(method: str, path: str, asked: Attributes) -> None:
     bare, _, query = path.partition("?")
     parameters = paths.parse_query(query)
-    assert attributes_of(paths.parse(method, bare, parameters), parameters) == asked
+    assert build_attributes(paths.parse(method, bare, parameters), parameters) == asked
 
 
 @pytest.mark.parametrize(

@@ -338,5 +338,5 @@ async def test_what_a_write_brings_about_at_once_is_there_for_the_next_request(
     listed = (await virtual.answer()).json()
     told = [event for event in listed["items"] if event["involvedObject"]["name"] == "p"]
     assert {event["reason"] for event in told} == {"Scheduled", "Pulled", "Created", "Started"}
-    await virtual_cluster.clock.gauge.at_rest()
+    await virtual_cluster.clock.task_counter.at_rest()
     assert listed["metadata"]["resourceVersion"] == str(virtual_cluster.store.revision)

@@ -11,7 +11,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apiserver.endpoints import watch
-from kube32_sim.apiserver.filters.inflight import Seats, asked_timeout
+from kube32_sim.apiserver.filters.inflight import ConcurrencyLimiter, parse_timeout
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import Limits
 from tests.integration.apiserver.server.helpers import MAPS, bounded, connections_of, filled, handler_of, refused
@@ -27,28 +27,28 @@ SLOW = head(f"POST {MAPS} HTTP/1.1", {"Host": "localhost", "Content-Length": "10
 
 
 async def test_requests_beyond_the_seats_wait_their_turn() -> None:
-    seats = Seats(2, patience=60.0, option="--x")
+    seats = ConcurrencyLimiter(2, patience=60.0, option="--x")
     seats.free -= 2
     order: list[int] = []
 
     async def request(number: int) -> None:
         await seats.wait()
         order.append(number)
-        seats.leave()
+        seats.release()
 
     waiting = [asyncio.create_task(request(number)) for number in range(4)]
     await asyncio.sleep(0)
     waiting[1].cancel()
-    seats.leave()
+    seats.release()
     await asyncio.gather(*waiting, return_exceptions=True)
     assert order == [0, 2, 3]
     assert seats.free == 1
-    seats.leave()
+    seats.release()
     assert seats.free == 2
 
 
 async def test_who_waits_too_long_or_behind_too_many_is_to_come_again() -> None:
-    seats = Seats(1, patience=0.01, option="--max-requests-inflight")
+    seats = ConcurrencyLimiter(1, patience=0.01, option="--max-requests-inflight")
     seats.free -= 1
     with pytest.raises(ApiError) as refusal:
         await seats.wait()
@@ -56,28 +56,28 @@ async def test_who_waits_too_long_or_behind_too_many_is_to_come_again() -> None:
     assert (status["code"], status["reason"], status["details"]) == (429, "TooManyRequests", {"retryAfterSeconds": 1})
     assert "1 are worked on (--max-requests-inflight)" in status["message"]
     assert refusal.value.headers == (("Retry-After", "1"),)
-    patient = Seats(1, patience=60.0, option="--x")
+    patient = ConcurrencyLimiter(1, patience=60.0, option="--x")
     patient.free -= 1
     waiting = [asyncio.create_task(patient.wait()) for _ in range(25)]
     await asyncio.sleep(0)
     with pytest.raises(ApiError):
         await patient.wait()
-    patient.leave()
+    patient.release()
     await waiting[0]
     for task in waiting[1:]:
         task.cancel()
     await asyncio.gather(*waiting, return_exceptions=True)
-    patient.leave()
+    patient.release()
     assert patient.free == 1
 
 
 async def test_a_seat_that_is_given_back_in_the_moment_in_which_somebody_gives_up_is_there_for_the_next() -> None:
-    seats = Seats(1, patience=60.0, option="--x")
+    seats = ConcurrencyLimiter(1, patience=60.0, option="--x")
     seats.free -= 1
     first = asyncio.create_task(seats.wait())
     await asyncio.sleep(0)
     first.cancel()
-    seats.leave()  # before the task that was called off has had a turn
+    seats.release()  # before the task that was called off has had a turn
     with pytest.raises(asyncio.CancelledError):
         await first
     assert seats.free == 1
@@ -118,7 +118,7 @@ async def test_a_client_may_want_its_answer_sooner() -> None:
 )
 def test_a_timeout_that_is_none_is_refused(text: str, why: str) -> None:
     with pytest.raises(ApiError) as refusal:
-        asked_timeout({"timeout": [text]})
+        parse_timeout({"timeout": [text]})
     assert refusal.value.message == f'invalid timeout specified in the request URL - time: {why} "{text}"'
 
 
@@ -156,8 +156,8 @@ async def test_an_advance_of_the_clock_may_last() -> None:
 
 
 def test_watches_without_a_timeout_end_at_different_times() -> None:
-    streams = watch.Streams(Limits(min_request_timeout=100))
-    lasting = [streams.lasting() for _ in range(50)]
+    streams = watch.StreamTracker(Limits(min_request_timeout=100))
+    lasting = [streams.next_timeout() for _ in range(50)]
     assert all(100 <= seconds < 200 for seconds in lasting)
     assert len({int(seconds / 10) for seconds in lasting}) == 10
 
@@ -236,7 +236,7 @@ class Reader:
 
 
 def test_what_all_leave_unread_has_a_sum_and_the_furthest_behind_go_first() -> None:
-    streams: Any = watch.Streams(Limits(max_total_backlog_bytes=10 << 20))
+    streams: Any = watch.StreamTracker(Limits(max_total_backlog_bytes=10 << 20))
     readers = [Reader((number + 1) << 20) for number in range(4)]
     for reader in readers:
         streams.behind(reader, reader.left)
@@ -250,7 +250,7 @@ def test_what_all_leave_unread_has_a_sum_and_the_furthest_behind_go_first() -> N
 
 
 def test_who_has_read_meanwhile_does_not_count() -> None:
-    streams: Any = watch.Streams(Limits(max_total_backlog_bytes=10 << 20))
+    streams: Any = watch.StreamTracker(Limits(max_total_backlog_bytes=10 << 20))
     readers = [Reader(4 << 20) for _ in range(3)]
     for reader in readers[:2]:
         streams.behind(reader, reader.left)
@@ -258,7 +258,7 @@ def test_who_has_read_meanwhile_does_not_count() -> None:
     streams.behind(readers[2], 4 << 20)
     assert not any(reader.was_cut for reader in readers)
     streams.discard(readers[2])
-    assert streams._unread == 0
+    assert streams._total_backlog == 0
 
 
 async def test_many_slow_readers_are_cut_off_though_none_has_left_too_much() -> None:
@@ -276,7 +276,7 @@ async def test_many_slow_readers_are_cut_off_though_none_has_left_too_much() -> 
 
 
 async def test_who_does_not_read_the_past_is_left(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(watch, "STALLED", 0.2)
+    monkeypatch.setattr(watch, "WRITE_TIMEOUT", 0.2)
     async with bounded() as (cluster, _):
         for number in range(12):
             await cluster.client.create(MAPS_TYPE, "default", config_map(f"m{number}", k="x" * 900_000))

@@ -50,14 +50,14 @@ async def slow(tmp_path: Path) -> AsyncIterator[tuple[Cluster, SqliteStore, Disk
         await store.wait_until_durable(store.revision)
         disk = Disk(store)
         await store.create(MAPS, "default/a", {"metadata": {"name": "a", "namespace": "default", "uid": "u"}})
-        assert store.revision > store.durable
+        assert store.revision > store.durable_revision
         yield cluster, store, disk
         disk.go()
 
 
 async def test_a_bookmark_tells_of_no_write_that_is_not_on_the_disk(slow: tuple[Cluster, SqliteStore, Disk]) -> None:
     cluster, store, disk = slow
-    since = store.durable
+    since = store.durable_revision
     async with connected(cluster.port) as wire:
         query = f"watch=true&resourceVersion={since}&allowWatchBookmarks=true&timeoutSeconds={NEVER}"
         events = await wire.watch(f"{PATH}?{query}")
@@ -72,7 +72,7 @@ async def test_a_bookmark_tells_of_no_write_that_is_not_on_the_disk(slow: tuple[
 async def test_a_list_that_would_tell_of_what_is_undone_is_made_anew(
     slow: tuple[Cluster, SqliteStore, Disk], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(journal, "RETRY", 0.02)
+    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
     cluster, store, disk = slow
     disk.fails, undone = True, store.revision
     async with connected(cluster.port) as wire, connected(cluster.port) as other:
@@ -83,7 +83,7 @@ async def test_a_list_that_would_tell_of_what_is_undone_is_made_anew(
         found, ahead = await asking, await exact
         assert (found.status, found.json()["items"]) == (200, [])
         assert (ahead.status, ahead.json()["reason"]) == (504, "Timeout")
-        await eventually(lambda: not store.journal.failing, "the store can be written again")
+        await eventually(lambda: not store.journal.health_error, "the store can be written again")
         change = await store.create(MAPS, "default/b", {"metadata": {"name": "b", "namespace": "default", "uid": "v"}})
         assert change.stored.revision > undone
         never = await wire("GET", f"{PATH}?resourceVersion={undone}&resourceVersionMatch=Exact")

@@ -159,9 +159,9 @@ async def test_bookmarks_have_the_form_of_their_watch(bare: Cluster, media: str)
 
 
 def test_the_object_of_a_bookmark_is_an_empty_one_as_go_writes_it(bare: Cluster) -> None:
-    from kube32_sim.apiserver.endpoints.formats import JsonFormat, Shapes
+    from kube32_sim.apiserver.endpoints.formats import JsonFormat, VersioningCodec
 
-    form, table = JsonFormat(Shapes(bare.registry.table)), bare.registry.table
+    form, table = JsonFormat(VersioningCodec(bare.registry.table)), bare.registry.table
     template = {"metadata": {}, "spec": {"containers": None}}
     for path, parts in {
         ("", "v1", "pods"): {"spec": {"containers": None}, "status": {}},
@@ -175,18 +175,18 @@ def test_the_object_of_a_bookmark_is_an_empty_one_as_go_writes_it(bare: Cluster)
     }.items():
         row = table.by_path(*path)
         assert row is not None
-        shown = json.loads(form.bookmark(row, {"resourceVersion": "1"}))
+        shown = json.loads(form.encode_bookmark(row, {"resourceVersion": "1"}))
         identity = {"kind": row.kind, "apiVersion": row.api_version, "metadata": {"resourceVersion": "1"}}
         assert shown == identity | parts
 
 
 async def test_every_table_can_show_a_bookmark(bare: Cluster) -> None:
-    from kube32_sim.apiserver.endpoints.formats import Shapes, TableFormat
+    from kube32_sim.apiserver.endpoints.formats import TableFormat, VersioningCodec
 
-    form = TableFormat(Shapes(bare.registry.table), bare.clock, "Object", "v1")
+    form = TableFormat(VersioningCodec(bare.registry.table), bare.clock, "Object", "v1")
     for row in bare.registry.table:
         if row.columns is not None:
-            assert b'"kind":"Table"' in form.bookmark(row, {"resourceVersion": "1"}), row.kind
+            assert b'"kind":"Table"' in form.encode_bookmark(row, {"resourceVersion": "1"}), row.kind
 
 
 # people

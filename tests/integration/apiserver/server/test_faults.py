@@ -12,12 +12,12 @@ import pytest_asyncio
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.ids import Ids
+from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.client import PODS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.kubelet import HeartbeatConfig, Kubelet
-from kube32_sim.kubelet.node_types import profiles
+from kube32_sim.kubelet.node_types import builtin_node_types
 from kube32_sim.options import OptionError
 from tests.support.faults import SCENARIO, SCENARIOS, rule, scenario
 from tests.support.loop_time import skip_time
@@ -354,7 +354,12 @@ async def test_a_board_over_http_meets_them_and_lives_on() -> None:
         )
         async with HttpClient(cluster.access, program="kubelet") as client:
             board = Kubelet(
-                client, cluster.clock, Ids(1), "esp32-0", profiles()["esp32-s3"], HeartbeatConfig(report=0.5)
+                client,
+                cluster.clock,
+                IdGenerator(1),
+                "esp32-0",
+                builtin_node_types()["esp32-s3"],
+                HeartbeatConfig(report_interval=0.5),
             )
             board.start()
             pod = {"metadata": {"name": "p"}, "spec": {"containers": [{"name": "c", "image": "i"}]}}

@@ -13,7 +13,7 @@ import yaml
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.serializer import protobuf
-from kube32_sim.apiserver.endpoints.list_stream import LONG, PIECE, pieces, size
+from kube32_sim.apiserver.endpoints.list_stream import CHUNK_BYTES, STREAMING_THRESHOLD, join_in_chunks, joined_size
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.wire import Wire
@@ -26,19 +26,19 @@ LIST = "/api/v1/namespaces/default/configmaps"
     "parts",
     [
         [b"{}"],
-        [b"a" * PIECE, b"b"],
-        [b"a", b"b" * PIECE],
+        [b"a" * CHUNK_BYTES, b"b"],
+        [b"a", b"b" * CHUNK_BYTES],
         [b"ab" * 1000] * 1000,
-        [b"a" * (PIECE - 1)] * 3,
-        [b"a" * 3 * PIECE, b"", b"c"],
+        [b"a" * (CHUNK_BYTES - 1)] * 3,
+        [b"a" * 3 * CHUNK_BYTES, b"", b"c"],
     ],
 )
 def test_pieces_are_the_whole(parts: list[bytes]) -> None:
-    sent = list(pieces(parts))
+    sent = list(join_in_chunks(parts))
     whole = b",".join(parts)
     assert b"".join(sent) == whole
-    assert size(parts) == len(whole)
-    assert all(len(piece) >= PIECE for piece, _ in pairwise(sent))
+    assert joined_size(parts) == len(whole)
+    assert all(len(piece) >= CHUNK_BYTES for piece, _ in pairwise(sent))
 
 
 async def fill(cluster: Cluster, count: int) -> None:
@@ -51,7 +51,7 @@ async def test_a_long_list_is_whole_and_the_connection_goes_on(bare: Cluster, wi
     await fill(bare, 300)
     long = await wire("GET", LIST)
     assert long.status == 200
-    assert int(long.header("Content-Length")) == len(long.body) >= LONG
+    assert int(long.header("Content-Length")) == len(long.body) >= STREAMING_THRESHOLD
     assert long.header("Content-Type") == "application/json"
     names = [item["metadata"]["name"] for item in long.json()["items"]]
     assert names == [f"map-{number:03}" for number in range(300)]
@@ -153,11 +153,11 @@ async def test_failure_in_a_streamed_list_closes_the_connection(
     sent: int,
 ) -> None:
     def fail(*_: object) -> Iterator[bytes]:
-        yield from [b" " * PIECE] * sent
+        yield from [b" " * CHUNK_BYTES] * sent
         raise error
 
-    monkeypatch.setattr("kube32_sim.apiserver.endpoints.list_stream.LONG", 0)
-    monkeypatch.setattr("kube32_sim.apiserver.endpoints.responses.pieces", fail)
+    monkeypatch.setattr("kube32_sim.apiserver.endpoints.list_stream.STREAMING_THRESHOLD", 0)
+    monkeypatch.setattr("kube32_sim.apiserver.endpoints.responses.encode_chunks", fail)
     await wire.ask("GET", f"{LIST}?pretty=true", Connection="close")
     assert (await wire.begin()).status == 200
     body = await wire.rest()

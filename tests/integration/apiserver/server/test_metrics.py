@@ -12,7 +12,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.paths import parse
 from kube32_sim.apimachinery.util.metrics import Histogram
 from kube32_sim.apiserver.metrics.collector import build_histograms
-from kube32_sim.apiserver.metrics.requests import Traffic
+from kube32_sim.apiserver.metrics.requests import RequestMetrics
 from kube32_sim.apiserver.registry import binding
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES
@@ -185,7 +185,7 @@ async def test_without_a_scheduler_nothing_is_pending(wire: Wire) -> None:
 
 async def test_label_values_are_escaped(bare: Cluster, wire: Wire) -> None:
     hostile = 'a"b\\c\nd'
-    bare.hub.told["", hostile] = 1
+    bare.hub.events_sent["", hostile] = 1
     assert (await read(wire)).sum("apiserver_watch_events_total", resource=hostile) == 1
 
 
@@ -213,15 +213,15 @@ def test_buckets_are_cumulated_and_bounds_belong_to_the_lower_one() -> None:
 
 @pytest.mark.parametrize("method", ["BREW", "X" * 5000, "G'T"])
 def test_strange_methods_share_a_few_labels(method: str) -> None:
-    traffic = Traffic()
-    traffic.note(None, method, 405, 0.1)
+    traffic = RequestMetrics()
+    traffic.record(None, method, 405, 0.1)
     ((labels, _),) = traffic.counts()
     assert labels["verb"] == ("BREW" if method == "BREW" else "other")
 
 
 def test_lasting_requests_have_no_duration() -> None:
-    traffic = Traffic()
-    traffic.note(parse("GET", f"{PODS}/one/log", {}), "GET", 200, 1000.0)
+    traffic = RequestMetrics()
+    traffic.record(parse("GET", f"{PODS}/one/log", {}), "GET", 200, 1000.0)
     assert traffic.durations() == []
 
 
@@ -253,7 +253,7 @@ def _words(expression: str) -> list[str]:
 
 
 async def test_the_document_lists_what_there_is(virtual_cluster: Cluster) -> None:
-    virtual_cluster._server._handler.refusals.counts[429] += 1
+    virtual_cluster._server._handler.rejections.counts[429] += 1
     async with connected(virtual_cluster.port) as wire:
         await wire("POST", PODS, pod("one"))
         text = (await wire("GET", "/metrics")).body.decode()

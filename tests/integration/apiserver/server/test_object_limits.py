@@ -9,7 +9,7 @@ from collections.abc import Callable
 import pytest
 
 from kube32_sim.apimachinery.serializer import jsontext
-from kube32_sim.apimachinery.util.ids import Ids
+from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apiserver.registry import registry
 from kube32_sim.cluster.cluster import Cluster
 from tests.integration.apiserver.server.helpers import MAPS, refused
@@ -37,7 +37,7 @@ def revision(name: str, data: bytes) -> bytes:
 
 def fits(depth: int) -> bool:
     try:
-        jsontext.check_extent(json.loads(revision("x", nested(depth))))
+        jsontext.check_limits(json.loads(revision("x", nested(depth))))
     except jsontext.JsonError:
         return False
     return True
@@ -132,7 +132,7 @@ async def test_who_has_no_luck_with_names_is_to_try_again(
     bare: Cluster, wire: Wire, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     tries: list[int] = []
-    monkeypatch.setattr(Ids, "suffix", lambda self, length: tries.append(length) or "xxxxx")
+    monkeypatch.setattr(IdGenerator, "suffix", lambda self, length: tries.append(length) or "xxxxx")
     made = config_map("")
     made["metadata"] = {"generateName": "a-"}
     assert (await wire("POST", MAPS, made)).status == 201
@@ -151,7 +151,7 @@ async def test_who_has_no_luck_with_names_is_to_try_again(
 async def test_others_are_served_while_a_collection_is_deleted(
     bare: Cluster, wire: Wire, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(registry, "STRIDE", 10)
+    monkeypatch.setattr(registry, "YIELD_EVERY", 10)
     for number in range(500):
         await bare.client.create(MAPS_TYPE, "default", config_map(f"m{number}"))
     async with connected(bare.port) as other:

@@ -58,7 +58,7 @@ async def test_a_body_that_is_said_to_be_too_large_is_refused_before_it_comes() 
 
 
 async def test_bodies_that_come_by_and_by_have_a_sum(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(inflight, "BODIES", 4000)
+    monkeypatch.setattr(inflight, "MAX_INFLIGHT_BODY_BYTES", 4000)
     async with bounded(max_request_body_bytes=3000) as (cluster, wire), connected(cluster.port) as slow:
         begun = head(f"POST {MAPS} HTTP/1.1", {"Host": "localhost", "Content-Length": "3000"}) + b"{"
         await slow.send(begun)
@@ -68,7 +68,7 @@ async def test_bodies_that_come_by_and_by_have_a_sum(monkeypatch: pytest.MonkeyP
         refused(answer, 429, "TooManyRequests", "too many bodies")
         assert answer.header("retry-after") == "1"
         slow.abort()
-        await eventually(lambda: handler_of(cluster).inflight.bodies.free == 4000, "room again")
+        await eventually(lambda: handler_of(cluster).inflight.body_budget.free == 4000, "room again")
 
 
 # objects
@@ -99,8 +99,8 @@ async def test_an_object_may_be_as_large_as_the_bound_however_it_grows(wire: Wir
 async def test_an_object_that_is_too_large_by_now_may_shrink_and_go() -> None:
     async with bounded(max_object_bytes=6000) as (cluster, wire):
         assert (await wire("POST", MAPS, filled("a", 5000))).status == 201
-        config = cluster.registry.steps._config
-        object.__setattr__(config, "object_bytes", 3000)
+        config = cluster.registry.pipeline._config
+        object.__setattr__(config, "max_object_bytes", 3000)
         assert (await wire("PUT", f"{MAPS}/a", filled("a", 5200))).status == 413
         assert (await wire("PUT", f"{MAPS}/a", filled("a", 4500))).status == 200
         assert (await wire("DELETE", f"{MAPS}/a")).status == 200

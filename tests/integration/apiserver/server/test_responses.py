@@ -12,7 +12,7 @@ import yaml
 
 from kube32_sim.apimachinery import paths
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.apiserver.endpoints.non_resource import Documents
+from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import REPLICASETS, config_map_manifest, replica_set
@@ -88,11 +88,11 @@ async def test_health_is_told_check_by_check(wire: Wire) -> None:
 
 
 def test_health_names_what_is_missing() -> None:
-    documents = Documents(builtin_table(), lambda: "", lambda: False)
+    documents = NonResourceHandler(builtin_table(), lambda: "", lambda: False)
 
     def ask(path: str) -> tuple[int, bytes]:
         path, _, query = path.partition("?")
-        found = documents.find(paths.parse("GET", path), paths.parse_query(query), "", "")
+        found = documents.handle(paths.parse("GET", path), paths.parse_query(query), "", "")
         assert found is not None
         return found.status, found.body
 
@@ -106,10 +106,10 @@ def test_health_names_what_is_missing() -> None:
 
 def test_a_store_in_trouble_is_not_ready() -> None:
     trouble = ["etcd is away"]
-    documents = Documents(builtin_table(), lambda: "", lambda: True, trouble=lambda: "".join(trouble))
+    documents = NonResourceHandler(builtin_table(), lambda: "", lambda: True, trouble=lambda: "".join(trouble))
 
     def ask(path: str) -> tuple[int, bytes]:
-        found = documents.find(paths.parse("GET", path), {}, "", "")
+        found = documents.handle(paths.parse("GET", path), {}, "", "")
         assert found is not None
         return found.status, found.body
 

@@ -249,14 +249,14 @@ async def test_a_client_that_goes_away_is_forgotten(bare: Cluster) -> None:
         one.abort()
         two.abort()
         await eventually(lambda: bare.hub.count() == 0, "0 open watches")
-    assert not bare.hub.watching(("", "configmaps"))
+    assert not bare.hub.has_watchers(("", "configmaps"))
 
 
 @pytest.mark.parametrize("reading", [True, False], ids=["live", "catching up"])
 async def test_who_does_not_read_is_cut_off_and_the_others_are_not(
     reading: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(watch, "STALLED", NEVER)
+    monkeypatch.setattr(watch, "WRITE_TIMEOUT", NEVER)
     limits = Limits(max_watch_backlog_bytes=1 << 20)
     async with (
         Cluster(port=0, nodes=0, controllers="none", limits=limits) as cluster,
@@ -446,7 +446,7 @@ async def test_a_stream_over_http_1_0_needs_no_chunks(bare: Cluster, wire: Wire)
 class Held:
     """An open stream about Widgets, as far as its end goes."""
 
-    storage = ("example.com", "widgets")
+    group_resource = ("example.com", "widgets")
     ended = False
 
     def end(self) -> None:
@@ -459,10 +459,10 @@ class Held:
 async def test_watches_of_a_type_outlive_it_a_little_but_not_its_change(
     monkeypatch: pytest.MonkeyPatch, gone: bool
 ) -> None:
-    monkeypatch.setattr(watch, "GONE_SECONDS", 0.0)
-    streams, held, later = watch.Streams(), Held(), Held()
+    monkeypatch.setattr(watch, "TYPE_REMOVAL_GRACE_SECONDS", 0.0)
+    streams, held, later = watch.StreamTracker(), Held(), Held()
     streams.add(held)
-    streams.end_of(Held.storage, gone)
+    streams.stop_for_resource(Held.group_resource, gone)
     assert held.ended is not gone, "who hears of a type's end at the same time is not to ask for it again"
     streams.add(later)
     await eventually(lambda: held.ended, "it ends")

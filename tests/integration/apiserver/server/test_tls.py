@@ -24,7 +24,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 
 from kube32_sim.apiserver.server import tls_site
-from kube32_sim.apiserver.server.tls_site import WRONG_DOOR
+from kube32_sim.apiserver.server.tls_site import PLAIN_HTTP_RESPONSE
 from kube32_sim.client import NODES, UnreachableError
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access, read_access
@@ -166,7 +166,7 @@ LOOPS = [None, uvloop.new_event_loop]
 @pytest.fixture(autouse=True)
 def no_handshake_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     """Keep the timeout from closing a connection that the server must close immediately."""
-    monkeypatch.setattr(tls_site, "PATIENCE", NEVER)
+    monkeypatch.setattr(tls_site, "HANDSHAKE_TIMEOUT", NEVER)
 
 
 @pytest.mark.parametrize("loop", LOOPS, ids=["asyncio", "uvloop"])
@@ -177,7 +177,7 @@ def test_plain_http_on_a_tls_port_is_told_so(loop: Any, caplog: Any) -> None:
                 reader, writer = await asyncio.open_connection("127.0.0.1", cluster.port)
                 writer.write(b"GET /api HTTP/1.1\r\nHost: localhost\r\n\r\n")
                 async with asyncio.timeout(PATIENCE):
-                    assert await reader.read() == WRONG_DOOR
+                    assert await reader.read() == PLAIN_HTTP_RESPONSE
                 writer.close()
             async with HttpClient(cluster.access) as client:
                 assert (await client.list(NODES)).items == []

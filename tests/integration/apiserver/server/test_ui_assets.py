@@ -13,17 +13,17 @@ from kube32_sim.options import ServeOptions
 from tests.support.servers import admin_token_file
 from tests.support.wire import Wire, connected
 
-FILES = sorted(path for path in ui.FOLDER.iterdir() if path.is_file() and path.suffix != ".py")
+FILES = sorted(path for path in ui.STATIC_DIR.iterdir() if path.is_file() and path.suffix != ".py")
 MOST_LINES = 400
 
 
-@pytest.mark.parametrize("path", sorted(ui.files()))
+@pytest.mark.parametrize("path", sorted(ui.load_files()))
 async def test_every_file_is_served_with_the_policy_of_a_page(wire: Wire, path: str) -> None:
     answer = await wire("GET", path)
-    assert (answer.status, answer.body) == (200, ui.files()[path].content)
-    assert answer.header("Content-Security-Policy") == ui.POLICY
+    assert (answer.status, answer.body) == (200, ui.load_files()[path].content)
+    assert answer.header("Content-Security-Policy") == ui.CONTENT_SECURITY_POLICY
     assert answer.header("X-Content-Type-Options") == "nosniff"
-    assert "unsafe" not in ui.POLICY
+    assert "unsafe" not in ui.CONTENT_SECURITY_POLICY
 
 
 async def test_a_browser_keeps_a_file_until_it_is_another_one(wire: Wire) -> None:
@@ -37,7 +37,7 @@ async def test_a_browser_keeps_a_file_until_it_is_another_one(wire: Wire) -> Non
 async def test_head_answers_without_a_body(wire: Wire) -> None:
     answer = await wire("HEAD", "/ui/")
     assert answer.status == 200
-    assert int(answer.header("Content-Length")) == len(ui.files()["/ui/"].content)
+    assert int(answer.header("Content-Length")) == len(ui.load_files()["/ui/"].content)
 
 
 @pytest.mark.parametrize("path", ["/ui", "/ui?x=1"])
@@ -93,10 +93,10 @@ def test_no_text_becomes_markup_and_nothing_comes_from_elsewhere() -> None:
         )
         addresses = set(re.findall(r"https?://[^\s\"'`]+", text)) - {"http://www.w3.org/2000/svg"}
         assert not addresses, f"{path.name}: {addresses}"
-    page = (ui.FOLDER / "index.html").read_text(encoding="utf-8")
+    page = (ui.STATIC_DIR / "index.html").read_text(encoding="utf-8")
     assert not re.search(r"\son\w+=|\sstyle=|<style|<script(?![^>]* src=)", page)
 
 
 def test_all_files_there_are_served_and_packed() -> None:
-    assert len(ui.files()) == len(FILES)
+    assert len(ui.load_files()) == len(FILES)
     assert all(set(re.findall(r'from "\./([\w.]+)"', path.read_text())) <= {p.name for p in FILES} for path in FILES)

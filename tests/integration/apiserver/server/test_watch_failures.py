@@ -34,11 +34,11 @@ class Rig:
     def __init__(self) -> None:
         self.clock = VirtualClock()
         self.store = MemoryStore(builtin_table(), self.clock)
-        self.hub = WatchBroadcaster(self.store, self.clock.gauge)
+        self.hub = WatchBroadcaster(self.store, self.clock.task_counter)
         self.cuts: list[str] = []
 
     def watch(self, encoder: Encoder, deliver: Any, who: str, limit: int = 100, live: bool = True) -> None:
-        member = self.hub.join(MAPS, Selection(), encoder, deliver, lambda: self.cuts.append(who), limit)
+        member = self.hub.add_watcher(MAPS, Selection(), encoder, deliver, lambda: self.cuts.append(who), limit)
         if live:
             member.go_live()
 
@@ -48,7 +48,7 @@ class Rig:
             await self.store.create(MAPS, f"a/{name}", obj)
 
     async def rest(self) -> None:
-        await self.clock.gauge.at_rest()
+        await self.clock.task_counter.at_rest()
 
 
 @pytest.fixture

@@ -14,9 +14,9 @@ import pytest_asyncio
 from aiohttp import web
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.admission.webhook.client import Resolver, WebhookUnreachableError
-from kube32_sim.apiserver.admission.webhook.review import LONGEST
-from kube32_sim.apiserver.registry.admission_runner import ATTEMPTS
+from kube32_sim.apiserver.admission.webhook.client import ServiceResolver, WebhookUnreachableError
+from kube32_sim.apiserver.admission.webhook.review import MAX_RESPONSE_BYTES
+from kube32_sim.apiserver.registry.admission_runner import MAX_ATTEMPTS
 from kube32_sim.client import DEPLOYMENTS, NAMESPACES, SERVICES, Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
@@ -105,7 +105,7 @@ ANSWERS: dict[str, tuple[Any, str]] = {
     "500": (500, 'failed to call webhook: an error on the server ("broken") has prevented the request from succeeding'),
     "404": (404, "failed to call webhook: the server could not find the requested resource"),
     "302": (302, "failed to call webhook: the server responded with the status code 302"),
-    "huge": (b"[" + b" " * (LONGEST + 1), f"the answer has more than {LONGEST} bytes"),
+    "huge": (b"[" + b" " * (MAX_RESPONSE_BYTES + 1), f"the answer has more than {MAX_RESPONSE_BYTES} bytes"),
 }
 
 
@@ -277,12 +277,12 @@ async def test_one_that_changes_every_time_ends_as_a_conflict(bare: Cluster, hoo
         stored = bare.store.get(("", "configmaps"), "default/a")
         assert stored is not None
         obj = {**stored.copy(), "data": {"n": str(next(count))}}
-        asyncio.get_running_loop().create_task(bare.store.update(stored.storage, stored.key, lambda _: obj))
+        asyncio.get_running_loop().create_task(bare.store.update(stored.group_resource, stored.key, lambda _: obj))
         return ALLOWED
 
     await hook.configure(bare, VALIDATING, "v", rule(["configmaps"], ["UPDATE"]), answer=answer)
     error = await refused(bare.client.patch(MAPS, "default", "a", {"data": {"mine": "1"}}))
-    assert (error.code, len(hook.reviews)) == (409, ATTEMPTS)
+    assert (error.code, len(hook.reviews)) == (409, MAX_ATTEMPTS)
 
 
 async def test_what_went_while_webhooks_were_asked(bare: Cluster, hook: Hook) -> None:
@@ -374,10 +374,10 @@ async def test_services_whose_endpoints_somebody_has_written() -> None:
         def list(self, storage: tuple[str, str], namespace: str = "") -> list[JsonObject]:
             return []
 
-    [found] = await Resolver(Cluster()).resolve("hook.default.svc", 443)
+    [found] = await ServiceResolver(Cluster()).resolve("hook.default.svc", 443)
     assert (found["hostname"], found["host"], found["port"]) == ("hook.default.svc", "127.0.0.3", 8)
     with pytest.raises(WebhookUnreachableError, match='no service port 8443 found for service "hook"'):
-        await Resolver(Cluster()).resolve("hook.default.svc", 8443)
+        await ServiceResolver(Cluster()).resolve("hook.default.svc", 8443)
     stored["endpoints"] = {}
     with pytest.raises(WebhookUnreachableError, match='no endpoints available for service "hook"'):
-        await Resolver(Cluster()).resolve("hook.default.svc", 443)
+        await ServiceResolver(Cluster()).resolve("hook.default.svc", 443)

@@ -291,7 +291,7 @@ async def test_in_a_dry_run(bare: Cluster, wire: Wire, hook: Hook) -> None:
     assert hook_row is not None
     obj = hook_row.copy()
     obj["webhooks"][0]["sideEffects"] = "Some"
-    await bare.store.update(hook_row.storage, "m", lambda _: obj)  # as a v1beta1 client could once
+    await bare.store.update(hook_row.group_resource, "m", lambda _: obj)  # as a v1beta1 client could once
     answer = await wire("POST", path, config_map("a"))
     assert answer.status == 400
     assert answer.json()["message"] == 'admission webhook "m.example.com" does not support dry run'

@@ -16,16 +16,16 @@ from kube32_sim.cli import main
 from kube32_sim.client import CLOCKS, DAEMONSETS, DEPLOYMENTS, NODES, PODS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.features.diff.comparison import MOST_FIELDS, Comparison, compare, differing
-from kube32_sim.features.diff.printer import lines
-from kube32_sim.features.diff.states import State, is_kubeconfig, of_file, of_server
+from kube32_sim.features.diff.comparison import MAX_FIELDS, Comparison, compare, diff_fields
+from kube32_sim.features.diff.printer import format_comparison
+from kube32_sim.features.diff.states import ClusterSnapshot, is_kubeconfig, load_from_file, load_from_server
 from tests.support.objects import MAPS, config_map, node, pod
 from tests.support.scenario import FAULT, template, workload
 
 
-async def state(cluster: Cluster, name: str = "x") -> State:
+async def state(cluster: Cluster, name: str = "x") -> ClusterSnapshot:
     async with HttpClient(cluster.access) as client:
-        return await of_server(name, client, lambda types, done: None)
+        return await load_from_server(name, client, lambda types, done: None)
 
 
 async def compared(one: Cluster, other: Cluster) -> Comparison:
@@ -39,8 +39,8 @@ def placed(name: str, where: str = "n", *, uid: str = "", at: str = "2026-01-01T
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec, "status": status}
 
 
-def of(*objects: JsonObject, time: float = 0.0) -> State:
-    made = State("made", time)
+def of(*objects: JsonObject, time: float = 0.0) -> ClusterSnapshot:
+    made = ClusterSnapshot("made", time)
     made.take(objects)
     return made
 
@@ -49,7 +49,7 @@ def owned(kind: str, name: str) -> JsonObject:
     return {"ownerReferences": [{"apiVersion": "apps/v1", "kind": kind, "name": name, "controller": True}]}
 
 
-def words(one: State, other: State) -> dict[str, str]:
+def words(one: ClusterSnapshot, other: ClusterSnapshot) -> dict[str, str]:
     return {each.pod or each.became: each.what for each in compare(one, other).pods}
 
 
@@ -61,7 +61,7 @@ async def test_an_idle_fork_is_equal_after_any_time() -> None:
             assert (await compared(cluster, fork)).equal
             await fork.advance("20m")
             found = await compared(cluster, fork)
-            assert [*lines(found, wide=True)] == ["after 20m0s: nothing is different"]
+            assert [*format_comparison(found, wide=True)] == ["after 20m0s: nothing is different"]
 
 
 async def test_the_story_of_a_lost_board() -> None:
@@ -72,13 +72,13 @@ async def test_the_story_of_a_lost_board() -> None:
             await fork.client.patch(NODES, "", "esp32-1", {"metadata": {"annotations": {FAULT: "stopped"}}})
             await fork.advance("345s")
             found = await compared(cluster, fork)
-        told = [*lines(found, wide=False)]
+        told = [*format_comparison(found, wide=False)]
         assert told[:2] == ["after 5m45s: 1 pod moved, 0 pending, 0 lost", "since then: 1 evicted"]
         (pod_,) = found.pods
         assert (pod_.what, pod_.before, pod_.owner) == ("moved", "esp32-1", "Deployment/web")
         (change,) = found.nodes
         assert (change.name, change.before, change.after, change.fault) == ("esp32-1", "Ready", "NotReady", "stopped")
-        assert found.after(change.at) == "15s"
+        assert found.format_offset(change.at) == "15s"
         assert found.object()["summary"]["evicted"] == 1
 
 
@@ -100,7 +100,7 @@ async def test_restarts_and_objects_that_come_and_go() -> None:
         assert found.kinds["ConfigMap"].changed == {"default/changes": ["data.secret"]}
         assert [(each.what, each.restarts) for each in found.pods] == [("restarted", found.restarts)]
         assert found.restarts > 0
-        assert "two" not in "\n".join(lines(found, wide=True))
+        assert "two" not in "\n".join(format_comparison(found, wide=True))
 
 
 async def test_a_daemon_is_matched_by_its_node() -> None:
@@ -146,11 +146,11 @@ def test_an_owner_in_a_circle_ends() -> None:
 
 
 def test_differing_fields() -> None:
-    assert differing({"a": 1}, {"a": 1}) == []
-    assert differing({"a": [{"b": 1}, 2]}, {"a": [{"b": 2}, 2], "c": None}) == ["a[0].b"]
-    assert differing({"a": [1]}, {"a": [1, 2]}) == ["a"]
-    assert differing({"t": {"lastHeartbeatTime": 1}}, {"t": {"lastHeartbeatTime": 2}}) == []
-    assert len(differing({}, {str(number): 1 for number in range(99)})) == MOST_FIELDS + 1
+    assert diff_fields({"a": 1}, {"a": 1}) == []
+    assert diff_fields({"a": [{"b": 1}, 2]}, {"a": [{"b": 2}, 2], "c": None}) == ["a[0].b"]
+    assert diff_fields({"a": [1]}, {"a": [1, 2]}) == ["a"]
+    assert diff_fields({"t": {"lastHeartbeatTime": 1}}, {"t": {"lastHeartbeatTime": 2}}) == []
+    assert len(diff_fields({}, {str(number): 1 for number in range(99)})) == MAX_FIELDS + 1
 
 
 def test_nodes_that_come_go_and_are_closed() -> None:
@@ -240,7 +240,7 @@ async def test_servers_files_and_kubeconfigs_are_told_apart(tmp_path: Path) -> N
         assert is_kubeconfig(str(kubeconfig))
         file = saved(tmp_path / "one.jsonl", placed("a"))
         assert not is_kubeconfig(file)
-        assert len(of_file(file).objects) == 1
+        assert len(load_from_file(file).objects) == 1
         there = await state(cluster)
         clock = await cluster.client.get(CLOCKS, "", "cluster")
         assert clock["status"]["mode"] == "Virtual"

@@ -13,7 +13,7 @@ from kube32_sim.client import CLOCKS, DEPLOYMENTS, FORKS, PODS, Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.features.fork.resource import MOST
+from kube32_sim.features.fork.resource import MAX_FORKS
 from tests.support.faults import SCENARIOS, rule, scenario
 from tests.support.scenario import template, workload
 from tests.support.waiting import eventually
@@ -66,9 +66,9 @@ async def test_a_fork_that_ends_tells_who_waits_for_its_clock() -> None:
         async with HttpClient(access_of(cluster, made)) as there:
             advance = {"spec": {"duration": "8760h"}}
             work = asyncio.create_task(there.create(CLOCKS, "", advance, name="cluster", subresource="advance"))
-            branch = cluster._forking._forks.branch("one")
-            clock = (await branch.wake()).clock
-            await eventually(lambda: clock.now() > branch.moment, "the clock of the fork moves")
+            branch = cluster._forks._forks.get_handle("one")
+            clock = (await branch.ensure_started()).clock
+            await eventually(lambda: clock.now() > branch.forked_at, "the clock of the fork moves")
             await client.delete(FORKS, "", "one")
             (told,) = await asyncio.gather(work, return_exceptions=True)
             assert isinstance(told, ApiError)
@@ -88,17 +88,17 @@ class Sleeper:
 async def test_who_wakes_a_fork_that_ends_is_told_so() -> None:
     async with Cluster(nodes=0, clock="virtual") as cluster:
         made = await cluster.client.create(FORKS, "", {"metadata": {"name": "one"}})
-        branch = cluster._forking._forks.branch("one")
+        branch = cluster._forks._forks.get_handle("one")
         branch._cluster = Sleeper()  # type: ignore[assignment]
         async with HttpClient(access_of(cluster, made)) as there:
             asked = asyncio.create_task(there.list(PODS))
-            await eventually(lambda: branch._waking is not None, "the request has woken it")
+            await eventually(lambda: branch._start_task is not None, "the request has woken it")
             await cluster.client.delete(FORKS, "", "one")
-            for waits in (asked, branch.wake()):
+            for waits in (asked, branch.ensure_started()):
                 (told,) = await asyncio.gather(waits, return_exceptions=True)
                 assert isinstance(told, ApiError)
                 assert (told.code, told.message) == (503, "the fork is ending")
-        assert cluster._forking.room.left == MOST
+        assert cluster._forks.quota.remaining == MAX_FORKS
 
 
 async def test_generated_names_of_forks_that_are_made_at_once_are_their_own() -> None:

@@ -16,7 +16,7 @@ from kube32_sim.client import FORKS, NODES, PODS, UnreachableError
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.features.fork.resource import MOST
+from kube32_sim.features.fork.resource import MAX_FORKS
 from tests.support.objects import MAPS, config_map, pod
 from tests.support.waiting import eventually
 
@@ -127,17 +127,17 @@ async def test_there_may_be_so_many_forks_of_forks_among_them() -> None:
     async with Cluster(nodes=0, clock="virtual") as cluster, HttpClient(cluster.access) as client:
         first = await client.create(FORKS, "", fork("first"))
         async with HttpClient(access_of(cluster, first)) as there:
-            for number in range(1, MOST):
+            for number in range(1, MAX_FORKS):
                 await (there if number % 2 else client).create(FORKS, "", fork(f"n-{number}"))
             for each in (client, there):
                 error = await refused(each, fork("more"))
                 assert error.code == 409
-                assert f"{MOST} forks already" in error.message
+                assert f"{MAX_FORKS} forks already" in error.message
             await there.delete(FORKS, "", "n-1")
             await client.create(FORKS, "", fork("more"))
         await client.delete(FORKS, "", "first")  # with those of its own
         left = len((await client.list(FORKS)).items)
-        for number in range(MOST - left):
+        for number in range(MAX_FORKS - left):
             await client.create(FORKS, "", fork(f"again-{number}"))
 
 
@@ -191,7 +191,7 @@ async def test_a_fork_that_works_ends_in_the_middle_of_an_advance() -> None:
             body = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "ClockAdvance", "spec": {"duration": "87600h"}}
             path = "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance"
             driving = asyncio.ensure_future(there.ask("POST", path, body=body))
-            branch = cluster._forking._forks.branch("one")._cluster
+            branch = cluster._forks._forks.get_handle("one")._cluster
             await eventually(lambda: branch.clock.now() > cluster.clock.now(), "the fork's time moves")
             await client.delete(FORKS, "", "one")
             with pytest.raises((ApiError, UnreachableError)):

@@ -13,10 +13,10 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.apimachinery.util.ids import Ids
+from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.client import DEPLOYMENTS, EVENTS, NAMESPACES, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.storage.clone import branched
+from kube32_sim.storage.clone import clone_store
 from tests.support.crds import CRDS, custom, definition, object_schema, served, version
 from tests.support.objects import MAPS, config_map, pod
 from tests.support.scenario import template, workload
@@ -28,7 +28,7 @@ OWN_PLACE = {("", "services"), ("", "endpoints"), ("discovery.k8s.io", "endpoint
 def contents(cluster: Cluster) -> dict[tuple[object, str], bytes]:
     """Every stored object, byte by byte."""
     store = cluster.store
-    return {(storage, each.key): each.raw for storage in store.storages() for each in store.list(storage)}
+    return {(storage, each.key): each.raw for storage in store.group_resources() for each in store.list(storage)}
 
 
 async def churn(cluster: Cluster, chance: random.Random, steps: int, side: str) -> None:
@@ -111,10 +111,10 @@ async def test_forks_of_different_moments_have_other_uids() -> None:
 
 
 async def test_unseeded_forks_of_one_moment_are_alike_and_unlike_those_of_others() -> None:
-    one, other = Ids(), Ids()
-    assert one.branch("x").uid() == one.branch("x").uid() != one.branch("y").uid()
-    assert one.branch("x").uid() != other.branch("x").uid()
-    assert one.branch("x").branch("x").uid() == one.branch("x").branch("x").uid() != one.branch("x").uid()
+    one, other = IdGenerator(), IdGenerator()
+    assert one.fork("x").uid() == one.fork("x").uid() != one.fork("y").uid()
+    assert one.fork("x").uid() != other.fork("x").uid()
+    assert one.fork("x").fork("x").uid() == one.fork("x").fork("x").uid() != one.fork("x").uid()
 
 
 async def test_the_past_is_shared_and_goes_on() -> None:
@@ -214,7 +214,7 @@ async def test_a_fork_that_has_ended_leaves_nothing() -> None:
         assert store() is None
         assert len(asyncio.all_tasks()) == tasks
         assert {place: len(each) for place, each in listeners.items()} == before
-        assert list(cluster.registry.own.page(_row(cluster), _everything()).items) == []
+        assert list(cluster.registry.virtual.page(_row(cluster), _everything()).items) == []
 
 
 def _row(cluster: Cluster) -> Any:
@@ -231,7 +231,7 @@ async def test_a_branched_store_copies_containers_only() -> None:
     async with Cluster(nodes=1, clock="virtual") as cluster:
         await cluster.client.create(MAPS, "default", config_map("shared"))
         store = cluster.store
-        branch = branched(store, cluster.registry.table, VirtualClock(store._clock.now()))  # type: ignore
+        branch = clone_store(store, cluster.registry.table, VirtualClock(store._clock.now()))  # type: ignore
         branch.check()
         place = MAPS.group, MAPS.plural
         assert branch.get(place, "default/shared") is store.get(place, "default/shared")

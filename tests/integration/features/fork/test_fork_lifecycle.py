@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock, VirtualClock
-from kube32_sim.apimachinery.util.ids import Ids
+from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.client import DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, Client
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
@@ -32,7 +32,7 @@ async def break_board(client: Client, name: str, fault: str = "stopped") -> None
 def written(cluster: Cluster, since: int) -> list[str]:
     """What was written after a revision, but for where the server itself is, and heartbeats."""
     events = (event for event in cluster.store._log if event.revision > since)  # type: ignore[attr-defined]
-    return [event.stored.key for event in events if event.stored.storage[1] not in OWN and not event.heartbeat]
+    return [event.stored.key for event in events if event.stored.group_resource[1] not in OWN and not event.heartbeat]
 
 
 async def test_a_board_dies_in_the_fork_only() -> None:
@@ -116,7 +116,7 @@ async def test_a_node_that_nobody_runs_stays_lost() -> None:
 async def test_boards_of_other_processes_are_played_on() -> None:
     """Over HTTP, by the real clock; in the fork they go by its own."""
     async with Cluster(nodes=0) as cluster, HttpClient(cluster.access) as http:
-        boards = KubeletGroup(lambda _: http, RealClock(), Ids(), [("far", "esp32-c3")])
+        boards = KubeletGroup(lambda _: http, RealClock(), IdGenerator(), [("far", "esp32-c3")])
         await boards.start()
         await cluster.client.create(PODS, "default", pod("p"))
 

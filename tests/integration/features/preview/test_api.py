@@ -82,11 +82,11 @@ def traces(cluster: Cluster) -> bytes:
 
 async def commanded(cluster: Cluster, pods: list[JsonObject], profile: str, limit: int = 0) -> JsonObject:
     """What the command answers at this state."""
-    from kube32_sim.client.manifests import manifests_of
+    from kube32_sim.client.manifests import parse_manifests
 
     values = [({"apiVersion": "v1", "kind": "Pod", **one}, f"spec.pods[{index}]") for index, one in enumerate(pods)]
     wanted, state = expand_manifests(
-        manifests_of(values), await read_cluster(cluster.access), upstream=profile == "kestrel"
+        parse_manifests(values), await read_cluster(cluster.access), upstream=profile == "kestrel"
     )
     placer = create_placer(profile, state, wanted)
     return document(place_all(placer, wanted, details=True, limit=limit), profile)["status"]

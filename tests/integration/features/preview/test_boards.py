@@ -5,14 +5,14 @@ from dataclasses import replace
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.cli.commands.verify import differences
+from kube32_sim.cli.commands.verify import find_mismatches
 from kube32_sim.features.preview.boards import release_pods
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState
 from kube32_sim.features.preview.placer import create_placer
-from kube32_sim.kubelet.node_object import amounts, node_labels
-from kube32_sim.kubelet.node_types import profiles
+from kube32_sim.kubelet.node_object import format_amounts, node_labels
+from kube32_sim.kubelet.node_types import builtin_node_types
 
-S3 = profiles()["esp32-s3"]
+S3 = builtin_node_types()["esp32-s3"]
 
 
 def board(name: str, revision: int = 5, **free: str) -> JsonObject:
@@ -21,9 +21,9 @@ def board(name: str, revision: int = 5, **free: str) -> JsonObject:
         "metadata": {"name": name, "labels": dict(node_labels(name, S3)), "resourceVersion": str(revision)},
         "spec": {},
         "status": {
-            "capacity": amounts(S3.capacity()),
+            "capacity": format_amounts(S3.capacity()),
             "allocatable": {
-                **amounts(S3.allocatable()),
+                **format_amounts(S3.allocatable()),
                 **{f"esp32.io/{k}" if k != "memory" else k: v for k, v in free.items()},
             },
             "conditions": [{"type": "Ready", "status": "True"}],
@@ -163,7 +163,7 @@ async def test_verification_counts_pods_as_old_as_their_node_as_the_preview_does
     wanted = CandidatePod(new("new", memory="80Ki"))
     placement = create_placer("kube32", state).place(wanted, details=False)
     assert placement.node == "b0"
-    assert await differences([placement], state) == []
+    assert await find_mismatches([placement], state) == []
 
 
 async def test_verification_of_replaced_pods() -> None:
@@ -171,16 +171,16 @@ async def test_verification_of_replaced_pods() -> None:
     state = ClusterState([board("b0", memory="208Ki")], [stays], replaced=[goes])
     placement = create_placer("kube32", state).place(CandidatePod(new("c", memory="248Ki")), details=False)
     assert placement.node == "b0"
-    assert await differences([placement], state) == []
+    assert await find_mismatches([placement], state) == []
 
 
 async def test_verification_refuses_what_has_no_namespace() -> None:
     wanted = CandidatePod({**new("c"), "metadata": {"name": "c", "namespace": "mine"}})
     state = ClusterState([board("b0")], [], namespaces=["default"])
     placement = create_placer("kube32", state).place(wanted, details=False)
-    assert await differences([placement], state) == ['mine/c: refused: namespaces "mine" not found']
-    assert await differences([placement], replace(state, namespaces=["mine"])) == []
-    assert await differences([placement], replace(state, namespaces=None)) == []
+    assert await find_mismatches([placement], state) == ['mine/c: refused: namespaces "mine" not found']
+    assert await find_mismatches([placement], replace(state, namespaces=["mine"])) == []
+    assert await find_mismatches([placement], replace(state, namespaces=None)) == []
 
 
 def test_a_node_that_is_named_and_not_there() -> None:

@@ -13,7 +13,7 @@ import yaml
 
 from kube32_sim.cli import main
 from kube32_sim.features.preview import placer
-from kube32_sim.kestrel.operations import size
+from kube32_sim.kestrel.operations import count_steps
 from tests.support.servers import CLONE, command_environment, running_server
 from tests.support.waiting import PATIENCE
 
@@ -141,7 +141,9 @@ def test_options_that_make_no_sense_exit_with_2(
 
 def test_a_refused_operation_of_absurd_size_leaves_the_progress_alone() -> None:
     bulk = {"prefix": "n", "count": 10**400, "zones": 1, "cpu": 1}
-    assert size([["bulk_nodes", bulk], ["bulk_nodes", {**bulk, "count": 7, "mem": 1}], ["x"], 3]) == 1 + 7 + 1 + 1
+    assert (
+        count_steps([["bulk_nodes", bulk], ["bulk_nodes", {**bulk, "count": 7, "mem": 1}], ["x"], 3]) == 1 + 7 + 1 + 1
+    )
 
 
 # -f
@@ -198,7 +200,7 @@ def test_a_difference_is_exit_code_1(capsys: pytest.CaptureFixture[str], monkeyp
     async def differ(*_: object) -> list[str]:
         return ["default/web-0: previewed on n1, went to <none>"]
 
-    monkeypatch.setattr("kube32_sim.cli.commands.verify.differences", differ)
+    monkeypatch.setattr("kube32_sim.cli.commands.verify.find_mismatches", differ)
     assert preview("-f", "app.yaml", "--nodes", "nodes.yaml", "--verify") == 1
     err = capsys.readouterr().err
     assert "differs: default/web-0: previewed on n1, went to <none>\n" in err

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.cli.commands.verify import differences
+from kube32_sim.cli.commands.verify import find_mismatches
 from kube32_sim.client import PODS, Resource
 from kube32_sim.client.manifests import read_manifests
 from kube32_sim.features.preview.placements import ClusterState, PreviewError
@@ -61,7 +61,7 @@ async def test_preview_and_verify_produce_the_selectors_that_the_server_stores(
         expected = [get_selectors(pod) for pod in (await cluster.client.list(PODS)).items]
     wanted, state = expand_manifests(read_manifests([write(tmp_path, stored if exported else manifest)]), state)
     placements = place_all(create_placer("kube32", state, wanted), wanted, details=False)
-    assert await differences(placements, state) == []
+    assert await find_mismatches(placements, state) == []
     assert [get_selectors(pod.obj) for pod in wanted] == expected
 
 

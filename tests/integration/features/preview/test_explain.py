@@ -7,7 +7,7 @@ from collections import Counter
 import pytest
 
 from kube32_sim.apimachinery import quantity
-from kube32_sim.features.preview.explain import apply_changes, explanation, would_run
+from kube32_sim.features.preview.explain import apply_changes, build_explanation, would_run
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
 from kube32_sim.features.preview.placer import create_placer
 from kube32_sim.features.preview.pod_changes import KINDS
@@ -34,7 +34,7 @@ def test_every_change_that_is_told_makes_the_pod_fit(profile: str) -> None:
     kinds: Counter[str] = Counter()
     for seed in range(250):
         state, wanted = drawn(seed, profile)
-        found = explanation(state, wanted, profile)
+        found = build_explanation(state, wanted, profile)
         assert found.fits == places(state, wanted, profile)
         assert not (found.fits and found.changes)
         for told in (*((change,) for change in found.changes), *([found.pair] if found.pair else [])):
@@ -53,7 +53,7 @@ def test_of_a_resource_one_unit_less_would_not_do(profile: str) -> None:
     looked_at = 0
     for seed in range(250):
         state, wanted = drawn(seed, profile)
-        for change in explanation(state, wanted, profile).changes:
+        for change in build_explanation(state, wanted, profile).changes:
             if change.kind != "request" or change.after is None:
                 continue
             container = change.field.partition(".resources")[0].removeprefix("spec.")
@@ -76,7 +76,7 @@ def test_nothing_given_is_changed_and_the_order_is_that_of_size(profile: str) ->
     for seed in range(60):
         state, wanted = drawn(seed, profile)
         before = repr((state, wanted))
-        changes = explanation(state, wanted, profile).changes
+        changes = build_explanation(state, wanted, profile).changes
         assert repr((state, wanted)) == before
         ranks = [KINDS.index(change.kind) for change in changes]
         assert ranks == sorted(ranks)
@@ -87,11 +87,11 @@ def test_a_limit_is_the_most_that_still_fits(profile: str) -> None:
     looked_at = 0
     for seed in range(150):
         state, wanted = drawn(seed, profile)
-        for limit in explanation(state, wanted, profile).limits:
+        for limit in build_explanation(state, wanted, profile).limits:
             kind, index = limit.field.partition(".resources")[0].removeprefix("spec.")[:-1].split("[")
             unit = quantity.NANO // 1000 if limit.resource == "cpu" else quantity.NANO
             for extra, fits in ((0, True), (unit, False)):
-                amount = quantity.from_nanos(quantity.parse(limit.most).nanos + extra).text
+                amount = quantity.from_nanos(quantity.parse(limit.maximum).nanos + extra).text
                 containers = [dict(one) for one in wanted.obj["spec"][kind]]
                 resources = dict(containers[int(index)].get("resources") or {})
                 resources["requests"] = {**(resources.get("requests") or {}), limit.resource: amount}

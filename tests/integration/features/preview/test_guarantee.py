@@ -10,7 +10,7 @@ import pytest
 
 from kube32_sim import Cluster, ServeOptions
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.cli.commands.verify import differences
+from kube32_sim.cli.commands.verify import find_mismatches
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.placements import Placement
@@ -37,7 +37,7 @@ async def test_pods_land_where_the_preview_says(seed: int) -> None:
         revision = cluster.store.revision
         placements, state = await previewed(cluster, manifests)
         assert cluster.store.revision == revision, "a preview writes nothing"
-        assert await differences(placements, state) == []
+        assert await find_mismatches(placements, state) == []
         for manifest, placement in zip(manifests, placements, strict=True):
             made = await cluster.client.create(PODS, "default", manifest.obj)
             assert made["spec"].get("nodeName", "") == placement.node
@@ -57,7 +57,7 @@ async def test_verification_tells_of_every_difference() -> None:
     assert [placement.node for placement in placements] == ["a", "b", ""]
     x, y, z = placements
     wrong = [Placement(x.pod, "b", 1, ""), Placement(y.pod, "", None, ""), Placement(z.pod, "", None, "no")]
-    assert await differences(wrong, state) == [
+    assert await find_mismatches(wrong, state) == [
         "default/x: previewed on b, went to a",
         "default/y: previewed on <none>, went to b",
         "default/z: previewed with 'no', refused with '0/2 nodes are available: 2 Insufficient memory.'",
@@ -79,13 +79,13 @@ async def test_a_deployment_goes_where_the_preview_says() -> None:
     async with Cluster(ServeOptions(port=0, nodes=4, clock="virtual")) as cluster:
         await cluster.clock.advance(60)
         placements, state = await previewed(cluster, [Manifest(deployment, "test", "default")])
-        assert await differences(placements, state) == []
+        assert await find_mismatches(placements, state) == []
         await cluster.client.create(DEPLOYMENTS, "default", deployment)
         await cluster.clock.advance(1)
         made = (await cluster.client.list(PODS, "default")).items
         await cluster.clock.advance(60)
         again, state = await previewed(cluster, [Manifest(deployment, "test", "default")])
-        assert await differences(again, state) == []
+        assert await find_mismatches(again, state) == []
     assert Counter(pod["spec"].get("nodeName", "") for pod in made) == Counter(p.node for p in placements)
     assert len({placement.node for placement in placements}) == 4
     assert again == placements, "its own pods are replaced, and the boards have again what they take"

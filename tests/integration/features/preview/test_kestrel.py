@@ -98,7 +98,7 @@ def test_preemption_of_pods_of_the_cluster():
     [found] = placements(state, urgent, details=True)
     assert (found.node, found.score, found.victims) == ("n1", None, (Victim("default/old", 0),))
     assert found.message == "Successfully assigned default/urgent to n1 after evicting 1 pod"
-    assert found.verdicts == (
+    assert found.node_results == (
         NodeResult("n1", "Insufficient cpu", detail="2 asked, 1 free of 4"),
         NodeResult("n2", "node(s) had untolerated taint(s)", detail="dedicated=:NoSchedule"),
     )
@@ -148,7 +148,7 @@ def test_verdicts():
         [on_node(pod_object("db", {"requests": {"cpu": 0, "mem": 0}, "labels": {"app": "db"}}), "taken")],
     )
     [found] = placements(state, pod_object("web", spec), details=True)
-    assert found.verdicts == (
+    assert found.node_results == (
         NodeResult("free", score=62, percentages=(("cpu", 62), ("memory", 63))),
         NodeResult("plain", "node(s) didn't match Pod's node affinity/selector", detail="disk=ssd"),
         NodeResult("small", "Insufficient cpu", detail="1500m asked, 1 free of 1"),
@@ -245,8 +245,8 @@ def test_ties_and_scores_are_those_of_the_verdicts():
     with_details = placements(state_of(operations), *(one.obj for one in wanted_of(operations)), details=True)
     assert any(placement.tied for placement in with_details)
     for placement, plain in zip(with_details, previewed(operations), strict=True):
-        best = max((verdict.score for verdict in placement.verdicts if verdict.feasible), default=None)
-        names = tuple(verdict.node for verdict in placement.verdicts if verdict.feasible and verdict.score == best)
+        best = max((verdict.score for verdict in placement.node_results if verdict.feasible), default=None)
+        names = tuple(verdict.node for verdict in placement.node_results if verdict.feasible and verdict.score == best)
         assert placement.score == best
         assert placement.tied == (names if len(names) > 1 else ())
         assert (plain.node, plain.score, plain.tied) == (placement.node, placement.score, placement.tied)
@@ -312,7 +312,7 @@ def test_a_node_may_have_more_than_fits():
         [node("n1", 4, 8), node("n2", 4, 8)], on_node(pod_object("p", {"requests": {"cpu": 9, "mem": 1}}), "n1")
     )
     [found] = placements(state, pod_object("q", {"requests": {"cpu": 1, "mem": 1}}), details=True)
-    assert found.verdicts[0] == NodeResult("n1", "Insufficient cpu", detail="1m asked, -5m free of 4m")
+    assert found.node_results[0] == NodeResult("n1", "Insufficient cpu", detail="1m asked, -5m free of 4m")
     assert found.node == "n2"
 
 

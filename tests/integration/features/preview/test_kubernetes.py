@@ -353,7 +353,7 @@ def test_a_node_with_nothing_takes_only_pods_that_ask_for_nothing():
     nothing = pod(container({"memory": "256Mi"}))
     [found] = placements(state, nothing, details=True)
     # Of nothing, 0 percent are free.
-    assert (found.node, found.score, found.verdicts[0].percentages) == ("n", 37, (("cpu", 0), ("memory", 75)))
+    assert (found.node, found.score, found.node_results[0].percentages) == ("n", 37, (("cpu", 0), ("memory", 75)))
     [refused] = placements(state, pod(container({"cpu": "1m"})))
     assert refused.message == "0/1 nodes are available: 1 Insufficient cpu."
     assert list(create_placer("kestrel", state, []).warnings) == [

@@ -9,7 +9,7 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.cli.commands.verify import differences
+from kube32_sim.cli.commands.verify import find_mismatches
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, Placement
 from kube32_sim.features.preview.placer import create_placer, place_all
@@ -63,7 +63,7 @@ async def test_pods_fare_as_previewed(flavour: str) -> None:
         state = ClusterState(nodes, (), classes(pods))
         wanted = [CandidatePod(pod) for pod in pods]
         placements = place_all(create_placer("kestrel", state, wanted), wanted, details=False)
-        assert await differences(placements, state, "kestrel") == [], (flavour, seed)
+        assert await find_mismatches(placements, state, "kestrel") == [], (flavour, seed)
         evicting += any(placement.victims for placement in placements)
     assert evicting or flavour in ("static", "lonely")
 

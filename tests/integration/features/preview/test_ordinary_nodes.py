@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from kube32_sim import Cluster
-from kube32_sim.apis.core.node_state import reports_free
+from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.cli import main
 from kube32_sim.cli.top.cache import ClusterCache
 from kube32_sim.client import NODES, PODS, Resource
@@ -62,7 +62,7 @@ RESIDENT = make_pod("resident", "10Gi", "linux-0")
     ],
 )
 def test_boards_are_recognized(labels: dict[str, str], resources: dict[str, str], expected: bool) -> None:
-    assert reports_free(make_node("n", labels, **resources)) is expected
+    assert reports_free_resources(make_node("n", labels, **resources)) is expected
 
 
 @PROFILES
@@ -109,9 +109,9 @@ async def test_live_scheduler_and_previews_subtract_running_pods(tmp_path: Path,
         node = await client.get(NODES, "", "linux-0")
         assert node["status"]["allocatable"]["memory"] == "15Gi"
         top = ClusterCache()
-        top.list_nodes([node])
-        top.list_pods((await client.list(PODS)).items)
-        assert top.boards()[0].free["memory"] == 5 << 30
+        top.replace_nodes([node])
+        top.replace_pods((await client.list(PODS)).items)
+        assert top.node_rows()[0].free["memory"] == 5 << 30
         for pod, expected in ((make_pod("large", "6Gi"), None), (make_pod("small", "5Gi"), "linux-0")):
             for previewed in ("kube32", "kestrel"):
                 preview = await client.create(PREVIEWS, "", {"spec": {"objects": [pod], "profile": previewed}})

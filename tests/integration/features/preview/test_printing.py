@@ -35,7 +35,7 @@ def placed(
 
 
 def unplaced(name: str, message: str, verdicts: tuple[NodeResult, ...] = ()) -> Placement:
-    return Placement(wanted(name), "", None, message, verdicts=verdicts)
+    return Placement(wanted(name), "", None, message, node_results=verdicts)
 
 
 def feasible(node: str, score: int, *left: int) -> NodeResult:

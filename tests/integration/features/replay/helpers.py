@@ -14,7 +14,7 @@ from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.replay import files
 from kube32_sim.features.replay.client import RecordingClient
-from kube32_sim.features.replay.player import ReplayResult, options_of, play
+from kube32_sim.features.replay.player import ReplayResult, replay_options, replay_recording
 from tests.support import objects
 
 MAPS = Resource("", "v1", "configmaps")
@@ -35,9 +35,9 @@ async def recorded(cluster: Cluster, path: Path) -> AsyncIterator[Client]:
     lines: list[bytes] = []
     async with HttpClient(cluster.access, program="somebody") as client:
         taking = RecordingClient(client, "test", lambda obj: lines.append(orjson.dumps(obj)))
-        await taking.begin()
+        await taking.start()
         yield client
-        await taking.end()
+        await taking.finish()
     written(path, b"\n".join(lines) + b"\n")
 
 
@@ -46,8 +46,8 @@ def written(path: Path, data: bytes) -> None:
 
 
 async def replayed(path: Path, **options: Any) -> tuple[files.Recording, ReplayResult]:
-    recording = files.read(str(path))
-    return recording, await play(recording, Cluster(options_of(recording, **options)))
+    recording = files.read_recording(str(path))
+    return recording, await replay_recording(recording, Cluster(replay_options(recording, **options)))
 
 
 async def story(cluster: Cluster, client: Client) -> None:

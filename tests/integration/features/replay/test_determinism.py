@@ -15,8 +15,8 @@ from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.replay import files
 from kube32_sim.features.replay.history import GONE, compare
-from kube32_sim.features.replay.player import options_of, play
-from kube32_sim.features.snapshot.files import content
+from kube32_sim.features.replay.player import replay_options, replay_recording
+from kube32_sim.features.snapshot.files import read_file
 from tests.integration.features.replay.helpers import (
     DEPLOYMENTS,
     FAULT,
@@ -73,10 +73,12 @@ async def test_a_json_patch_that_names_a_state_is_played_without_it(path: Path) 
         ]
         where = "/api/v1/namespaces/default/configmaps/one"
         await client.ask("PATCH", where, body=steps, media="application/json-patch+json")
-    recording = files.read(str(path))
+    recording = files.read_recording(str(path))
     recording.state.lines, recording.state.sources = [], []  # so that revisions are others
     seen: list[Any] = []
-    played = await play(recording, Cluster(options_of(recording)), look=lambda cluster: seen.append(_map(cluster)))
+    played = await replay_recording(
+        recording, Cluster(replay_options(recording)), look=lambda cluster: seen.append(_map(cluster))
+    )
     assert played.refused == []
     assert seen == [{"a": "b"}]
 
@@ -142,7 +144,7 @@ async def test_steps_of_a_replay_say_why(path: Path) -> None:
 async def test_a_difference_says_why_the_pod_goes_there_now(path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     async with Cluster(nodes=2, clock="virtual") as cluster, recorded(cluster, path) as client:
         await story(cluster, client)
-    lines = content(str(path)).splitlines()
+    lines = read_file(str(path)).splitlines()
     moved = [line.replace(b'"node":"esp32-1"', b'"node":"esp32-7"') for line in lines]
     written(path, b"\n".join(moved))
     assert await command(["replay", str(path)]) == 1

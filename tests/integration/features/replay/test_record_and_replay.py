@@ -17,8 +17,8 @@ from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.replay import buffer, files
 from kube32_sim.features.replay.history import BOUND, EVICTED, compare
-from kube32_sim.features.replay.player import options_of, play
-from kube32_sim.features.snapshot.files import content
+from kube32_sim.features.replay.player import replay_options, replay_recording
+from kube32_sim.features.snapshot.files import read_file
 from tests.integration.features.replay.helpers import (
     DEPLOYMENTS,
     MAPS,
@@ -47,7 +47,7 @@ async def test_pods_go_where_they_went_under_the_names_they_had(path: Path) -> N
             await story(cluster, client)
     recording, played = await replayed(path)
     assert played.refused == []
-    assert (played.requests, played.passed_over) == (4, 0)
+    assert (played.requests, played.skipped) == (4, 0)
     assert compare(recording.steps, played.steps) == []
     whats = [step.what for step in played.steps]
     assert whats.count(BOUND) >= 6
@@ -93,10 +93,10 @@ async def test_every_way_of_writing_is_played(path: Path) -> None:
         await client.ask("DELETE", "/api/v1/namespaces/default/pods", {"labelSelector": "app=web"})
         await cluster.advance("60s")
         wanted = (await client.get(MAPS, "default", name))["data"]
-    recording = files.read(str(path))
+    recording = files.read_recording(str(path))
     seen: list[dict[str, Any]] = []
-    played = await play(
-        recording, Cluster(options_of(recording)), look=lambda cluster: seen.append(_data(cluster, "made-"))
+    played = await replay_recording(
+        recording, Cluster(replay_options(recording)), look=lambda cluster: seen.append(_data(cluster, "made-"))
     )
     assert played.refused == []
     assert compare(recording.steps, played.steps) == []
@@ -120,14 +120,14 @@ async def test_what_was_refused_or_only_tried_is_not_played(path: Path) -> None:
             await client.create(MAPS, "default", config_map("one"))
         await client.ask("POST", "/api/v1/namespaces/default/configmaps", {"dryRun": "All"}, body=config_map("two"))
     _, played = await replayed(path)
-    assert (played.requests, played.passed_over, played.refused) == (1, 2, [])
+    assert (played.requests, played.skipped, played.refused) == (1, 2, [])
 
 
 async def test_what_is_refused_now_is_told(path: Path) -> None:
     async with Cluster(nodes=1, clock="virtual") as cluster, recorded(cluster, path) as client:
         await client.create(MAPS, "default", config_map("one"))
         await client.patch(MAPS, "default", "one", {"data": {"a": "b"}})
-    lines = content(str(path)).splitlines()
+    lines = read_file(str(path)).splitlines()
     written(path, b"\n".join(line for line in lines if b'"verb":"create"' not in line))
     _, played = await replayed(path)
     (told,) = played.refused
@@ -146,7 +146,7 @@ async def test_a_log_of_a_real_cluster_is_played_on_boards_of_ones_own(path: Pat
     ]
     written(path, b"\n".join(map(orjson.dumps, lines)))
     recording, played = await replayed(path, nodes="2")
-    assert recording.is_log
+    assert recording.is_audit_log
     assert [(step.after, step.pod, step.what) for step in played.steps] == [
         (0.0, "default/pod-0", BOUND),
         (60.0, "default/pod-1", BOUND),
@@ -170,14 +170,14 @@ async def client(virtual_cluster: Cluster) -> AsyncIterator[Client]:
 
 
 async def test_nothing_is_kept_while_nobody_records(virtual_cluster: Cluster, client: Client) -> None:
-    assert not virtual_cluster._tape.on
+    assert not virtual_cluster._recording_buffer.enabled
     await ask(client, "one")
     await client.create(MAPS, "default", config_map("one"))
     assert len((await ask(client, "one", end=True))["lines"].splitlines()) == 1
-    assert not virtual_cluster._tape.on
-    assert not virtual_cluster._tape._lines
+    assert not virtual_cluster._recording_buffer.enabled
+    assert not virtual_cluster._recording_buffer._lines
     await client.create(MAPS, "default", config_map("two"))
-    assert not virtual_cluster._tape._lines
+    assert not virtual_cluster._recording_buffer._lines
 
 
 async def test_recordings_do_not_disturb_each_other(client: Client) -> None:
@@ -196,9 +196,9 @@ async def test_who_does_not_ask_records_no_more(
     virtual_cluster: Cluster, client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await ask(client, "one")
-    monkeypatch.setattr(buffer, "PATIENCE", -1.0)
+    monkeypatch.setattr(buffer, "IDLE_TIMEOUT", -1.0)
     await ask(client, "two", end=True)
-    assert not virtual_cluster._tape.on
+    assert not virtual_cluster._recording_buffer.enabled
     with pytest.raises(ApiError, match="nobody records under this name") as caught:
         await ask(client, "one", after=3)
     assert caught.value.code == 422
@@ -206,7 +206,7 @@ async def test_who_does_not_ask_records_no_more(
 
 async def test_who_is_too_far_behind_is_told_what_was_lost(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     await ask(client, "one")
-    monkeypatch.setattr(buffer, "MOST_BYTES", 3000)
+    monkeypatch.setattr(buffer, "MAX_BYTES", 3000)
     for number in range(20):
         await client.create(MAPS, "default", config_map(f"map-{number}"))
     status = await ask(client, "one")
@@ -221,7 +221,7 @@ async def test_a_recording_without_a_name_is_refused(client: Client) -> None:
 
 
 async def test_there_are_only_so_many_recordings(client: Client) -> None:
-    for number in range(buffer.MOST_RECORDINGS):
+    for number in range(buffer.MAX_RECORDINGS):
         await ask(client, f"recording-{number}")
     with pytest.raises(ApiError, match="end one of them") as caught:
         await ask(client, "one-more")

@@ -124,10 +124,10 @@ async def test_text_with_any_end_of_line_in_it_is_taken(cluster: Cluster) -> Non
     taken: list[JsonObject] = []
     async with HttpClient(cluster.access, program="somebody") as client:
         taking = RecordingClient(client, "test", taken.append)
-        await taking.begin()
+        await taking.start()
         data = {"a": "b\u2028c\x85d\x0ce"}
         await client.create(MAPS, "default", {**config_map("a"), "data": data})
-        await taking.end()
+        await taking.finish()
     assert [one["requestObject"]["data"] for one in taken if one.get("verb") == "create"] == [data]
 
 
@@ -144,7 +144,7 @@ async def test_nobody_goes_on_where_nothing_is(wire: Wire, after: int) -> None:
 async def test_a_dry_run_begins_and_ends_nothing(cluster: Cluster, wire: Wire) -> None:
     dry = await post(wire, f"{PATH}?dryRun=All")
     assert dry.json()["status"]["resourceVersion"] == str(cluster.store.revision)
-    assert not cluster._tape.on
+    assert not cluster._recording_buffer.enabled
     await post(wire)
     await wire("POST", MAPS_PATH, {"metadata": {"name": "a"}})
     assert (await post(wire, f"{PATH}?dryRun=All", after=1, end=True)).status == 201
@@ -167,10 +167,10 @@ async def test_an_answer_has_no_more_bytes_than_are_good_for_it(wire: Wire, monk
 async def test_a_recording_that_nobody_asks_for_ends_by_itself(
     cluster: Cluster, wire: Wire, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(buffer, "PATIENCE", 0.05)
+    monkeypatch.setattr(buffer, "IDLE_TIMEOUT", 0.05)
     await post(wire)
     await cluster.client.create(PODS, "default", pod("a"))
-    await eventually(lambda: not cluster._tape.on, "nobody records")
+    await eventually(lambda: not cluster._recording_buffer.enabled, "nobody records")
 
 
 async def test_only_who_may_read_secrets_may_record() -> None:

@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.meta import field_reader
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.features.snapshot.importer.transaction import ImportTransaction
-from kube32_sim.storage.objects import Decoded, StoredObject
+from kube32_sim.storage.objects import DecodeCache, StoredObject
 from tests.support import objects
 from tests.support.snapshots import config_map, load_objects, owner_reference
 
@@ -64,13 +64,13 @@ async def test_it_is_stored_as_by_a_create(cluster: Cluster, prepared: list[str]
     storage = PODS if obj["kind"] == "Pod" else MAPS
     found = cluster.store.get(storage, "default/a")
     assert found is not None
-    row = builtin_table().by_storage(storage)
+    row = builtin_table().by_group_resource(storage)
     values = field_reader(row)(found.copy())
-    made = StoredObject(storage, "default/a", found.copy(), found.revision, row.fields, values, Decoded())
+    made = StoredObject(storage, "default/a", found.copy(), found.revision, row.fields, values, DecodeCache())
     assert found.raw == made.raw
     assert found.metadata_raw() == made.metadata_raw()
     assert orjson.loads(found.metadata_raw())["uid"] == UID
-    assert (found.facts(), found.namespace, found.name) == (made.facts(), made.namespace, made.name)
+    assert (found.attributes(), found.namespace, found.name) == (made.attributes(), made.namespace, made.name)
     cluster.store.check()  # type: ignore[attr-defined]
 
 

@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.apimachinery.types import JsonObject, Storage
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.client import NODES
 from kube32_sim.cluster.leadership import LocalKubelets
-from kube32_sim.storage.fencing import LEADING, leading
+from kube32_sim.storage.fencing import CURRENT_TERM, fence_writes
 from kube32_sim.storage.memory import MemoryStore
 from tests.support.waiting import eventually
 
@@ -32,16 +32,16 @@ async def test_they_write_under_the_term(monkeypatch: pytest.MonkeyPatch) -> Non
     terms: dict[str, str] = {}
     create = MemoryStore.create
 
-    async def seen(store: MemoryStore, storage: Storage, key: str, obj: JsonObject) -> Any:
+    async def seen(store: MemoryStore, storage: GroupResource, key: str, obj: JsonObject) -> Any:
         if storage == LEASES:
-            terms[key] = LEADING.get()
+            terms[key] = CURRENT_TERM.get()
         return await create(store, storage, key, obj)
 
     monkeypatch.setattr(MemoryStore, "create", seen)
     async with Cluster(nodes=0, port=0, controllers="none") as cluster:
         boards = boards_of(cluster)
         await _stopped_boards(cluster)
-        with leading("the first term"):
+        with fence_writes("the first term"):
             await boards.start()
         await cluster.client.create(NODES, "", LOADED)
         await eventually(lambda: "kube-node-lease/loaded" in terms, "the board of the loaded node is there")

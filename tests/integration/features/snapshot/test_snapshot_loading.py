@@ -274,17 +274,17 @@ async def test_loads_that_nobody_goes_on_with_are_forgotten(cluster: Cluster) ->
 async def test_a_load_that_nobody_goes_on_with_is_forgotten_after_a_while(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(resource, "PATIENCE", 0.05)
+    monkeypatch.setattr(resource, "SESSION_TIMEOUT", 0.05)
     await post(cluster, "one", part=0, more=True, lines=LINE % "a")
-    staged = cluster.registry.own._answering[GROUP, "snapshots"].__self__._snapshots
-    await eventually(lambda: not staged._loads, "it is forgotten")
+    staged = cluster.registry.virtual._post_handlers[GROUP, "snapshots"].__self__._snapshots
+    await eventually(lambda: not staged._sessions, "it is forgotten")
     with pytest.raises(ApiError, match="begin anew with part 0"):
         await post(cluster, "one", part=1, lines=LINE % "b")
 
 
 async def test_all_that_a_load_keeps_counts(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     """Also the names by which the rest of a load with a problem is looked at."""
-    monkeypatch.setattr(resource, "MOST_BYTES", 5 * resource.BYTES_OF_NAMES)
+    monkeypatch.setattr(resource, "MAX_BYTES", 5 * resource.KEY_OVERHEAD_BYTES)
     with pytest.raises(ApiError, match=r"spec\.lines\[3\]"):
         await post(cluster, "one", part=0, more=True, lines=LINE % "a" + LINE % "b" + LINE % "c" + '{"kind":')
     with pytest.raises(ApiError, match="loads together have more than"):

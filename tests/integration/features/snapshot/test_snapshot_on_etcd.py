@@ -12,7 +12,7 @@ from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import PODS
-from kube32_sim.features.snapshot.importer.transaction import AT_A_TIME
+from kube32_sim.features.snapshot.importer.transaction import BATCH_SIZE
 from kube32_sim.storage.etcd.store import EtcdStore
 from kube32_sim.storage.interface import StoreUnavailableError
 from tests.support.etcd import Etcd, fresh_prefix
@@ -123,7 +123,7 @@ async def test_a_load_whose_lease_is_lost_says_how_it_is_completed(etcd: Etcd, m
 
         async def lost(work: Callable[[], Coroutine[Any, Any, Any]]) -> None:
             task = asyncio.create_task(work())
-            await eventually(lambda: cluster.store.count(MAPS) > before + AT_A_TIME, "some of it is counted")
+            await eventually(lambda: cluster.store.count(MAPS) > before + BATCH_SIZE, "some of it is counted")
             task.cancel()
             await asyncio.wait([task])
             raise StoreUnavailableError("the lease was lost")

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, JOBS, NODES, PODS, SERVICES, Resource
-from kube32_sim.features.snapshot.files import writing
+from kube32_sim.features.snapshot.files import open_writer
 from tests.support.snapshots import by_identity, config_map, load_files, load_objects, save_all
 
 CRDS = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
@@ -188,7 +188,7 @@ async def test_a_file_of_yaml_says_the_same(tmp_path: Path) -> None:
         saved = await save_all(first)
     for name in ("state.yaml", "state.jsonl.gz", "state.yaml.gz", "state.json"):
         file = str(tmp_path / name)
-        with writing(file) as writer:
+        with open_writer(file) as writer:
             for obj in saved:
                 writer.write(obj)
         async with Cluster(**BARE) as second:

@@ -9,7 +9,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, Client
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.features.why.causal_chain import Link, causes_of
+from kube32_sim.features.why.causal_chain import CausalLink, build_causal_chain
 from kube32_sim.features.why.journal_index import JournalIndex
 from tests.support.objects import pod
 from tests.support.scenario import FAULT, FINISHES, template, workload
@@ -31,28 +31,28 @@ async def deploy(cluster: Cluster, replicas: int = 3, namespace: str = "default"
     return await pods(cluster.client, namespace)
 
 
-def chain(cluster: Cluster, uid: str) -> list[Link]:
-    return causes_of(JournalIndex(cluster.journal), uid)
+def chain(cluster: Cluster, uid: str) -> list[CausalLink]:
+    return build_causal_chain(JournalIndex(cluster.journal), uid)
 
 
-def chain_of(cluster: Cluster, one: JsonObject) -> list[Link]:
+def chain_of(cluster: Cluster, one: JsonObject) -> list[CausalLink]:
     return chain(cluster, one["metadata"]["uid"])
 
 
-def told(links: Sequence[Link]) -> list[tuple[str, str]]:
+def told(links: Sequence[CausalLink]) -> list[tuple[str, str]]:
     return [(link.about.kind, link.reason) for link in links]
 
 
-def before(links: Sequence[Link], place: int) -> list[str]:
+def before(links: Sequence[CausalLink], place: int) -> list[str]:
     """The reasons on the way back from a link to the beginning, the nearest first."""
     found = []
-    while links[place].because:
-        place = links[place].because[0]
+    while links[place].cause_indexes:
+        place = links[place].cause_indexes[0]
         found.append(links[place].reason)
     return found
 
 
-def last(cluster: Cluster, one: JsonObject) -> Link:
+def last(cluster: Cluster, one: JsonObject) -> CausalLink:
     return chain_of(cluster, one)[-1]
 
 
@@ -81,7 +81,7 @@ async def test_from_the_change_of_a_template_over_a_lost_board_to_where_it_is_no
     ]
     assert str(links[0].revision) == changed["metadata"]["resourceVersion"]
     assert links[0].message.endswith("spec.template.spec.containers[c].image i -> j")
-    assert links[2].because == (0, 1)
+    assert links[2].cause_indexes == (0, 1)
     assert links[2].message.endswith(f"it takes the place of {links[1].about.name}")
     assert before(links, 8) == ["Evicted", "Tainted", "LeaseExpired", "FaultChanged"]
     assert (links[3].node, links[8].node) == (board, moved["spec"]["nodeName"])

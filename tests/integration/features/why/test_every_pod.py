@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim.client import PODS
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.features.why.causal_chain import causes_of
+from kube32_sim.features.why.causal_chain import build_causal_chain
 from kube32_sim.features.why.journal import CREATED
 from kube32_sim.features.why.journal import PODS as POD_STORAGE
 from kube32_sim.features.why.journal_index import JournalIndex
@@ -27,16 +27,16 @@ async def stories(seed: int) -> list[str]:
         await Round(cluster, 1).run()
         there = {one["metadata"]["uid"] for one in (await cluster.client.list(PODS)).items}
         notes = JournalIndex(cluster.journal)
-        pods = [noted for noted in cluster.journal if noted.storage == POD_STORAGE and noted.did == CREATED]
+        pods = [noted for noted in cluster.journal if noted.group_resource == POD_STORAGE and noted.action == CREATED]
         assert len(pods) > 30
         lines = []
         for noted in pods:
-            links = causes_of(notes, noted.uid)
+            links = build_causal_chain(notes, noted.uid)
             own = [link for link in links if link.about.uid == noted.uid]
             assert own[0].revision == noted.revision
             assert own[0].reason in ("Created", "ScaledUp", "Missing", "RolledOut")
             assert next((link.node for link in reversed(own) if link.node), "") == nodes.get(noted.uid, ""), noted.name
-            assert all(earlier < place for place, link in enumerate(links) for earlier in link.because)
+            assert all(earlier < place for place, link in enumerate(links) for earlier in link.cause_indexes)
             assert noted.uid in there or own[-1].reason not in ("Scheduled", "Evicted"), noted.name
             lines += [f"{noted.name}: {link}" for link in links]
         return lines

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
-from kube32_sim.apimachinery.managedfields.entries import decoded
-from kube32_sim.apimachinery.managedfields.fieldset import paths, text
+from kube32_sim.apimachinery.managedfields.entries import decode_managed_fields
+from kube32_sim.apimachinery.managedfields.fieldset import format_path, iter_paths
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer.decode import decode_value
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.apiserver.registry.field_manager import FieldManager, Writer
+from kube32_sim.apiserver.registry.field_manager import FieldManager, ManagerInfo
 
 TABLE = builtin_table()
 FIELDS = FieldManager(TABLE)
@@ -23,7 +23,7 @@ def row_of(kind: str, version: str = "") -> ResourceType:
 def new(kind: str, obj: dict[str, Any], manager: str = "maker", now: str = T0, version: str = "") -> dict[str, Any]:
     row = row_of(kind, version)
     made, _ = decode_value(obj, row.schema)
-    FIELDS.created(Writer(row, manager, "", now), made)
+    FIELDS.create(ManagerInfo(row, manager, "", now), made)
     return made
 
 
@@ -32,7 +32,7 @@ def changed(
 ) -> dict[str, Any]:
     row = row_of(kind)
     made, _ = decode_value(obj, row.schema)
-    FIELDS.updated(Writer(row, manager, subresource, now), made, old)
+    FIELDS.update(ManagerInfo(row, manager, subresource, now), made, old)
     return made
 
 
@@ -48,17 +48,17 @@ def applied(
     version: str = "",
 ) -> dict[str, Any]:
     row = row_of(kind, version)
-    made = FIELDS.applied(Writer(row, manager, subresource, now), config, old, force=force)
+    made = FIELDS.apply(ManagerInfo(row, manager, subresource, now), config, old, force=force)
     return decode_value(made, row.schema)[0]
 
 
 def owners(obj: dict[str, Any]) -> dict[str, list[str]]:
     """manager (and `/subresource`, `+` for an applier) -> the paths it owns."""
     found = {}
-    for manager, entry in decoded(obj["metadata"].get("managedFields")).items():
+    for manager, entry in decode_managed_fields(obj["metadata"].get("managedFields")).items():
         name = manager.name + ("+" if manager.operation == "Apply" else "")
         name += f"/{manager.subresource}" if manager.subresource else ""
-        found[name] = [text(path) for path in paths(entry.fields)]
+        found[name] = [format_path(path) for path in iter_paths(entry.fields)]
     return found
 
 

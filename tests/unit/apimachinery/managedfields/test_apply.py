@@ -7,7 +7,7 @@ import json
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apiserver.registry.field_manager import LAST_APPLIED, MOST_ANNOTATIONS, keep_times
+from kube32_sim.apiserver.registry.field_manager import LAST_APPLIED, MAX_ANNOTATION_BYTES, preserve_timestamps
 from tests.unit.apimachinery.managedfields.helpers import (
     T0,
     T1,
@@ -190,7 +190,7 @@ def test_managers_of_two_versions_meet():
 
     old = row_of("HorizontalPodAutoscaler", "autoscaling/v1")
     made = applied("HorizontalPodAutoscaler", None, hpa("v1", minReplicas=2), "one", T0, version="autoscaling/v1")
-    stored = conversion.from_view(old, made)
+    stored = conversion.to_storage_version(old, made)
     with pytest.raises(ApiError) as refused:
         applied("HorizontalPodAutoscaler", stored, hpa("v2", minReplicas=3), "two", version="autoscaling/v2")
     assert conflicts(refused.value) == [('conflict with "one"', ".spec.minReplicas")]
@@ -246,7 +246,7 @@ def test_last_applied_is_written_as_upstream_does():
 
 
 def test_last_applied_goes_where_it_would_be_too_much():
-    big = config_map(a="1", b="x" * MOST_ANNOTATIONS)
+    big = config_map(a="1", b="x" * MAX_ANNOTATION_BYTES)
     assert "annotations" not in applied("ConfigMap", client_side(a="1"), big, "kubectl")["metadata"]
 
 
@@ -264,10 +264,10 @@ def test_the_same_in_other_words_keeps_the_times():
     first = applied("Deployment", None, resources("1000m"), "one", T0)
     again = applied("Deployment", first, resources("1000m"), "one", T2)
     assert times(again) == {"one": T2}
-    keep_times(again, first)
+    preserve_timestamps(again, first)
     assert times(again) == {"one": T0}
     other = applied("Deployment", first, resources("2"), "one", T2)
-    keep_times(other, first)
+    preserve_timestamps(other, first)
     assert times(other) == {"one": T2}
 
 

@@ -8,16 +8,16 @@ from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.managedfields.fieldset import (
     difference,
+    filter_by_pattern,
+    format_path,
+    from_path,
     has,
     intersection,
-    ordered,
-    paths,
-    read,
-    single,
-    text,
+    iter_paths,
+    parse_fields_v1,
+    recursive_difference,
+    sort_set,
     union,
-    within,
-    without,
 )
 
 ELEMENTS = ("f:a", "f:b", 'k:{"name":"x"}', 'v:"y"', "i:2", "i:10")
@@ -28,43 +28,43 @@ MEMBERS = st.frozensets(PATHS, max_size=8)
 def built(members):
     made = {}
     for path in sorted(members):
-        made = union(made, single(path))
+        made = union(made, from_path(path))
     return made
 
 
 @given(MEMBERS)
 def test_a_set_holds_the_paths_it_was_made_of(members):
     made = built(members)
-    assert set(paths(made)) == members
+    assert set(iter_paths(made)) == members
     assert all(has(made, path) for path in members)
-    assert read(made) == made
-    assert ordered(made) == made
+    assert parse_fields_v1(made) == made
+    assert sort_set(made) == made
 
 
 @given(MEMBERS, MEMBERS)
 def test_sets_add_and_subtract_as_sets_of_paths_do(one, other):
     first, second = built(one), built(other)
-    assert set(paths(union(first, second))) == one | other
-    assert set(paths(difference(first, second))) == one - other
-    assert set(paths(intersection(first, second))) == one & other
+    assert set(iter_paths(union(first, second))) == one | other
+    assert set(iter_paths(difference(first, second))) == one - other
+    assert set(iter_paths(intersection(first, second))) == one & other
     assert (first, second) == (built(one), built(other)), "the operands are as they were"
 
 
 @given(MEMBERS, MEMBERS)
 def test_without_takes_along_what_is_below(one, other):
     left = {path for path in one if not any(path[: len(away)] == away for away in other)}
-    assert set(paths(without(built(one), built(other)))) == left
+    assert set(iter_paths(recursive_difference(built(one), built(other)))) == left
 
 
 def test_elements_are_written_in_upstreams_order():
     mixed = {"i:10": {}, 'v:"b"': {}, "f:b": {}, "i:9": {}, 'k:{"a":1}': {}, "f:a": {"f:z": {}, ".": {}}}
-    assert list(ordered(mixed)) == ["f:a", "f:b", 'k:{"a":1}', 'v:"b"', "i:9", "i:10"]
-    assert list(ordered(mixed)["f:a"]) == [".", "f:z"]
+    assert list(sort_set(mixed)) == ["f:a", "f:b", 'k:{"a":1}', 'v:"b"', "i:9", "i:10"]
+    assert list(sort_set(mixed)["f:a"]) == [".", "f:z"]
 
 
 def test_members_of_a_level_come_before_those_below():
     fields = {"f:a": {"f:deep": {}}, "f:b": {}}
-    assert list(paths(fields)) == [("f:b",), ("f:a", "f:deep")]
+    assert list(iter_paths(fields)) == [("f:b",), ("f:a", "f:deep")]
 
 
 @pytest.mark.parametrize(
@@ -79,7 +79,7 @@ def test_members_of_a_level_come_before_those_below():
     ],
 )
 def test_paths_read_as_upstream_writes_them(path, shown):
-    assert text(path) == shown
+    assert format_path(path) == shown
 
 
 @pytest.mark.parametrize(
@@ -88,7 +88,7 @@ def test_paths_read_as_upstream_writes_them(path, shown):
      {"i:x": {}}, {"i:": {}}, {"i:1 ": {}}, {"i:99999999999999999999": {}}],
 )  # fmt: skip
 def test_what_is_no_set_is_told(value):
-    assert read(value) is None
+    assert parse_fields_v1(value) is None
 
 
 @pytest.mark.parametrize(
@@ -107,14 +107,14 @@ def test_what_is_no_set_is_told(value):
     ],
 )
 def test_sets_from_outside_are_written_as_they_are_here(value, made):
-    assert read(value) == made
+    assert parse_fields_v1(value) == made
 
 
 def test_elements_are_ordered_by_what_they_say():
     """80 is before 443, `a` before `a b`, and a number before a text."""
     items = ['k:{"port":443}', 'k:{"port":80}', 'k:{"port":"a"}', 'k:{"a":1,"b":1}', 'k:{"a":1}', 'v:"a b"', 'v:"a"',
              "v:10", "v:9", "v:true", "v:null", "i:10", "i:9", "f:b", "f:B"]  # fmt: skip
-    assert list(ordered({item: {} for item in items})) == [
+    assert list(sort_set({item: {} for item in items})) == [
         "f:B", "f:b", 'k:{"a":1}', 'k:{"a":1,"b":1}', 'k:{"port":80}', 'k:{"port":443}', 'k:{"port":"a"}',
         "v:9", "v:10", 'v:"a"', 'v:"a b"', "v:true", "v:null", "i:9", "i:10",
     ]  # fmt: skip
@@ -125,10 +125,10 @@ def test_a_pattern_says_what_is_left():
         "f:metadata": {"f:labels": {}},
         "f:spec": {".": {}, "f:c": {'k:{"n":1}': {".": {}, "f:n": {}, "f:r": {}}}},
     }
-    assert within(fields, {"f:spec": {"f:c": {"*": {"f:r": {}}}}}) == {
+    assert filter_by_pattern(fields, {"f:spec": {"f:c": {"*": {"f:r": {}}}}}) == {
         "f:spec": {".": {}, "f:c": {'k:{"n":1}': {".": {}, "f:r": {}}}}
     }
-    assert within(fields, {"f:status": {}}) == {}
+    assert filter_by_pattern(fields, {"f:status": {}}) == {}
 
 
 @given(MEMBERS, MEMBERS)

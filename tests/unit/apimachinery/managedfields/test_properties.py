@@ -8,13 +8,20 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.apimachinery.managedfields.apply import ApplyConflictError, applied, merged, removed
-from kube32_sim.apimachinery.managedfields.compare import compared, owned, with_structs
-from kube32_sim.apimachinery.managedfields.entries import Manager, Owners
-from kube32_sim.apimachinery.managedfields.fieldset import difference, intersection, ordered, paths, read, union
+from kube32_sim.apimachinery.managedfields.apply import ApplyConflictError, apply_config, merge_values, remove_fields
+from kube32_sim.apimachinery.managedfields.compare import compare_values, include_struct_members, to_field_set
+from kube32_sim.apimachinery.managedfields.entries import ManagedFields, Manager
+from kube32_sim.apimachinery.managedfields.fieldset import (
+    difference,
+    intersection,
+    iter_paths,
+    parse_fields_v1,
+    sort_set,
+    union,
+)
 from kube32_sim.apimachinery.managedfields.shapes import FREE, KEYED, MAP, SET, Shape, shape_of
-from kube32_sim.apimachinery.managedfields.update import Told, Write, reconciled, updated
-from kube32_sim.apimachinery.managedfields.validation import faults
+from kube32_sim.apimachinery.managedfields.update import FieldFilter, ManagedWrite, reconcile_with_schema, track_update
+from kube32_sim.apimachinery.managedfields.validation import validate_value
 from tests.support.properties import trying
 
 TEXT = {"type": "string"}
@@ -76,34 +83,36 @@ class OneVersion:
         return obj
 
 
-def write(manager: str) -> Write:
-    return Write(manager, "", "now", "v1", SHAPE, Told({}), OneVersion())
+def write(manager: str) -> ManagedWrite:
+    return ManagedWrite(manager, "", "now", "v1", SHAPE, FieldFilter({}), OneVersion())
 
 
 @trying(150)
 @given(documents, documents)
 def test_what_differs(old, new):
-    assert compared(SHAPE, old, json.loads(json.dumps(old))) == ({}, {})
-    changed, gone = compared(SHAPE, old, new)
-    back, lost = compared(SHAPE, new, old)
-    assert set(paths(gone)) <= set(paths(back))
-    assert set(paths(lost)) <= set(paths(changed))
-    assert all(read(fields) == fields == ordered(fields) for fields in (changed, gone, back, lost))
+    assert compare_values(SHAPE, old, json.loads(json.dumps(old))) == ({}, {})
+    changed, gone = compare_values(SHAPE, old, new)
+    back, lost = compare_values(SHAPE, new, old)
+    assert set(iter_paths(gone)) <= set(iter_paths(back))
+    assert set(iter_paths(lost)) <= set(iter_paths(changed))
+    assert all(parse_fields_v1(fields) == fields == sort_set(fields) for fields in (changed, gone, back, lost))
 
 
 @trying(150)
 @given(documents, documents)
 def test_what_is_merged_says_all_that_the_configuration_says(live, config):
-    assert faults(SHAPE, config) == []
-    made = merged(SHAPE, live, config)
-    assert merged(SHAPE, made, config) == made
-    assert merged(SHAPE, made, {}) == made
-    assert merged(SHAPE, {}, config) == config
-    said = owned(SHAPE, config)
-    assert difference(said, owned(SHAPE, made)) == {} or any(value == {} for value in _maps(config))
-    changed, gone = compared(SHAPE, live, made)
-    assert difference(with_structs(SHAPE, changed), with_structs(SHAPE, union(said, changed))) == {}
-    assert all(path[0] == "f:free" for path in paths(gone)), "only what turns into something else loses what was in it"
+    assert validate_value(SHAPE, config) == []
+    made = merge_values(SHAPE, live, config)
+    assert merge_values(SHAPE, made, config) == made
+    assert merge_values(SHAPE, made, {}) == made
+    assert merge_values(SHAPE, {}, config) == config
+    said = to_field_set(SHAPE, config)
+    assert difference(said, to_field_set(SHAPE, made)) == {} or any(value == {} for value in _maps(config))
+    changed, gone = compare_values(SHAPE, live, made)
+    assert difference(include_struct_members(SHAPE, changed), include_struct_members(SHAPE, union(said, changed))) == {}
+    assert all(path[0] == "f:free" for path in iter_paths(gone)), (
+        "only what turns into something else loses what was in it"
+    )
 
 
 def _maps(value: Any) -> list[Any]:
@@ -114,11 +123,11 @@ def _maps(value: Any) -> list[Any]:
 @trying(150)
 @given(documents)
 def test_without_all_that_it_says_nothing_is_left(value):
-    left = removed(SHAPE, value, with_structs(SHAPE, owned(SHAPE, value)))
-    assert owned(SHAPE, left or {}) == {}
-    assert removed(SHAPE, value, {}) == value
-    said = owned(SHAPE, value)
-    assert reconciled(SHAPE, said) is said
+    left = remove_fields(SHAPE, value, include_struct_members(SHAPE, to_field_set(SHAPE, value)))
+    assert to_field_set(SHAPE, left or {}) == {}
+    assert remove_fields(SHAPE, value, {}) == value
+    said = to_field_set(SHAPE, value)
+    assert reconcile_with_schema(SHAPE, said) is said
 
 
 steps = st.lists(st.tuples(st.sampled_from("ABC"), st.booleans(), documents), min_size=1, max_size=6)
@@ -129,28 +138,28 @@ steps = st.lists(st.tuples(st.sampled_from("ABC"), st.booleans(), documents), mi
 def test_histories(history, last):
     """Applies repeat themselves in vain, touch nothing of others unless forced, and may be given up again."""
     live: dict[str, Any] = {}
-    owners: Owners = {}
+    owners: ManagedFields = {}
     for name, update, value in history:
         if update:
-            live, owners = value, updated(write(name), owners, live, value)
+            live, owners = value, track_update(write(name), owners, live, value)
         else:
-            made, owners = applied(write(name), owners, live, value, force=True)
+            made, owners = apply_config(write(name), owners, live, value, force=True)
             live = live if made is None else made
         assert all(one.fields for one in owners.values())
     try:
-        made, left = applied(write("X"), owners, live, last, force=False)
+        made, left = apply_config(write("X"), owners, live, last, force=False)
     except ApplyConflictError as conflict:
         for manager, fields in conflict.conflicts.items():
             assert difference(fields, owners[manager].fields) == {} != fields
         return
     new = live if made is None else made
-    changed, _ = compared(SHAPE, live, new)
+    changed, _ = compare_values(SHAPE, live, new)
     assert all(intersection(one.fields, changed) == {} for one in owners.values())
-    again, same = applied(write("X"), left, new, last, force=False)
+    again, same = apply_config(write("X"), left, new, last, force=False)
     assert again is None
     assert same == left
-    back, without_it = applied(write("X"), left, new, {}, force=False)
+    back, without_it = apply_config(write("X"), left, new, {}, force=False)
     assert Manager("X", "Apply") not in without_it
     if back is not None:
-        changed, _ = compared(SHAPE, new, back)
+        changed, _ = compare_values(SHAPE, new, back)
         assert changed == {}, "what is given up goes, or stays as it is"

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.apimachinery.managedfields.fieldset import paths, text
-from kube32_sim.apimachinery.managedfields.update import told
+from kube32_sim.apimachinery.managedfields.fieldset import format_path, iter_paths
+from kube32_sim.apimachinery.managedfields.update import field_filter_for
 from tests.unit.apimachinery.managedfields.helpers import TABLE, row_of
 
 META = {"f:annotations": {}, "f:deletionTimestamp": {}, "f:labels": {}, "f:ownerReferences": {}}
@@ -20,8 +20,8 @@ STATUS = [".status.certificate", ".status.conditions"]
 
 
 def left(kind: str, subresource: str) -> list[str]:
-    fields = told(row_of(kind), subresource).of(FIELDS)
-    return [text(path) for path in paths(fields) if "containers" not in text(path).lower()]
+    fields = field_filter_for(row_of(kind), subresource).apply(FIELDS)
+    return [format_path(path) for path in iter_paths(fields) if "containers" not in format_path(path).lower()]
 
 
 @pytest.mark.parametrize(
@@ -58,9 +58,11 @@ def test_what_counts_of_a_write(kind, subresource, expected):
 
 def test_two_endpoints_of_pods_change_one_thing_only():
     pod = row_of("Pod")
-    assert told(pod, "ephemeralcontainers").of(FIELDS) == {"f:spec": {"f:ephemeralContainers": CONTAINER}}
+    assert field_filter_for(pod, "ephemeralcontainers").apply(FIELDS) == {
+        "f:spec": {"f:ephemeralContainers": CONTAINER}
+    }
     resized = {'k:{"name":"a"}': {".": {}, "f:resources": {}, "f:resizePolicy": {}}}
-    assert told(pod, "resize").of(FIELDS) == {"f:spec": {"f:containers": resized}}
+    assert field_filter_for(pod, "resize").apply(FIELDS) == {"f:spec": {"f:containers": resized}}
 
 
 def test_every_kind_with_a_status_leaves_it_alone_elsewhere():
@@ -68,5 +70,5 @@ def test_every_kind_with_a_status_leaves_it_alone_elsewhere():
     for row in TABLE:
         if row.subresource("status") is None or row.plural in exempt:
             continue
-        assert "f:status" not in told(row, "").of(FIELDS), row.kind
-        assert "f:spec" not in told(row, "status").of(FIELDS), row.kind
+        assert "f:status" not in field_filter_for(row, "").apply(FIELDS), row.kind
+        assert "f:spec" not in field_filter_for(row, "status").apply(FIELDS), row.kind

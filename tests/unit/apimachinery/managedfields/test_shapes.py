@@ -6,14 +6,14 @@ import pytest
 
 from kube32_sim.apimachinery.managedfields.shapes import FREE, KEYED, LEAF, MAP, SET, custom_shape, shape_of
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.apiserver.registry.field_manager import empty, shape_of_row
+from kube32_sim.apiserver.registry.field_manager import get_resource_shape, new_empty_object
 
 TABLE = builtin_table()
 
 
 def shape_at(kind, path):
     row = next(row for row in TABLE if row.kind == kind and row.stored)
-    shape = shape_of_row(row)
+    shape = get_resource_shape(row)
     for name in path.split("."):
         shape = shape.item if name == "*" else shape.child(name)
     return shape
@@ -53,8 +53,8 @@ def test_ports_are_tcp_where_they_do_not_say():
 def test_every_stored_kind_has_a_shape_and_an_empty_object():
     for row in TABLE:
         if row.stored:
-            assert shape_of_row(row).kind == MAP
-            assert empty(row)["metadata"] == {}
+            assert get_resource_shape(row).kind == MAP
+            assert new_empty_object(row)["metadata"] == {}
 
 
 def test_a_schema_may_contain_itself():

@@ -5,10 +5,10 @@ from __future__ import annotations
 import orjson
 import pytest
 
-from kube32_sim.apimachinery.managedfields.compare import compared
-from kube32_sim.apimachinery.managedfields.fieldset import ordered
+from kube32_sim.apimachinery.managedfields.compare import compare_values
+from kube32_sim.apimachinery.managedfields.fieldset import sort_set
 from kube32_sim.apimachinery.managedfields.shapes import shape_of_definition
-from kube32_sim.apimachinery.managedfields.update import told
+from kube32_sim.apimachinery.managedfields.update import field_filter_for
 from tests.unit.apimachinery.managedfields.helpers import (
     T0,
     T1,
@@ -127,9 +127,9 @@ def test_what_new_metadata_say_is_what_comparing_them_with_none_tells():
         "deletionGracePeriodSeconds": 0,
     }  # fmt: skip
     (entry,) = new("ConfigMap", {"metadata": dict(metadata)})["metadata"]["managedFields"]
-    fresh, _ = compared(shape_of_definition("io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"), {}, metadata)
-    said = told(row_of("ConfigMap"), "").of({"f:metadata": fresh})
-    assert orjson.dumps(entry["fieldsV1"]) == orjson.dumps(ordered(said))
+    fresh, _ = compare_values(shape_of_definition("io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"), {}, metadata)
+    said = field_filter_for(row_of("ConfigMap"), "").apply({"f:metadata": fresh})
+    assert orjson.dumps(entry["fieldsV1"]) == orjson.dumps(sort_set(said))
     assert new("ConfigMap", {"metadata": {"name": "c"}})["metadata"] == {"name": "c"}
 
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.apimachinery.managedfields.apply import merged, removed
-from kube32_sim.apimachinery.managedfields.compare import compared, owned
+from kube32_sim.apimachinery.managedfields.apply import merge_values, remove_fields
+from kube32_sim.apimachinery.managedfields.compare import compare_values, to_field_set
 from kube32_sim.apimachinery.managedfields.shapes import shape_of, shape_of_definition
-from kube32_sim.apimachinery.managedfields.update import reconciled
+from kube32_sim.apimachinery.managedfields.update import reconcile_with_schema
 
 POD = shape_of_definition("io.k8s.api.core.v1.PodSpec")
 META = shape_of_definition("io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta")
@@ -19,7 +19,7 @@ def env(*names, value=""):
 
 
 def changes(old, new, shape=POD):
-    return compared(shape, old, new)
+    return compare_values(shape, old, new)
 
 
 def in_env(fields):
@@ -80,8 +80,8 @@ def test_items_that_repeat_are_managed_together():
 def test_what_a_configuration_owns():
     config = {"containers": [{"name": "c", "command": ["x"], "resources": {"limits": {"cpu": "1"}}}], "hostAliases": []}
     container = {".": {}, "f:name": {}, "f:command": {}, "f:resources": {"f:limits": {"f:cpu": {}}}}
-    assert owned(POD, config) == {"f:containers": {'k:{"name":"c"}': container}}
-    assert owned(META, {"labels": {}, "annotations": {"k": "v"}, "finalizers": ["x"]}) == {
+    assert to_field_set(POD, config) == {"f:containers": {'k:{"name":"c"}': container}}
+    assert to_field_set(META, {"labels": {}, "annotations": {"k": "v"}, "finalizers": ["x"]}) == {
         "f:labels": {},
         "f:annotations": {"f:k": {}},
         "f:finalizers": {'v:"x"': {}},
@@ -108,14 +108,14 @@ def test_what_a_configuration_owns():
     ],
 )
 def test_the_order_of_merged_lists(live, config, made):
-    done = merged(META, {"finalizers": list(live)}, {"finalizers": list(config)})
+    done = merge_values(META, {"finalizers": list(live)}, {"finalizers": list(config)})
     assert "".join(done["finalizers"]) == made
 
 
 def test_merging_goes_into_items_and_replaces_what_is_atomic():
     live = {"containers": [{"name": "a", "image": "1", "args": ["x"]}, {"name": "b"}], "nodeSelector": {"k": "v"}}
     config = {"containers": [{"name": "a", "args": ["y"]}], "nodeSelector": {"l": "w"}}
-    assert merged(POD, live, config) == {
+    assert merge_values(POD, live, config) == {
         "containers": [{"name": "a", "image": "1", "args": ["y"]}, {"name": "b"}],
         "nodeSelector": {"l": "w"},
     }
@@ -123,12 +123,12 @@ def test_merging_goes_into_items_and_replaces_what_is_atomic():
 
 def test_what_is_taken_out_leaves_nothing_empty():
     value = {"labels": {"a": "1", "b": "2"}, "finalizers": ["x"]}
-    assert removed(META, value, {"f:labels": {"f:a": {}}}) == {"labels": {"b": "2"}, "finalizers": ["x"]}
-    assert removed(META, value, {"f:labels": {"f:a": {}, "f:b": {}}}) == {"labels": None, "finalizers": ["x"]}
-    assert removed(META, value, {"f:labels": {".": {}, "f:a": {}}, "f:finalizers": {'v:"x"': {}}}) == {
+    assert remove_fields(META, value, {"f:labels": {"f:a": {}}}) == {"labels": {"b": "2"}, "finalizers": ["x"]}
+    assert remove_fields(META, value, {"f:labels": {"f:a": {}, "f:b": {}}}) == {"labels": None, "finalizers": ["x"]}
+    assert remove_fields(META, value, {"f:labels": {".": {}, "f:a": {}}, "f:finalizers": {'v:"x"': {}}}) == {
         "finalizers": None
     }
-    assert removed(META, value, {"f:labels": {}, "f:finalizers": {}}) is None
+    assert remove_fields(META, value, {"f:labels": {}, "f:finalizers": {}}) is None
 
 
 FREE = shape_of({"type": "object", "x-kubernetes-preserve-unknown-fields": True})
@@ -149,7 +149,7 @@ HELD = {"f:a": {}}
     ],
 )
 def test_what_becomes_of_another_kind_without_a_schema(old, new, changed, gone):
-    assert compared(FREE, old, new) == (changed, gone)
+    assert compare_values(FREE, old, new) == (changed, gone)
 
 
 @pytest.mark.parametrize(
@@ -167,14 +167,14 @@ def test_what_becomes_of_another_kind_without_a_schema(old, new, changed, gone):
     ],
 )
 def test_null_is_a_value_only_where_nothing_is_managed_below(live, config, made):
-    assert merged(META, live, config) == made
+    assert merge_values(META, live, config) == made
 
 
 def test_null_takes_the_place_of_what_is_managed_as_a_whole():
     live = {"tolerations": [{"key": "a"}], "nodeSelector": {"k": "v"}, "priority": 1}
     nothing = dict.fromkeys(live)
-    assert merged(POD, live, nothing) == nothing
-    assert merged(FREE, {"x": {"a": 1}, "y": [1], "z": 1}, dict.fromkeys("xyz")) == {
+    assert merge_values(POD, live, nothing) == nothing
+    assert merge_values(FREE, {"x": {"a": 1}, "y": [1], "z": 1}, dict.fromkeys("xyz")) == {
         "x": {"a": 1},
         "y": None,
         "z": None,
@@ -183,17 +183,17 @@ def test_null_takes_the_place_of_what_is_managed_as_a_whole():
 
 def test_items_that_repeat_are_replaced_by_the_one_that_is_applied():
     live = {"containers": [{"name": "c", "env": [{"name": "a", "value": "1"}, {"name": "a", "valueFrom": {}}]}]}
-    made = merged(POD, live, env("a", value="2"))
+    made = merge_values(POD, live, env("a", value="2"))
     assert made == env("a", value="2")
-    assert owned(POD, live)["f:containers"]['k:{"name":"c"}']["f:env"] == {A: {}}
+    assert to_field_set(POD, live)["f:containers"]['k:{"name":"c"}']["f:env"] == {A: {}}
 
 
 def test_structures_are_brought_in_line_with_the_schema():
     whole = {"f:nodeSelector": {}, "f:tolerations": {}, "f:hostname": {}}
     given = {"f:nodeSelector": {"f:k": {}}, "f:tolerations": {".": {}, "k:{}": {}}, "f:hostname": {}}
-    assert reconciled(POD, given) == whole
-    assert reconciled(POD, whole) is whole
+    assert reconcile_with_schema(POD, given) == whole
+    assert reconcile_with_schema(POD, whole) is whole
     items = {"f:containers": {A: {".": {}, "f:args": {"i:0": {}}, "f:name": {}}}}
-    assert reconciled(POD, items) == {"f:containers": {A: {".": {}, "f:args": {}, "f:name": {}}}}
+    assert reconcile_with_schema(POD, items) == {"f:containers": {A: {".": {}, "f:args": {}, "f:name": {}}}}
     unknown = {"f:nope": {"f:a": {}}, "f:containers": {}}
-    assert reconciled(POD, unknown) is unknown
+    assert reconcile_with_schema(POD, unknown) is unknown

@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim.apimachinery.managedfields import gotext
 from kube32_sim.apimachinery.managedfields.shapes import shape_of, shape_of_definition
-from kube32_sim.apimachinery.managedfields.validation import faults
+from kube32_sim.apimachinery.managedfields.validation import validate_value
 
 POD = shape_of_definition("io.k8s.api.core.v1.PodSpec")
 SERVICE = shape_of_definition("io.k8s.api.core.v1.ServiceSpec")
@@ -42,7 +42,7 @@ LIST = "associative list with keys"
     ],
 )  # fmt: skip
 def test_what_cannot_be_applied(config, expected):
-    assert faults(POD, config) == expected
+    assert validate_value(POD, config) == expected
 
 
 @pytest.mark.parametrize(
@@ -63,25 +63,25 @@ def test_what_cannot_be_applied(config, expected):
     ],
 )  # fmt: skip
 def test_what_is_managed_as_a_whole_is_looked_into_too(config, expected):
-    assert faults(POD, config) == expected
+    assert validate_value(POD, config) == expected
 
 
 def test_a_map_is_looked_at_up_to_its_first_unknown_field_and_a_list_up_to_its_first_item_without_keys():
     config = {"hostname": 1, "nope": 1, "subdomain": 1, "containers": [{"name": "a"}]}
-    assert len(faults(POD, config)) == 2
-    assert len(faults(POD, {"containers": [{"name": "a", "x": 1}, {}, {"name": "b", "x": 1}]})) == 2
-    assert len(faults(POD, {"containers": [{"name": "a", "x": 1}, {"name": "b", "x": 1}]})) == 2
+    assert len(validate_value(POD, config)) == 2
+    assert len(validate_value(POD, {"containers": [{"name": "a", "x": 1}, {}, {"name": "b", "x": 1}]})) == 2
+    assert len(validate_value(POD, {"containers": [{"name": "a", "x": 1}, {"name": "b", "x": 1}]})) == 2
 
 
 def test_keys_may_be_left_out_that_have_defaults_and_others_while_one_is_there():
-    assert faults(SERVICE, {"ports": [{"port": 1}, {"port": 1, "protocol": "UDP"}]}) == []
+    assert validate_value(SERVICE, {"ports": [{"port": 1}, {"port": 1, "protocol": "UDP"}]}) == []
     same = '.ports: duplicate entries for key [port=1,protocol="TCP"]'
-    assert faults(SERVICE, {"ports": [{"port": 1}, {"port": 1, "protocol": "TCP"}]}) == [same]
-    assert faults(SERVICE, {"ports": [{}]}) == []
-    assert faults(POD, {"imagePullSecrets": [{}]}) == []
+    assert validate_value(SERVICE, {"ports": [{"port": 1}, {"port": 1, "protocol": "TCP"}]}) == [same]
+    assert validate_value(SERVICE, {"ports": [{}]}) == []
+    assert validate_value(POD, {"imagePullSecrets": [{}]}) == []
     device = {"driver": "d", "pool": "p", "device": "x"}
-    assert faults(CLAIM, {"devices": [device, {**device, "shareID": "s"}]}) == []
-    assert faults(CLAIM, {"devices": [device, device]}) == [
+    assert validate_value(CLAIM, {"devices": [device, {**device, "shareID": "s"}]}) == []
+    assert validate_value(CLAIM, {"devices": [device, device]}) == [
         '.devices: duplicate entries for key [device="x",driver="d",pool="p"]'
     ]
 
@@ -98,12 +98,12 @@ def test_keys_may_be_left_out_that_have_defaults_and_others_while_one_is_there()
     ],
 )
 def test_values_of_sets(value, expected):
-    assert faults(META, {"finalizers": value}) == expected
+    assert validate_value(META, {"finalizers": value}) == expected
 
 
 def test_where_there_is_no_schema_everything_fits():
     free = shape_of({"type": "object", "x-kubernetes-preserve-unknown-fields": True})
-    assert faults(free, {"a": [None, {"b": 1}, [1]]}) == []
+    assert validate_value(free, {"a": [None, {"b": 1}, [1]]}) == []
 
 
 @pytest.mark.parametrize(
@@ -121,11 +121,11 @@ def test_where_there_is_no_schema_everything_fits():
     ],
 )
 def test_values_as_go_shows_them(value, plain, syntax):
-    assert (gotext.plain(value), gotext.syntax(value)) == (plain, syntax)
+    assert (gotext.format_value(value), gotext.format_go_syntax(value)) == (plain, syntax)
 
 
 @pytest.mark.parametrize("value", [[1, {"a": 2}], "text", 5, True, {"a": [1]}, None])
 def test_a_field_without_a_type_takes_anything(value: object) -> None:
     """What Go's generators make of a field of any JSON."""
     holder = shape_of({"type": "object", "properties": {"any": {"x-kubernetes-preserve-unknown-fields": True}}})
-    assert faults(holder, {"any": value}) == []
+    assert validate_value(holder, {"any": value}) == []

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.patch import apply_merge_patch, apply_strategic
-from kube32_sim.apimachinery.patch.strategic import Meta, fields
+from kube32_sim.apimachinery.patch.strategic import PatchMeta, lookup_patch_meta
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.properties import objects, trying
 from tests.unit.apimachinery.patch.helpers import difference
@@ -33,7 +33,7 @@ def strategic_difference(old: JsonObject, new: JsonObject, key: str) -> JsonObje
     """The patch that kubectl computes from one object to another: with nulls, `$patch`, and the order of lists."""
     made: JsonObject = dict.fromkeys(old.keys() - new.keys())
     for name, value in new.items():
-        before, meta = old.get(name), fields(key).get(name, Meta())
+        before, meta = old.get(name), lookup_patch_meta(key).get(name, PatchMeta())
         if isinstance(value, dict) and isinstance(before, dict):
             inner = strategic_difference(before, value, meta.key)
             if inner:
@@ -45,7 +45,7 @@ def strategic_difference(old: JsonObject, new: JsonObject, key: str) -> JsonObje
     return made
 
 
-def list_difference(name: str, old: list[Any], new: list[Any], meta: Meta) -> JsonObject:
+def list_difference(name: str, old: list[Any], new: list[Any], meta: PatchMeta) -> JsonObject:
     if not meta.merge_key:
         more, less = [item for item in new if item not in old], [item for item in old if item not in new]
         parts = {name: more, f"$deleteFromPrimitiveList/{name}": less, f"$setElementOrder/{name}": new}
@@ -137,4 +137,4 @@ def test_three_ways_keep_what_others_have_set(data: st.DataObject) -> None:
 
 @pytest.mark.parametrize("key", KINDS)
 def test_kinds_have_lists_that_merge(key: str) -> None:
-    assert fields(key)
+    assert lookup_patch_meta(key)

@@ -16,12 +16,12 @@ from kube32_sim.apimachinery.serializer.decode import (
     InexactNumberError,
     decode,
     decode_value,
-    empty,
     fast,
     leaves,
+    zero_value,
 )
-from kube32_sim.apimachinery.serializer.decode.diagnose import Diagnosis
-from kube32_sim.apimachinery.serializer.decode.types import Type
+from kube32_sim.apimachinery.serializer.decode.diagnose import DiagnosticDecoder
+from kube32_sim.apimachinery.serializer.decode.types import GoType
 
 CORE = "io.k8s.api.core.v1."
 POD, NODE, SERVICE, CONFIG_MAP, SECRET = (CORE + kind for kind in ("Pod", "Node", "Service", "ConfigMap", "Secret"))
@@ -195,24 +195,24 @@ def test_nulls_in_lists_and_maps_are_zero_values() -> None:
 
 def test_fields_that_go_always_writes() -> None:
     assert decoded_container() == {"name": "a", "resources": {}}
-    assert empty(SERVICE) == {"metadata": {}, "spec": {}, "status": {"loadBalancer": {}}}
-    assert empty(NODE)["status"]["daemonEndpoints"] == {"kubeletEndpoint": {"Port": 0}}
-    assert empty(NODE)["status"]["nodeInfo"]["osImage"] == ""
-    assert empty("io.k8s.api.apps.v1.ReplicaSet")["status"] == {"replicas": 0}
-    assert empty(DEPLOYMENT)["spec"] == {"strategy": {}, "template": {"metadata": {}, "spec": {}}}
-    event = empty(CORE + "Event")
+    assert zero_value(SERVICE) == {"metadata": {}, "spec": {}, "status": {"loadBalancer": {}}}
+    assert zero_value(NODE)["status"]["daemonEndpoints"] == {"kubeletEndpoint": {"Port": 0}}
+    assert zero_value(NODE)["status"]["nodeInfo"]["osImage"] == ""
+    assert zero_value("io.k8s.api.apps.v1.ReplicaSet")["status"] == {"replicas": 0}
+    assert zero_value(DEPLOYMENT)["spec"] == {"strategy": {}, "template": {"metadata": {}, "spec": {}}}
+    event = zero_value(CORE + "Event")
     assert event["reportingComponent"] == ""
-    assert "reportingInstance" not in empty("io.k8s.api.events.v1.Event")
+    assert "reportingInstance" not in zero_value("io.k8s.api.events.v1.Event")
 
 
 def test_times_that_are_no_pointers_are_null_where_they_are_missing() -> None:
-    event = empty(CORE + "Event")
+    event = zero_value(CORE + "Event")
     assert [event[name] for name in ("eventTime", "firstTimestamp", "lastTimestamp")] == [None] * 3
     condition = {"type": "Ready", "status": "True", "lastTransitionTime": "2024-01-01T00:00:00Z"}
     made, _ = decode_value(condition, CORE + "PodCondition")
     assert made == condition | {"lastProbeTime": None}
-    assert "startTime" not in empty(CORE + "PodStatus")
-    assert empty("io.k8s.api.apps.v1.Deployment")["spec"]["template"]["metadata"] == {}
+    assert "startTime" not in zero_value(CORE + "PodStatus")
+    assert zero_value("io.k8s.api.apps.v1.Deployment")["spec"]["template"]["metadata"] == {}
 
 
 def test_order_stays_and_the_input_too() -> None:
@@ -332,8 +332,8 @@ def test_the_quick_decoder_agrees_with_the_thorough_one(value: Any, key: str) ->
         quick = fast.struct_decoder(key)(value)
     except fast.SlowPathRequiredError:
         return
-    thorough = Diagnosis()
-    assert thorough.decode(Type("struct", "v1.X", key), value) == quick
+    thorough = DiagnosticDecoder()
+    assert thorough.decode(GoType("struct", "v1.X", key), value) == quick
     assert thorough.error is None
     assert not thorough.unknown
 
@@ -341,5 +341,5 @@ def test_the_quick_decoder_agrees_with_the_thorough_one(value: Any, key: str) ->
 def test_every_definition_can_be_decoded() -> None:
     for key, described in schema.all_definitions().items():
         if "x-kubernetes-group-version-kind" in described and "properties" in described:
-            made = empty(key)
+            made = zero_value(key)
             assert decode_value(made, key) == (made, [])

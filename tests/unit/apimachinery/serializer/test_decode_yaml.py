@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.serializer import yamltext
-from kube32_sim.apimachinery.serializer.field_validation import MOST_FAULTS
-from kube32_sim.apimachinery.serializer.yamltext import MOST_LEVELS, MOST_NODES, YamlError, loads
+from kube32_sim.apimachinery.serializer.field_validation import MAX_STRICT_ERRORS
+from kube32_sim.apimachinery.serializer.yamltext import MAX_DEPTH, MAX_NODES, YamlError, loads
 
 
 @pytest.mark.parametrize(
@@ -88,27 +88,27 @@ def test_the_reader_stops_at_so_many_nodes(text: str, monkeypatch: pytest.Monkey
             seen += 1
             yield event
 
-    events = yamltext._events
-    monkeypatch.setattr(yamltext, "_events", counted)
-    monkeypatch.setattr(yamltext, "_MOST_ALIASED", 10 * MOST_NODES)
-    body = text.replace("{}", f"{item}," * (3 * MOST_NODES // size)).encode()
+    events = yamltext._parse_events
+    monkeypatch.setattr(yamltext, "_parse_events", counted)
+    monkeypatch.setattr(yamltext, "_MAX_ALIASED_NODES", 10 * MAX_NODES)
+    body = text.replace("{}", f"{item}," * (3 * MAX_NODES // size)).encode()
     with pytest.raises(YamlError, match="more than 200000 nodes"):
         loads(body)
-    assert seen <= MOST_NODES // size + 40
-    fitting, _ = loads(text.replace("{}", f"{item}," * ((MOST_NODES - 10) // size)).encode())
+    assert seen <= MAX_NODES // size + 40
+    fitting, _ = loads(text.replace("{}", f"{item}," * ((MAX_NODES - 10) // size)).encode())
     assert fitting
 
 
 def test_only_so_many_repeated_keys_are_remembered() -> None:
     value, repeated = loads(b"a: 1\n" * 1000)
     assert value == {"a": 1}
-    assert len(repeated) == MOST_FAULTS
+    assert len(repeated) == MAX_STRICT_ERRORS
 
 
 def test_maps_of_a_merge_are_not_copied_into_one_another() -> None:
     first, second = {"a": 1}, {"a": 2, "b": 3}
     assert [
-        found is map_ for found, map_ in zip(yamltext._merged([[first], second]), [first, second], strict=True)
+        found is map_ for found, map_ in zip(yamltext._merge_sources([[first], second]), [first, second], strict=True)
     ] == [
         True,
         True,
@@ -116,9 +116,9 @@ def test_maps_of_a_merge_are_not_copied_into_one_another() -> None:
 
 
 def test_a_text_is_not_nested_too_deep() -> None:
-    assert loads(b"[" * MOST_LEVELS + b"]" * MOST_LEVELS)[0]
+    assert loads(b"[" * MAX_DEPTH + b"]" * MAX_DEPTH)[0]
     with pytest.raises(YamlError, match="nested more than 250 levels"):
-        loads(b"[" * (MOST_LEVELS + 1) + b"]" * (MOST_LEVELS + 1))
+        loads(b"[" * (MAX_DEPTH + 1) + b"]" * (MAX_DEPTH + 1))
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])

@@ -104,7 +104,7 @@ def test_custom_types_have_no_protobuf_but_of_their_metadata() -> None:
     with pytest.raises(ApiError, match="only the following media types are accepted") as caught:
         negotiation.negotiate(PROTOBUF, row)
     assert caught.value.code == 406
-    assert negotiation.negotiate(f"{PROTOBUF},application/json", row) is negotiation.PLAIN
+    assert negotiation.negotiate(f"{PROTOBUF},application/json", row) is negotiation.DEFAULT_FORMAT
     assert negotiation.negotiate(PROTOBUF_PARTIAL, row).encoding == "protobuf"
 
 
@@ -121,10 +121,10 @@ def test_every_type_of_kubernetes_has_protobuf() -> None:
 
 
 def test_errors_go_as_the_answer_would_have() -> None:
-    assert negotiation.error_form("application/yaml").encoding == "yaml"
-    assert negotiation.error_form(PROTOBUF).encoding == "protobuf"
+    assert negotiation.negotiate_error("application/yaml").encoding == "yaml"
+    assert negotiation.negotiate_error(PROTOBUF).encoding == "protobuf"
     for accept in ("", "text/html", "application/json,application/yaml", f"{PROTOBUF},*/*", TABLE_FORM):
-        assert negotiation.error_form(accept) is negotiation.PLAIN, accept
+        assert negotiation.negotiate_error(accept) is negotiation.DEFAULT_FORMAT, accept
 
 
 def test_discovery_forms() -> None:
@@ -132,9 +132,9 @@ def test_discovery_forms() -> None:
     accepted = negotiation.negotiate_discovery(both, aggregated=True)
     assert (accepted.form, accepted.version, accepted.content_type) == ("discovery", "v2", AGGREGATED)
     old = negotiation.negotiate_discovery(f"{OLD_AGGREGATED},application/json", aggregated=True)
-    assert old == negotiation.PLAIN
-    assert negotiation.negotiate_discovery(both, aggregated=False) == negotiation.PLAIN
-    assert negotiation.negotiate_discovery("", aggregated=True) == negotiation.PLAIN
+    assert old == negotiation.DEFAULT_FORMAT
+    assert negotiation.negotiate_discovery(both, aggregated=False) == negotiation.DEFAULT_FORMAT
+    assert negotiation.negotiate_discovery("", aggregated=True) == negotiation.DEFAULT_FORMAT
     with pytest.raises(ApiError):
         negotiation.negotiate_discovery("text/html", aggregated=True)
 
@@ -143,25 +143,25 @@ def test_metadata_forms_fit_what_is_answered() -> None:
     row = builtin_table().by_path("", "v1", "pods")
     assert row is not None
     one, many = negotiation.negotiate(PARTIAL), negotiation.negotiate(PARTIAL.replace("Metadata", "MetadataList"))
-    negotiation.check_form(one, row, is_list=False)
-    negotiation.check_form(many, row, is_list=True)
+    negotiation.check_transform(one, row, is_list=False)
+    negotiation.check_transform(many, row, is_list=True)
     with pytest.raises(ApiError, match=r"requested object is a list \(\*core\.PodList\)"):
-        negotiation.check_form(one, row, is_list=True)
+        negotiation.check_transform(one, row, is_list=True)
     with pytest.raises(ApiError, match=r"requested object is not a list \(\*core\.Pod\)"):
-        negotiation.check_form(many, row, is_list=False)
+        negotiation.check_transform(many, row, is_list=False)
 
 
 def test_bodies() -> None:
-    assert negotiation.body_media("") == "json"
-    assert negotiation.body_media("application/json; charset=utf-8") == "json"
-    assert negotiation.body_media("application/yaml") == "yaml"
-    assert negotiation.body_media("application/vnd.kubernetes.protobuf") == "protobuf"
+    assert negotiation.body_encoding("") == "json"
+    assert negotiation.body_encoding("application/json; charset=utf-8") == "json"
+    assert negotiation.body_encoding("application/yaml") == "yaml"
+    assert negotiation.body_encoding("application/vnd.kubernetes.protobuf") == "protobuf"
     for content_type in ("text/plain", "application/xml", "application/cbor"):
         with pytest.raises(ApiError, match="the body of the request was in an unknown format") as caught:
-            negotiation.body_media(content_type)
+            negotiation.body_encoding(content_type)
         assert caught.value.code == 415
     with pytest.raises(ApiError):
-        negotiation.body_media("application/vnd.kubernetes.protobuf", protobuf=False)
+        negotiation.body_encoding("application/vnd.kubernetes.protobuf", protobuf=False)
 
 
 @pytest.mark.parametrize(
@@ -180,7 +180,7 @@ def test_bodies() -> None:
 )
 def test_media_types_of_bodies(content_type: str, media_type: str) -> None:
     try:
-        assert negotiation.body_media(content_type) == media_type
+        assert negotiation.body_encoding(content_type) == media_type
     except ApiError as error:
         assert (error.code, media_type) == (415, "")  # noqa: PT017
 
@@ -189,4 +189,4 @@ def test_media_types_of_bodies(content_type: str, media_type: str) -> None:
 def test_any_accept_header_is_understood_or_refused(accept: str) -> None:
     with contextlib.suppress(ApiError):
         negotiation.negotiate(accept, collection=True)
-    negotiation.error_form(accept)
+    negotiation.negotiate_error(accept)

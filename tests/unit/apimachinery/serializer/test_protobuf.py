@@ -17,7 +17,7 @@ from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer.decode import decode_value
 from kube32_sim.apimachinery.serializer.protobuf import decode, encode
-from kube32_sim.apimachinery.serializer.protobuf.messages import Field, _table, fields_of, message_for
+from kube32_sim.apimachinery.serializer.protobuf.messages import Field, _load_table, fields_of, message_for
 from kube32_sim.apimachinery.types import JsonObject
 
 BODIES = orjson.loads((Path(__file__).parent / "protobuf_bodies.json").read_bytes())
@@ -297,7 +297,7 @@ def test_names_are_those_of_the_schemas() -> None:
     """Every field has the name that the OpenAPI document gives it."""
     definitions = schema.all_definitions()
     wrong = []
-    for message in _table():
+    for message in _load_table():
         key = message.replace("k8s.io", "io.k8s", 1).replace("_", "-")
         properties = definitions.get(key, {}).get("properties")
         if properties:
@@ -408,7 +408,7 @@ def test_every_field_of_the_schemas_is_known() -> None:
     """What the OpenAPI document says about a type, the message can carry, in a field that fits."""
     definitions = schema.all_definitions()
     wrong = []
-    for message in _table():
+    for message in _load_table():
         properties = definitions.get(message.replace("k8s.io", "io.k8s", 1).replace("_", "-"), {}).get("properties", {})
         known = {field.name: field for field in every_field(message)}
         for name, property_ in properties.items():

@@ -21,7 +21,7 @@ from kube32_sim.apimachinery.serializer import protobuf
 from kube32_sim.apimachinery.serializer.protobuf import messages
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.apiserver.endpoints.bodies import decode_body, expected
+from kube32_sim.apiserver.endpoints.bodies import build_body_type, decode_body
 
 MESSAGES = orjson.loads((Path(messages.__file__).parent / "fields.json").read_bytes())["messages"]
 NUMBERS = count(1)
@@ -185,7 +185,7 @@ ROWS = sorted(
 
 @pytest.mark.parametrize(("group", "version", "kind"), ROWS, ids=lambda part: part or "core")
 def test_a_full_object_says_the_same_in_protobuf_and_in_json(group: str, version: str, kind: str) -> None:
-    row = expected(group, version, kind)
+    row = build_body_type(group, version, kind)
     obj = full(row.schema)
     message = messages.message_for(row.api_version, kind)
     assert message is not None

@@ -8,8 +8,8 @@ import math
 import pytest
 
 from kube32_sim.apimachinery.util.clock import (
-    END,
     EPOCH,
+    MAX_TIME,
     RealClock,
     VirtualClock,
     parse_time,
@@ -119,7 +119,7 @@ async def test_the_real_clock_goes_on_by_itself() -> None:
         await clock.sleep(0.001)
 
     await asyncio.wait_for(clock.spawn(sleeper(), "sleeper"), PATIENCE)
-    await asyncio.wait_for(clock.gauge.at_rest(), PATIENCE)
+    await asyncio.wait_for(clock.task_counter.at_rest(), PATIENCE)
 
 
 def test_times_are_written_as_kubernetes_writes_them() -> None:
@@ -130,15 +130,15 @@ def test_times_are_written_as_kubernetes_writes_them() -> None:
         parse_time("nonsense")
 
 
-@pytest.mark.parametrize("late", [END + 0.5, 9.3e18, math.inf])
+@pytest.mark.parametrize("late", [MAX_TIME + 0.5, 9.3e18, math.inf])
 async def test_what_is_due_after_the_end_of_time_never_is(late: float) -> None:
     clock, woken = VirtualClock(), []
     clock.call_at(late, lambda: woken.append("late"))()
     clock.call_at(late, lambda: woken.append("late"))
-    clock.call_at(END, lambda: woken.append("last"))
-    await clock.advance(END - EPOCH)
+    clock.call_at(MAX_TIME, lambda: woken.append("last"))
+    await clock.advance(MAX_TIME - EPOCH)
     await clock.settle()
-    assert (woken, clock.now()) == (["last"], END)
+    assert (woken, clock.now()) == (["last"], MAX_TIME)
     assert clock.timestamp() == "9999-12-31T23:59:59Z"
 
 
@@ -173,7 +173,7 @@ async def test_who_waits_outside_keeps_time_but_not_others() -> None:
     done: list[str] = []
 
     async def ask() -> None:
-        with clock.outside():
+        with clock.external_wait():
             await answered.wait()
 
     async def work() -> None:
@@ -192,13 +192,13 @@ async def test_who_waits_outside_keeps_time_but_not_others() -> None:
     answered.set()
     await advancing
     assert done == ["work", "advance"]
-    assert not clock.gauge.busy
+    assert not clock.task_counter.busy
 
 
 async def test_who_is_not_counted_may_wait_outside_too() -> None:
     clock = VirtualClock()
-    with clock.outside():
+    with clock.external_wait():
         await clock.advance(1)
     clock.spawn(clock.sleep(1), "sleeper")
     await clock.advance(1)
-    assert not clock.gauge.busy
+    assert not clock.task_counter.busy

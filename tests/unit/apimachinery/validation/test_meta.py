@@ -40,36 +40,36 @@ def failures(**metadata: Any) -> list[str]:
 
 @pytest.mark.parametrize("name", ["a", "a.b-c", "0", "x" * 253])
 def test_good_subdomains(name: str) -> None:
-    assert not names.dns1123_subdomain(name)
+    assert not names.validate_dns1123_subdomain(name)
 
 
 @pytest.mark.parametrize("name", ["Upper", "under_score", "-dash", "dash-", "a..b", "a/b", "has space", "a\n", "", "é"])
 def test_bad_subdomains(name: str) -> None:
-    assert names.dns1123_subdomain(name) == [SUBDOMAIN]
+    assert names.validate_dns1123_subdomain(name) == [SUBDOMAIN]
 
 
 def test_a_prefix_may_end_in_a_dash() -> None:
-    assert not names.dns1123_subdomain("gen-", prefix=True)
-    assert not names.dns1123_label("gen-", prefix=True)
-    assert names.dns1123_subdomain("Bad_", prefix=True) == [SUBDOMAIN]
-    assert names.dns1123_subdomain("gen--", prefix=True) == []
-    assert names.dns1123_subdomain(".-", prefix=True) == []  # masked to a letter, as upstream does
+    assert not names.validate_dns1123_subdomain("gen-", prefix=True)
+    assert not names.validate_dns1123_label("gen-", prefix=True)
+    assert names.validate_dns1123_subdomain("Bad_", prefix=True) == [SUBDOMAIN]
+    assert names.validate_dns1123_subdomain("gen--", prefix=True) == []
+    assert names.validate_dns1123_subdomain(".-", prefix=True) == []  # masked to a letter, as upstream does
 
 
 def test_lengths() -> None:
-    assert names.dns1123_subdomain("x" * 254) == ["must be no more than 253 characters"]
-    assert names.dns1123_label("x" * 64) == ["must be no more than 63 characters"]
-    assert names.label_value("x" * 64) == ["must be no more than 63 bytes"]
-    assert names.qualified_name(f"a.b/{'x' * 64}") == ["name part must be no more than 63 bytes"]
+    assert names.validate_dns1123_subdomain("x" * 254) == ["must be no more than 253 characters"]
+    assert names.validate_dns1123_label("x" * 64) == ["must be no more than 63 characters"]
+    assert names.validate_label_value("x" * 64) == ["must be no more than 63 bytes"]
+    assert names.validate_qualified_name(f"a.b/{'x' * 64}") == ["name part must be no more than 63 bytes"]
 
 
 def test_a_label_that_is_a_subdomain_has_dots() -> None:
-    assert names.dns1123_label("a.b") == ["must not contain dots"]
+    assert names.validate_dns1123_label("a.b") == ["must not contain dots"]
 
 
 @pytest.mark.parametrize("key", ["a", "A_b.c-d", "example.com/a", "a/B", "x" * 63])
 def test_good_qualified_names(key: str) -> None:
-    assert not names.qualified_name(key)
+    assert not names.validate_qualified_name(key)
 
 
 @pytest.mark.parametrize(
@@ -84,15 +84,15 @@ def test_good_qualified_names(key: str) -> None:
     ],
 )
 def test_bad_qualified_names(key: str, starts: list[str]) -> None:
-    found = names.qualified_name(key)
+    found = names.validate_qualified_name(key)
     assert len(found) == len(starts)
     assert all(text.startswith(start) for text, start in zip(found, starts, strict=True))
 
 
 def test_path_segments() -> None:
-    assert names.path_segment("system:node") == []
-    assert names.path_segment("..") == ["may not be '..'"]
-    assert names.path_segment("a/b%") == ["may not contain '/'", "may not contain '%'"]
+    assert names.validate_path_segment("system:node") == []
+    assert names.validate_path_segment("..") == ["may not be '..'"]
+    assert names.validate_path_segment("a/b%") == ["may not contain '/'", "may not contain '%'"]
 
 
 def test_ordinary_metadata_is_fine() -> None:
@@ -205,8 +205,8 @@ def test_templates_show_their_labels_without_metadata() -> None:
 
 
 def test_a_good_key_with_a_prefix_is_told_in_one_match(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delattr(names, "dns1123_subdomain")
-    assert names.qualified_name("app.kubernetes.io/name") == []
-    assert names.qualified_name("a" * 253 + "/" + "b" * 63) == []
+    monkeypatch.delattr(names, "validate_dns1123_subdomain")
+    assert names.validate_qualified_name("app.kubernetes.io/name") == []
+    assert names.validate_qualified_name("a" * 253 + "/" + "b" * 63) == []
     with pytest.raises(NameError):
-        names.qualified_name("a" * 254 + "/b")
+        names.validate_qualified_name("a" * 254 + "/b")

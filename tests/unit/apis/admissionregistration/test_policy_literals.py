@@ -6,7 +6,13 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apis.admissionregistration.literals import TYPE_KEY, as_written, plain, read_literals, type_faults
+from kube32_sim.apis.admissionregistration.literals import (
+    TYPE_KEY,
+    restore_type_names,
+    rewrite_literals,
+    strip_type_tags,
+    validate_type_names,
+)
 
 
 def t(name: str, fields: str = "") -> str:
@@ -46,22 +52,22 @@ def t(name: str, fields: str = "") -> str:
     ],
 )
 def test_literals_are_read_off_the_source(source: str, checked: str, evaluated: str) -> None:
-    found = read_literals(source)
+    found = rewrite_literals(source)
     assert found.checked == checked
     assert len(found.checked) == len(source)
     assert found.evaluated.strip() == evaluated.strip()
 
 
 def test_the_types_have_the_fields_that_the_expression_gives_them() -> None:
-    found = read_literals("x ? Object{spec: Object.spec{a: 1}} : Object{metadata: y, spec: Object.spec{b: 2}}")
+    found = rewrite_literals("x ? Object{spec: Object.spec{a: 1}} : Object{metadata: y, spec: Object.spec{b: 2}}")
     fields = {name: list(kind.fields or ()) for name, kind in found.types.items()}
     assert fields == {"Object": ["spec", "metadata"], "Object_spec": ["a", "b"]}
-    assert as_written("no 'Object_spec' in Object_spec{", found) == "no 'Object.spec' in Object.spec{"
+    assert restore_type_names("no 'Object_spec' in Object_spec{", found) == "no 'Object.spec' in Object.spec{"
 
 
 def test_a_value_is_plain_without_its_types() -> None:
     value = {TYPE_KEY: "Object", "a": [{TYPE_KEY: "Object.a", "b": 1}]}
-    assert plain(value) == {"a": [{"b": 1}]}
+    assert strip_type_tags(value) == {"a": [{"b": 1}]}
 
 
 @pytest.mark.parametrize(
@@ -75,6 +81,6 @@ def test_a_value_is_plain_without_its_types() -> None:
     ],
 )
 def test_a_type_must_say_its_place(value: Any, fault: str) -> None:
-    found = type_faults(value)
+    found = validate_type_names(value)
     assert bool(found) == bool(fault)
     assert fault in "".join(found)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.apimachinery.authorization import AlwaysAllow, Attributes, Decision
-from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.authorization import AlwaysAllowAuthorizer, Attributes, Decision
+from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
 from tests.support.crds import definition
@@ -21,7 +21,7 @@ STORED = Cluster(
 )
 
 
-class Asked(AlwaysAllow):
+class Asked(AlwaysAllowAuthorizer):
     """Refuses everything, and remembers what it was asked."""
 
     def __init__(self, *, allowed: bool = False) -> None:
@@ -38,7 +38,7 @@ def told(
 ) -> list[str]:
     row = TABLE.by_path(GROUP, "v1", plural)
     assert row is not None
-    context = Context(row, "", "p", "2030-01-01T00:00:00Z", STORED, user=user, authorizer=authorizer)
+    context = WriteContext(row, "", "p", "2030-01-01T00:00:00Z", STORED, user=user, authorizer=authorizer)
     strategy = row.strategy
     faults = strategy.validate(obj, context) if old is None else strategy.validate_update(obj, old, context)
     return [str(fault) for fault in faults]

@@ -8,8 +8,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apis.admissionregistration.expressions import Scope
-from kube32_sim.apis.admissionregistration.literals import read_literals
+from kube32_sim.apis.admissionregistration.expressions import ExpressionCompiler
+from kube32_sim.apis.admissionregistration.literals import rewrite_literals
 from kube32_sim.apis.cel.types import BOOL
 from tests.support.policies import deployment, mutate, mutating_policy, request
 
@@ -24,8 +24,8 @@ SOURCES = st.lists(st.sampled_from(WORDS), max_size=12).map(" ".join) | st.text(
 
 
 @cache
-def scope() -> Scope:
-    made = Scope(params=True, composed=True)
+def scope() -> ExpressionCompiler:
+    made = ExpressionCompiler(params=True, composed=True)
     made.add("x", "object.spec")
     return made
 
@@ -34,8 +34,8 @@ def scope() -> Scope:
 def test_any_text_is_checked(source: str) -> None:
     for patch in (False, True):
         made = scope().compile(source, returns=(BOOL,), patch=patch)
-        assert (made.program is None) == bool(made.fault)
-    assert len(read_literals(source).checked) == len(source)
+        assert (made.program is None) == bool(made.compile_error)
+    assert len(rewrite_literals(source).checked) == len(source)
 
 
 PATHS = st.sampled_from(

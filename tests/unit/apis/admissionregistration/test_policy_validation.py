@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.policies import DEFAULT, TABLE, binding, mutating_policy, policy
 
@@ -16,7 +16,7 @@ GROUP = "admissionregistration.k8s.io"
 def faults(obj: JsonObject, plural: str = "validatingadmissionpolicies") -> list[str]:
     row = TABLE.by_path(GROUP, "v1", plural)
     assert row is not None
-    context = Context(row, "", obj["metadata"]["name"], "2030-01-01T00:00:00Z", DEFAULT)
+    context = WriteContext(row, "", obj["metadata"]["name"], "2030-01-01T00:00:00Z", DEFAULT)
     return [str(fault) for fault in row.strategy.validate(obj, context)]
 
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.tables import Age
-from kube32_sim.apis.apiextensions.resource_types import columns_of
+from kube32_sim.apis.apiextensions.resource_types import build_columns
 
 OBJ = {
     "metadata": {"name": "a", "creationTimestamp": "2026-01-01T00:00:00Z"},
@@ -25,7 +25,7 @@ OBJ = {
 
 def cell(kind: str, path: str) -> Any:
     column = {"name": "C", "type": kind, "jsonPath": path}
-    return columns_of({"additionalPrinterColumns": [column]}).cells(OBJ)[1]
+    return build_columns({"additionalPrinterColumns": [column]}).cells(OBJ)[1]
 
 
 @pytest.mark.parametrize(
@@ -67,18 +67,18 @@ def test_cells(kind: str, path: str, shown: Any) -> None:
 
 
 def test_without_columns_of_its_own_a_version_shows_the_age() -> None:
-    columns = columns_of({})
+    columns = build_columns({})
     assert [column.name for column in columns.definitions] == ["Name", "Age"]
     assert columns.definitions[1].type == "date"
 
 
 def test_a_column_tells_its_path_where_it_has_no_description() -> None:
-    column = columns_of({"additionalPrinterColumns": [{"name": "C", "type": "string", "jsonPath": ".spec.s"}]})
+    column = build_columns({"additionalPrinterColumns": [{"name": "C", "type": "string", "jsonPath": ".spec.s"}]})
     assert column.definitions[1].description == "Custom resource definition column (in JSONPath format): .spec.s"
 
 
 def test_columns_end_before_the_first_whose_path_cannot_be_read() -> None:
     paths = (".spec.s", ".spec.list[", ".spec.n")
-    columns = columns_of({"additionalPrinterColumns": [{"name": p, "type": "string", "jsonPath": p} for p in paths]})
+    columns = build_columns({"additionalPrinterColumns": [{"name": p, "type": "string", "jsonPath": p} for p in paths]})
     assert [column.name for column in columns.definitions] == ["Name", ".spec.s"]
     assert columns.cells(OBJ) == ["a", "text"]

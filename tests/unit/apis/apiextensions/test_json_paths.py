@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apis.apiextensions.jsonpath import JSONPath, PathError, simple_path
+from kube32_sim.apis.apiextensions.jsonpath import JSONPath, PathError, parse_simple_path
 
 POD = {
     "spec": {"replicas": 3, "a.b": "dotted", "tags": ["x", "y", "z"]},
@@ -61,5 +61,5 @@ def test_what_is_no_path(path: str) -> None:
 
 
 def test_names_of_a_path_of_plain_fields() -> None:
-    assert simple_path(".spec.replicas") == ("spec", "replicas")
-    assert simple_path("") == ()
+    assert parse_simple_path(".spec.replicas") == ("spec", "replicas")
+    assert parse_simple_path("") == ()

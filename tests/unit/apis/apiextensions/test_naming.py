@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.meta import conditions_of
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.apiextensions.naming import Taken, is_true, status_of
+from kube32_sim.apis.apiextensions.naming import UsedNames, compute_status, is_condition_true
 from tests.support.crds import definition
 
 NOW, LATER = "2026-01-01T00:00:00Z", "2026-01-01T01:00:00Z"
@@ -21,7 +21,7 @@ def asking(**names: Any) -> JsonObject:
 
 
 def told(crd: JsonObject, others: list[JsonObject], now: str = NOW) -> JsonObject:
-    return {**crd, "status": status_of(crd, Taken(others), now)}
+    return {**crd, "status": compute_status(crd, UsedNames(others), now)}
 
 
 def condition(crd: JsonObject, kind: str) -> tuple[str, str, str]:
@@ -62,8 +62,8 @@ def test_a_taken_name_is_not_accepted(names: JsonObject, reason: str, message: s
     (field,) = names
     assert crd["status"]["acceptedNames"].get(field) != names[field]
     freed = told(crd, [], LATER)
-    assert is_true(freed, "NamesAccepted")
-    assert is_true(freed, "Established")
+    assert is_condition_true(freed, "NamesAccepted")
+    assert is_condition_true(freed, "Established")
 
 
 def test_of_several_conflicts_the_last_is_told() -> None:
@@ -76,8 +76,8 @@ def test_what_was_established_stays_so_when_a_new_name_is_refused() -> None:
     crd["spec"]["names"]["singular"] = "gadget"
     crd = told(crd, [OTHER], LATER)
     assert crd["status"]["acceptedNames"]["singular"] == "widget"
-    assert not is_true(crd, "NamesAccepted")
-    assert is_true(crd, "Established")
+    assert not is_condition_true(crd, "NamesAccepted")
+    assert is_condition_true(crd, "Established")
 
 
 def test_groups_of_kubernetes_tell_who_approved() -> None:

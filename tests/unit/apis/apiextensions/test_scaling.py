@@ -9,9 +9,9 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.apiextensions.resource_types import rows_of
+from kube32_sim.apis.apiextensions.resource_types import build_resource_types
 from kube32_sim.apis.apiextensions.version import CustomType
-from kube32_sim.apis.autoscaling.scale import UNSET, apply_scale, scale_of
+from kube32_sim.apis.autoscaling.scale import UNSET, apply_scale, to_scale
 from tests.support.crds import ANYTHING, definition, version
 
 PATHS = {
@@ -23,7 +23,7 @@ PATHS = {
 
 def row() -> ResourceType:
     scaled = definition("widgets", "Widget", version(schema=ANYTHING, subresources={"status": {}, "scale": PATHS}))
-    return rows_of(scaled, CustomType("widgets.example.com"))[0]
+    return build_resource_types(scaled, CustomType("widgets.example.com"))[0]
 
 
 def widget(spec: Any, status: Any = None) -> JsonObject:
@@ -78,23 +78,23 @@ def test_replicas_may_be_missing_but_a_scale_without_them_is_not_shown() -> None
     assert custom.validate(widget({}), None) == []
     assert custom.validate(widget(None), None) == []
     with pytest.raises(ApiError, match="the spec replicas field"):
-        scale_of(row(), widget({}))
+        to_scale(row(), widget({}))
 
 
 @pytest.mark.parametrize("spec", [{}, None])
 def test_an_object_without_replicas_can_be_given_some(spec: Any) -> None:
     obj = widget(spec)
-    scale = scale_of(row(), obj, UNSET)
+    scale = to_scale(row(), obj, UNSET)
     scale["spec"]["replicas"] = 3
     assert apply_scale(row(), obj, scale)["spec"] == {"workers": 3}
 
 
 def test_a_change_of_a_scale_has_to_say_how_many() -> None:
     with pytest.raises(ApiError) as caught:
-        apply_scale(row(), widget({}), scale_of(row(), widget({}), UNSET))
+        apply_scale(row(), widget({}), to_scale(row(), widget({}), UNSET))
     assert (caught.value.code, caught.value.message) == (400, 'the spec replicas field ".spec.workers" cannot be empty')
 
 
 def test_what_cannot_be_read_is_no_scale() -> None:
     with pytest.raises(ApiError, match=r"x is of the type string, expected int64"):
-        scale_of(row(), widget({"workers": "x"}))
+        to_scale(row(), widget({"workers": "x"}))

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.batch.validation import job_fixed, validate_job_spec
+from kube32_sim.apis.batch.validation import validate_job_spec, validate_job_spec_update
 
 
 def spec(**more: Any) -> JsonObject:
@@ -116,7 +116,7 @@ def refused(old: JsonObject, **template: Any) -> list[str]:
     """Fields of the failures when this is changed in a Job's pod template."""
     new = copy.deepcopy(old)
     new["spec"]["template"]["spec"].update(template)
-    return [error.field for error in job_fixed(new, old)]
+    return [error.field for error in validate_job_spec_update(new, old)]
 
 
 def job(*, suspend: bool = True, **status: Any) -> JsonObject:

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.authorization import Attributes, Decision, Rules
+from kube32_sim.apimachinery.authorization import Attributes, Decision, SubjectRules
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.cel.environment import CompileError, Environment, EvaluationError
 from kube32_sim.apis.cel.functions.authorizer import AuthorizerValue
@@ -250,7 +250,7 @@ def test_result_without_python_equivalent_is_an_evaluation_error(expression: str
 
 def test_types_are_read_from_the_notation_of_the_library() -> None:
     found = parse_type("MAP<STRING, LIST<optional_type<T>>>", {"T": _SELF})
-    assert found.shown() == "map(string, list(optional_type(T)))"
+    assert found.display_name() == "map(string, list(optional_type(T)))"
     assert found.parameters[1].parameters[0].parameters[0].fields is _SELF.fields
 
 
@@ -266,8 +266,8 @@ class _Deciding:
         allowed = self._allows(user, attributes)
         return Decision(allowed, "because" if allowed else "")
 
-    def rules(self, user: User, namespace: str) -> Rules:
-        return Rules((), ())
+    def rules(self, user: User, namespace: str) -> SubjectRules:
+        return SubjectRules((), ())
 
 
 _AUTHORIZED = Environment({"authorizer": AUTHORIZER, "authorizer.requestResource": RESOURCE_CHECK})

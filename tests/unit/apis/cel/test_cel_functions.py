@@ -7,13 +7,13 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.quantity import FORMAT_WRONG
-from kube32_sim.apis.cel.environment import Environment, EvaluationError, Optional
+from kube32_sim.apimachinery.quantity import INVALID_FORMAT_MSG
+from kube32_sim.apis.cel.environment import Environment, EvaluationError, OptionalValue
 from kube32_sim.apis.cel.types import DYN, optional_of
 
 _X: dict[str, Any] = {"list": [3, 1, 2], "floats": [1.0, 2], "mixed": [1, "a"], "objects": [{"a": 1}], "nothing": None}
 _ENVIRONMENT = Environment({"x": DYN, "maybe": optional_of(DYN), "none": optional_of(DYN)})
-_VALUES = {"x": _X, "maybe": Optional(True, {"a": 5}), "none": Optional(False)}
+_VALUES = {"x": _X, "maybe": OptionalValue(True, {"a": 5}), "none": OptionalValue(False)}
 
 
 def _value(expression: str) -> Any:
@@ -144,7 +144,7 @@ def test_urls_and_addresses(expression: str, value: Any) -> None:
         ("format.datetime().validate('2021-02-03T05:06:07.89Z').hasValue()", False),
         ("format.named('uuid').value().validate('1').hasValue()", True),
         ("format.named('none').hasValue()", False),
-        ("format.dns1123Label().validate('ok')", Optional(False)),
+        ("format.dns1123Label().validate('ok')", OptionalValue(False)),
         ("sets.contains([1, 2], [2]) && sets.equivalent([1, 1], [1]) && !sets.intersects([1], [2])", True),
         ("'a,b'.split(',').join('-') + 'ABC'.lowerAscii().charAt(1).upperAscii()", "a-bB"),
         ("' x '.trim().replace('x', 'y') + 'hello'.substring(1, 3) + strings.quote('a\"')", 'yel"a\\""'),
@@ -159,9 +159,9 @@ def test_urls_and_addresses(expression: str, value: Any) -> None:
         ("maybe.?a.orValue(1) + none.?a.orValue(1)", 6),
         ("maybe.hasValue() && !none.hasValue()", True),
         ("x.list.exists(maybe, maybe == 3)", True),
-        ("none", Optional(False)),
-        ("maybe", Optional(True, {"a": 5})),
-        ("optional.of(1)", Optional(True, 1)),
+        ("none", OptionalValue(False)),
+        ("maybe", OptionalValue(True, {"a": 5})),
+        ("optional.of(1)", OptionalValue(True, 1)),
         ("{?'a': optional.of(1), ?'b': optional.none()}", {"a": 1}),
         ("x.?nope.orValue('d') + x[?'nope'].orValue('e')", "de"),
     ],
@@ -186,7 +186,7 @@ _IP = "parse error during conversion from string: ParseAddr"
         ("'a'.findAll('(')", "Illegal regex: error parsing regexp: missing closing ): `(`"),
         ("'a'.matches('*' + '')", "error parsing regexp: missing argument to repetition operator: `*`"),
         ("'a'.matches('(?=b)' + '')", "error parsing regexp: invalid or unsupported Perl syntax: `(?=`"),
-        ("quantity('x')", FORMAT_WRONG),
+        ("quantity('x')", INVALID_FORMAT_MSG),
         ("quantity('1.5').asInteger()", "cannot convert value to integer"),
         ("url('../x')", 'URL parse error during conversion from string: parse "../x": invalid URI for request'),
         ("url('http://a:b/')",

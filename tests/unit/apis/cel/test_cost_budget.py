@@ -64,14 +64,14 @@ def test_an_unchanged_schema_may_keep_an_expensive_rule() -> None:
     budget = CostBudget(per_expression=False)
     assert budget.rule(_RULE, 50_000_000, _TEXT, _ONCE) == []
     assert budget.message_expression(_RULE, 60_000_000) == []
-    assert len(budget.total_faults("openAPIV3Schema")) == 3
+    assert len(budget.validate_total("openAPIV3Schema")) == 3
 
 
 def _below(*schemas: dict[str, Any]) -> int | None:
     cardinality = _ONCE
     for schema in schemas:
-        cardinality = cardinality.below(schema)
-    return cardinality.most
+        cardinality = cardinality.child(schema)
+    return cardinality.maximum
 
 
 _OBJECT = {"type": "object", "properties": {}}
@@ -129,7 +129,7 @@ def test_the_total_names_the_most_expensive_four() -> None:
         budget.message_expression("cheap", 999_999)
     contributed = "contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema"
     whole = "x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema exceeds budget by factor of"
-    assert _messages(budget.total_faults("spec.validation.openAPIV3Schema")) == [
+    assert _messages(budget.validate_total("spec.validation.openAPIV3Schema")) == [
         f"rule2: Forbidden: {contributed}",
         f"rule3: Forbidden: {contributed}",
         f"rule0: Forbidden: {contributed}",
@@ -142,7 +142,7 @@ def test_a_total_at_the_limit_is_accepted() -> None:
     budget = CostBudget()
     for _ in range(10):
         budget.rule(_RULE, 10_000_000, _TEXT, _ONCE)
-    assert budget.total_faults("openAPIV3Schema") == []
+    assert budget.validate_total("openAPIV3Schema") == []
 
 
 def test_a_total_does_not_overflow() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apis.cel.cost_calls import CallCost, Operand, call_cost
-from kube32_sim.apis.cel.cost_sizes import MOST, ONE, UNKNOWN, Range, fixed
+from kube32_sim.apis.cel.cost_sizes import MAX_UINT64, ONE, UNKNOWN, Range, fixed_range
 from kube32_sim.apis.cel.tree import Constant, Type
 from tests.unit.apis.cel.cost_helpers import estimated
 
@@ -39,58 +39,61 @@ def test_lists_are_walked_through(items: str, cost: Range) -> None:
 @pytest.mark.parametrize(
     ("expression", "cost"),
     [
-        (f"{_INTS}.indexOf(3)", fixed(15)),
-        (f"{_UINTS}.lastIndexOf(uint(3))", fixed(21)),
-        (f"{_DURATIONS}.indexOf(duration('3s'))", fixed(21)),
-        ("'01234567890123456789012345678901234567890123456789'.indexOf('123')", fixed(5)),
-        ("'01234567890123456789012345678901234567890123456789'.lastIndexOf('123')", fixed(5)),
-        ("url('https:://kubernetes.io/').getScheme()", fixed(4)),
-        ("url('https:://kubernetes.io/').getQuery()", fixed(4)),
-        ("ip('192.168.0.1')", fixed(2)),
-        ("ip('2001:db8:3333:4444:5555:6666:7777:8888')", fixed(4)),
-        ("ip('192.168.0.1').family()", fixed(3)),
-        ("ip.isCanonical('192.168.0.1')", fixed(3)),
-        ("ip.isCanonical('2001:db8:3333:4444:5555:6666:7777:8888')", fixed(8)),
-        ("ip.isCanonical('2001:db8::abcd')", fixed(3)),
-        ("cidr('192.168.0.0/16')", fixed(2)),
-        ("cidr('192.168.0.0/16').ip()", fixed(3)),
-        ("cidr('192.168.0.0/16').masked()", fixed(3)),
+        (f"{_INTS}.indexOf(3)", fixed_range(15)),
+        (f"{_UINTS}.lastIndexOf(uint(3))", fixed_range(21)),
+        (f"{_DURATIONS}.indexOf(duration('3s'))", fixed_range(21)),
+        ("'01234567890123456789012345678901234567890123456789'.indexOf('123')", fixed_range(5)),
+        ("'01234567890123456789012345678901234567890123456789'.lastIndexOf('123')", fixed_range(5)),
+        ("url('https:://kubernetes.io/').getScheme()", fixed_range(4)),
+        ("url('https:://kubernetes.io/').getQuery()", fixed_range(4)),
+        ("ip('192.168.0.1')", fixed_range(2)),
+        ("ip('2001:db8:3333:4444:5555:6666:7777:8888')", fixed_range(4)),
+        ("ip('192.168.0.1').family()", fixed_range(3)),
+        ("ip.isCanonical('192.168.0.1')", fixed_range(3)),
+        ("ip.isCanonical('2001:db8:3333:4444:5555:6666:7777:8888')", fixed_range(8)),
+        ("ip.isCanonical('2001:db8::abcd')", fixed_range(3)),
+        ("cidr('192.168.0.0/16')", fixed_range(2)),
+        ("cidr('192.168.0.0/16').ip()", fixed_range(3)),
+        ("cidr('192.168.0.0/16').masked()", fixed_range(3)),
         ("cidr('192.168.0.0/16').containsCIDR(cidr('192.0.0.0/30'))", Range(7, 11)),
         ("cidr('192.168.0.0/16').containsCIDR('192.0.0.0/30')", Range(7, 11)),
         ("cidr('192.168.0.0/16').containsIP(ip('192.0.0.1'))", Range(4, 7)),
         ("cidr('192.168.0.0/16').containsIP('192.0.0.1')", Range(4, 7)),
         ("cidr('192.168.0.0/16').containsIP('192.169.0.1')", Range(5, 8)),
         ("cidr('2001:db8::/32').containsIP('2001:db8:3333:4444:5555:6666:7777:8888')", Range(7, 10)),
-        ("'ABCDEFGHIJ abcdefghij'.lowerAscii()", fixed(3)),
+        ("'ABCDEFGHIJ abcdefghij'.lowerAscii()", fixed_range(3)),
         ("'ABCDEFGHIJ abcdefghij'.upperAscii() == 'abcdefghij ABCDEFGHIJ'.upperAscii()", Range(7, 9)),
-        ("strings.quote('ABCDEFGHIJ abcdefghij')", fixed(3)),
+        ("strings.quote('ABCDEFGHIJ abcdefghij')", fixed_range(3)),
         ("strings.quote('ABCDEFGHIJ abcdefghij') == strings.quote('ABCDEFGHIJ abcdefghij')", Range(7, 11)),
-        ("'abc 123 def 123'.replace('123', '456')", fixed(3)),
-        ("'abc 123 def 123'.replace('', 'x')", fixed(3)),
-        ("'abc 123 def 123'.replace('123', '456', 1)", fixed(3)),
-        ("'abc 123 def 123'.split(' ')", fixed(3)),
-        ("'abc 123 def 123'.split(' ', 1)", fixed(3)),
-        ("'abc 123 def 123'.substring(5, 8)", fixed(2)),
-        ("'  abc 123 def 123  '.trim()", fixed(2)),
-        ("'abc 123 def 123'.find('123')", fixed(2)),
-        ("'abc 123 def 123'.findAll('123', 1)", fixed(2)),
-        ("'%s'.format(['a'])", fixed(11)),
-        ("authorizer.path('/healthz')", fixed(2)),
-        ("authorizer.group('apps').resource('deployments').subresource('status').namespace('t').name('b')", fixed(6)),
-        ("authorizer.path('/healthz').check('get').allowed()", fixed(350003)),
-        ('quantity("12Mi")', fixed(1)),
-        ('isQuantity("20M")', fixed(1)),
-        ('quantity("200M") == quantity("200M")', fixed(3)),
-        ('quantity("50M").isLessThan(quantity("50Mi"))', fixed(3)),
-        ('quantity("200M").compareTo(quantity("0.2G")) > 0', fixed(4)),
-        ('quantity("50k").add(20).sub(quantity("100k")).sub(-50000).asInteger() > 0', fixed(7)),
-        ("sets.contains([], [])", fixed(21)),
-        ("sets.contains([1], [1, 1])", fixed(23)),
-        ("sets.contains([1, 2, 3, 4], [2, 3])", fixed(29)),
-        ("sets.contains([[1], [2, 3]], [[2, 3]])", fixed(53)),
-        ("!sets.contains([1], [1, 2])", fixed(24)),
-        ("sets.equivalent([1], [1, 1])", fixed(25)),
-        ("sets.intersects([1], [1])", fixed(22)),
+        ("'abc 123 def 123'.replace('123', '456')", fixed_range(3)),
+        ("'abc 123 def 123'.replace('', 'x')", fixed_range(3)),
+        ("'abc 123 def 123'.replace('123', '456', 1)", fixed_range(3)),
+        ("'abc 123 def 123'.split(' ')", fixed_range(3)),
+        ("'abc 123 def 123'.split(' ', 1)", fixed_range(3)),
+        ("'abc 123 def 123'.substring(5, 8)", fixed_range(2)),
+        ("'  abc 123 def 123  '.trim()", fixed_range(2)),
+        ("'abc 123 def 123'.find('123')", fixed_range(2)),
+        ("'abc 123 def 123'.findAll('123', 1)", fixed_range(2)),
+        ("'%s'.format(['a'])", fixed_range(11)),
+        ("authorizer.path('/healthz')", fixed_range(2)),
+        (
+            "authorizer.group('apps').resource('deployments').subresource('status').namespace('t').name('b')",
+            fixed_range(6),
+        ),
+        ("authorizer.path('/healthz').check('get').allowed()", fixed_range(350003)),
+        ('quantity("12Mi")', fixed_range(1)),
+        ('isQuantity("20M")', fixed_range(1)),
+        ('quantity("200M") == quantity("200M")', fixed_range(3)),
+        ('quantity("50M").isLessThan(quantity("50Mi"))', fixed_range(3)),
+        ('quantity("200M").compareTo(quantity("0.2G")) > 0', fixed_range(4)),
+        ('quantity("50k").add(20).sub(quantity("100k")).sub(-50000).asInteger() > 0', fixed_range(7)),
+        ("sets.contains([], [])", fixed_range(21)),
+        ("sets.contains([1], [1, 1])", fixed_range(23)),
+        ("sets.contains([1, 2, 3, 4], [2, 3])", fixed_range(29)),
+        ("sets.contains([[1], [2, 3]], [[2, 3]])", fixed_range(53)),
+        ("!sets.contains([1], [1, 2])", fixed_range(24)),
+        ("sets.equivalent([1], [1, 1])", fixed_range(25)),
+        ("sets.intersects([1], [1])", fixed_range(22)),
         ("format.dns1123Label().validate('abc')", Range(33, 33)),
     ],
 )
@@ -112,12 +115,12 @@ def _of(name: str, size: Range | None = None) -> Operand:
 @pytest.mark.parametrize(
     ("size", "old", "new", "made"),
     [
-        (fixed(16), fixed(3), fixed(3), fixed(16)),
-        (fixed(16), fixed(3), fixed(4), Range(16, 24)),
-        (fixed(16), fixed(3), fixed(0), Range(0, 16)),
-        (fixed(16), fixed(0), fixed(2), fixed(50)),
+        (fixed_range(16), fixed_range(3), fixed_range(3), fixed_range(16)),
+        (fixed_range(16), fixed_range(3), fixed_range(4), Range(16, 24)),
+        (fixed_range(16), fixed_range(3), fixed_range(0), Range(0, 16)),
+        (fixed_range(16), fixed_range(0), fixed_range(2), fixed_range(50)),
         (Range(4, 10), Range(0, 5), Range(1, 2), Range(1, 32)),
-        (UNKNOWN, Range(0, 5), Range(1, 2), Range(0, MOST)),
+        (UNKNOWN, Range(0, 5), Range(1, 2), Range(0, MAX_UINT64)),
     ],
 )
 def test_what_replace_makes(size: Range, old: Range, new: Range, made: Range) -> None:
@@ -126,11 +129,11 @@ def test_what_replace_makes(size: Range, old: Range, new: Range, made: Range) ->
 
 
 def test_what_split_makes() -> None:
-    text, limit = _text(fixed(16)), Operand(Constant(2, "int", 3), Type("int"), ONE)
+    text, limit = _text(fixed_range(16)), Operand(Constant(2, "int", 3), Type("int"), ONE)
     endless = Operand(Constant(2, "int", -1), Type("int"), ONE)
     assert call_cost("split", "", text, [_text(ONE)]).size == Range(0, 16)
     assert call_cost("split", "", text, [_text(ONE), limit]).size == Range(0, 3)
-    assert call_cost("split", "", text, [_text(ONE), endless]).size == Range(0, MOST)
+    assert call_cost("split", "", text, [_text(ONE), endless]).size == Range(0, MAX_UINT64)
 
 
 def test_join_counts_separators_and_items() -> None:
@@ -146,7 +149,7 @@ def test_values_of_kubernetes_are_compared_at_once() -> None:
     name = "kubernetes.NamedFormat"
     assert call_cost("_==_", "equals", None, [_of(name), _of(name)]) == CallCost(Range(1, 7))
     name = "kubernetes.URL"
-    assert call_cost("_==_", "equals", None, [_of(name), _of(name, fixed(30))]) == CallCost(Range(1, 3))
+    assert call_cost("_==_", "equals", None, [_of(name), _of(name, fixed_range(30))]) == CallCost(Range(1, 3))
     assert call_cost("_==_", "equals", None, [_of(name), _of("net.IP")]).cost.max > 10**18
 
 
@@ -158,7 +161,7 @@ def test_selectors_are_parsed_into_requirements() -> None:
 
 def test_a_function_that_nobody_knows_costs_one() -> None:
     assert call_cost("unheardOf", "unheard_of", None, []) == CallCost(ONE)
-    assert call_cost("trim", "global_trim", None, [_text(fixed(100))]) == CallCost(ONE)
+    assert call_cost("trim", "global_trim", None, [_text(fixed_range(100))]) == CallCost(ONE)
 
 
 def test_conversions_between_texts_and_bytes_know_how_long_the_other_is() -> None:

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apis.cel.cost_sizes import MOST, Range, SizedType, escape, sized_type
+from kube32_sim.apis.cel.cost_sizes import MAX_UINT64, Range, SizedType, escape, sized_type
 
 _REQUEST = 3 * 1024 * 1024
 
@@ -142,10 +142,10 @@ def test_properties_as_identifiers(name: str, identifier: str | None) -> None:
 
 
 def test_arithmetic_does_not_overflow_and_rounds_up() -> None:
-    assert Range(1, MOST).plus(Range(2, 5)) == Range(3, MOST)
-    assert Range(3, MOST).times(Range(2, 5)) == Range(6, MOST)
-    assert Range(0, MOST).times(Range(0, 0)) == Range(0, 0)
+    assert Range(1, MAX_UINT64).plus(Range(2, 5)) == Range(3, MAX_UINT64)
+    assert Range(3, MAX_UINT64).times(Range(2, 5)) == Range(6, MAX_UINT64)
+    assert Range(0, MAX_UINT64).times(Range(0, 0)) == Range(0, 0)
     assert Range(1, 11).scaled(0.1) == Range(1, 2)
-    assert Range(0, MOST).scaled(0.1) == Range(0, 1844674407370955264)
-    assert Range(1, MOST).scaled(2) == Range(2, MOST)
+    assert Range(0, MAX_UINT64).scaled(0.1) == Range(0, 1844674407370955264)
+    assert Range(1, MAX_UINT64).scaled(2) == Range(2, MAX_UINT64)
     assert Range(3, 5).union(Range(1, 4)) == Range(1, 5)

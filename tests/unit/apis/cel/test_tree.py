@@ -10,7 +10,7 @@ from cel_expr_python.ext import ext_bindings, ext_optional
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.apimachinery.serializer.protobuf.wire import put, put_number, read, varints
+from kube32_sim.apimachinery.serializer.protobuf.wire import put_bytes, put_number, read, read_varints
 from kube32_sim.apis.cel.tree import (
     DYN,
     Call,
@@ -185,12 +185,15 @@ _URL = "type.googleapis.com/cel.expr.ParsedExpr"
         (b"\x0a\x05a", "ends early"),
         (b"\x0b", "a field of wire type 3"),
         (put_number(1, 1), "field 1 is a number"),
-        (put(1, "type.googleapis.com/other"), "no syntax tree of CEL: 'type.googleapis.com/other'"),
-        (put(1, _URL) + put(2, put(2, put_number(2, 1))), "an expression of no kind"),
-        (put(1, _URL) + put(2, put(2, put(3, b""))), "a constant of no kind"),
-        (put(1, _URL) + put(2, put(2, put(2, b"") + put(3, b""))), "field 2 is no number"),
-        (put(1, _URL) + put(2, put(2, put(3, put(5, b"short")))), "eight bytes"),
-        (put(1, b"\xff"), "invalid start byte"),
+        (put_bytes(1, "type.googleapis.com/other"), "no syntax tree of CEL: 'type.googleapis.com/other'"),
+        (put_bytes(1, _URL) + put_bytes(2, put_bytes(2, put_number(2, 1))), "an expression of no kind"),
+        (put_bytes(1, _URL) + put_bytes(2, put_bytes(2, put_bytes(3, b""))), "a constant of no kind"),
+        (
+            put_bytes(1, _URL) + put_bytes(2, put_bytes(2, put_bytes(2, b"") + put_bytes(3, b""))),
+            "field 2 is no number",
+        ),
+        (put_bytes(1, _URL) + put_bytes(2, put_bytes(2, put_bytes(3, put_bytes(5, b"short")))), "eight bytes"),
+        (put_bytes(1, b"\xff"), "invalid start byte"),
     ],
 )
 def test_what_is_no_tree_is_refused(data: bytes, why: str) -> None:
@@ -238,7 +241,7 @@ def test_forms_that_other_writers_use() -> None:
     """Numbers one by one instead of packed, and fields of four bytes that nobody reads."""
     four_bytes = b"\x7d" + bytes(4)
     message = read(put_number(2, 0) + put_number(2, 300) + four_bytes)
-    assert varints(message, 2) == [0, 300]
+    assert read_varints(message, 2) == [0, 300]
 
 
 def test_a_constant_of_a_wrong_kind_is_not_written() -> None:

@@ -133,11 +133,11 @@ def test_a_namespace_ends_in_two_steps() -> None:
     assert going["status"] == {"phase": "Terminating"}
     assert "deletionGracePeriodSeconds" not in going["metadata"]
     assert made["status"] == {"phase": "Active"}
-    assert not strategy.releasable(going)
+    assert not strategy.can_delete(going)
     finalized, failures = changed(made, body("Namespace", spec={"finalizers": []}), "finalize")
     assert not failures
     assert finalized["spec"] == {}
-    assert strategy.releasable(finalized)
+    assert strategy.can_delete(finalized)
 
 
 def test_an_ordinary_write_keeps_a_namespace_s_finalizers() -> None:

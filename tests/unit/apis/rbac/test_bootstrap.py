@@ -51,7 +51,7 @@ def test_resources_are_such_as_the_server_has(group: str) -> None:
         for rule in obj["rules"] if plural.endswith("roles") else ():
             for resource in rule.get("resources", ()) if group in rule.get("apiGroups", ()) else ():
                 if "*" not in resource and resource not in gone and len(rule["apiGroups"]) == 1:
-                    row = table.by_storage((group, resource.partition("/")[0]))
+                    row = table.by_group_resource((group, resource.partition("/")[0]))
                     assert row is not None, (name, resource)
 
 

@@ -6,13 +6,13 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from kube32_sim.apimachinery.authorization import Authorizer, Chain
+from kube32_sim.apimachinery.authorization import Authorizer, UnionAuthorizer
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
-from kube32_sim.apis.rbac.aggregation import aggregated
+from kube32_sim.apis.rbac.aggregation import aggregate_rules
 from kube32_sim.apis.rbac.authorizer import RbacAuthorizer
-from kube32_sim.apis.rbac.escalation import check_binding, check_role, described, uncovered
+from kube32_sim.apis.rbac.escalation import check_binding, check_role, describe_rules, find_uncovered_rules
 from tests.support.rbac import binding, rule
 
 GROUP = "rbac.authorization.k8s.io"
@@ -46,25 +46,25 @@ GROUP = "rbac.authorization.k8s.io"
     ],
 )
 def test_what_covers_what(held: JsonObject, wanted: JsonObject, missing: list[str]) -> None:
-    assert described(uncovered([held], [wanted])) == missing
+    assert describe_rules(find_uncovered_rules([held], [wanted])) == missing
 
 
 def test_several_rules_cover_together_what_none_does_alone() -> None:
     held = [rule("get", "pods"), rule("list", "pods,nodes")]
-    assert uncovered(held, [rule("get,list", "pods")]) == []
+    assert find_uncovered_rules(held, [rule("get,list", "pods")]) == []
 
 
 def test_of_thousands_of_rules_those_that_cover_are_found_at_once() -> None:
     """One by one this would be 400 million comparisons."""
     held = [rule("get,list", f"r{number}", f"g{number}", names=f"n{number}") for number in range(10_000)]
-    assert uncovered(held, held) == []
+    assert find_uncovered_rules(held, held) == []
     other = [rule("get,list", f"r{number}", f"g{number + 1}", names=f"n{number}") for number in range(5_000)]
-    assert len(uncovered(held, other)) == 10_000
+    assert len(find_uncovered_rules(held, other)) == 10_000
 
 
 def test_a_rule_of_very_many_parts_is_not_taken_apart_where_another_covers_it() -> None:
     many = rule(*(",".join(f"{what}{number}" for number in range(300)) for what in "vrg"))
-    assert uncovered([rule("get", "pods"), many], [many] * 100) == []
+    assert find_uncovered_rules([rule("get", "pods"), many], [many] * 100) == []
 
 
 class Asking(NamedTuple):
@@ -79,7 +79,7 @@ def asking(*rules: JsonObject, **fields: Any) -> Asking:
     policy.put_role("", "own", rules)
     policy.put_binding("", "own", binding("own", "own", "User:ann"))
     policy.put_role("ns", "reader", [rule("get", "secrets")])
-    return Asking(Chain([policy]), **fields)
+    return Asking(UnionAuthorizer([policy]), **fields)
 
 
 def role(*rules: JsonObject, **fields: Any) -> JsonObject:
@@ -116,7 +116,7 @@ def test_who_may_escalate_may_write_any_role() -> None:
 
 def test_broken_bindings_are_told_with_the_refusal() -> None:
     given = asking()
-    given.authorizer.holdings.put_binding("", "x", binding("x", "gone", "User:ann"))  # type: ignore[attr-defined]
+    given.authorizer.rule_resolver.put_binding("", "x", binding("x", "gone", "User:ann"))  # type: ignore[attr-defined]
     with pytest.raises(ApiError) as error:
         check_role(role(rule("get", "pods")), None, given, "clusterroles")
     assert error.value.message.endswith(f'; resolution errors: [clusterrole.{GROUP} "gone" not found]')
@@ -170,11 +170,11 @@ def test_a_role_is_made_of_others_by_their_names_order() -> None:
     selectors = [{"matchLabels": {"two": "x"}}, {"matchExpressions": [{"key": "one", "operator": "Exists"}]}]
     whole = {**labelled("whole", third, one="x"), "aggregationRule": {"clusterRoleSelectors": selectors}}
     others = [labelled("z", first, one="x"), labelled("a", second, first, one="y"), labelled("m", second, two="x")]
-    assert aggregated(whole, [*others, whole, labelled("n", third)]) == [second, first]
+    assert aggregate_rules(whole, [*others, whole, labelled("n", third)]) == [second, first]
 
 
 def test_a_role_is_made_of_very_many_rules_at_once() -> None:
     """Each compared with each other one this would be 200 million comparisons."""
     rules = [rule("get", f"r{number}") for number in range(20_000)]
     whole = {**labelled("whole"), "aggregationRule": {"clusterRoleSelectors": [{}]}}
-    assert aggregated(whole, [labelled("a", *rules), labelled("b", *rules)]) == rules
+    assert aggregate_rules(whole, [labelled("a", *rules), labelled("b", *rules)]) == rules

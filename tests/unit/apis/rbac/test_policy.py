@@ -4,10 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, AlwaysDeny, Attributes, Chain, Decision, refusal_text
+from kube32_sim.apimachinery.authorization import (
+    ALWAYS_ALLOW,
+    AlwaysDenyAuthorizer,
+    Attributes,
+    Decision,
+    UnionAuthorizer,
+    forbidden_message,
+)
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, ANONYMOUS, User
-from kube32_sim.apis.rbac.authorizer import MOST_USERS, WIDEST, Grants, RbacAuthorizer
+from kube32_sim.apis.rbac.authorizer import MAX_CACHED_USERS, MAX_RULE_EXPANSION, GrantIndex, RbacAuthorizer
 from tests.support.rbac import binding, rule
 
 ANN = User("ann", "", ("devs", "system:authenticated"))
@@ -110,9 +117,9 @@ def test_rules_are_told_binding_by_binding() -> None:
 
 
 def test_a_very_wide_rule_is_read_as_it_is() -> None:
-    many = ",".join(f"r{number}" for number in range(WIDEST))
+    many = ",".join(f"r{number}" for number in range(MAX_RULE_EXPANSION))
     wide = rule("get,list", many + ",pods/log", "a,b", names="n")
-    grants = Grants()
+    grants = GrantIndex()
     grants.add("first", [wide])
     grants.add("second", [rule("get", "*", "*")])
     named = Attributes("list", "b", resource="r7", name="n")
@@ -124,23 +131,23 @@ def test_a_very_wide_rule_is_read_as_it_is() -> None:
 
 def test_whoever_asks_however_many_did_before_is_answered() -> None:
     policy = policy_of(rule("get", "pods"), to="Group:devs")
-    users = [User(f"user-{number}", "", ("devs",) if number % 2 else ()) for number in range(MOST_USERS + 3)]
+    users = [User(f"user-{number}", "", ("devs",) if number % 2 else ()) for number in range(MAX_CACHED_USERS + 3)]
     for _ in range(2):
         assert [policy.decide(user, READ).allowed for user in users] == [bool(user.groups) for user in users]
 
 
 def test_the_modes_are_asked_in_order() -> None:
     policy = policy_of(rule("get", "pods"))
-    assert Chain([policy]).decide(ADMIN, Attributes("x", resource="y")) == Decision(True)
-    assert Chain([AlwaysDeny()]).decide(ADMIN, READ).allowed
-    assert Chain([AlwaysDeny()]).decide(ANN, READ) == Decision(False, "Everything is forbidden.")
-    assert Chain([AlwaysDeny(), policy]).decide(ANN, READ).allowed
+    assert UnionAuthorizer([policy]).decide(ADMIN, Attributes("x", resource="y")) == Decision(True)
+    assert UnionAuthorizer([AlwaysDenyAuthorizer()]).decide(ADMIN, READ).allowed
+    assert UnionAuthorizer([AlwaysDenyAuthorizer()]).decide(ANN, READ) == Decision(False, "Everything is forbidden.")
+    assert UnionAuthorizer([AlwaysDenyAuthorizer(), policy]).decide(ANN, READ).allowed
     broken = policy_of(to="User:bob")
     broken.put_binding("", "c", binding("c", "gone", "User:ann"))
-    assert Chain([AlwaysDeny(), broken]).decide(ANN, READ).reason == (
+    assert UnionAuthorizer([AlwaysDenyAuthorizer(), broken]).decide(ANN, READ).reason == (
         'Everything is forbidden.\nRBAC: clusterrole.rbac.authorization.k8s.io "gone" not found'
     )
-    both = Chain([ALWAYS_ALLOW, policy]).rules(ANN, "ns")
+    both = UnionAuthorizer([ALWAYS_ALLOW, policy]).rules(ANN, "ns")
     assert both.resource == [rule("*", "*", "*"), rule("get", "pods")]
 
 
@@ -152,9 +159,9 @@ def test_everybody_may_look_at_health() -> None:
 
 def test_refusals_in_upstream_s_words() -> None:
     odd = User('<"&>')
-    assert refusal_text(odd, Attributes("get", path="/x"), "why <") == (
+    assert forbidden_message(odd, Attributes("get", path="/x"), "why <") == (
         'User "&lt;\\"&amp;&gt;" cannot get path "/x": why <'
     )
-    assert refusal_text(ANN, Attributes("get", "apps", resource="deployments", subresource="scale")) == (
+    assert forbidden_message(ANN, Attributes("get", "apps", resource="deployments", subresource="scale")) == (
         'User "ann" cannot get resource "deployments/scale" in API group "apps" at the cluster scope'
     )

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
@@ -32,7 +32,7 @@ class Stored:
         return self.objects.get(storage, [])
 
 
-def context(plural: str, objects: Objects | None = None, group: str = "", **rest: Any) -> Context:
+def context(plural: str, objects: Objects | None = None, group: str = "", **rest: Any) -> WriteContext:
     row = TABLE.by_path(group, "v1", plural)
     assert row is not None
     full = {
@@ -42,7 +42,7 @@ def context(plural: str, objects: Objects | None = None, group: str = "", **rest
         "cluster": Stored(objects or {}),
         **rest,
     }
-    return Context(row, **full)
+    return WriteContext(row, **full)
 
 
 def pod(**spec: Any) -> JsonObject:
@@ -50,11 +50,11 @@ def pod(**spec: Any) -> JsonObject:
     return objects.pod("p", spec=copy.deepcopy(full))
 
 
-def mutated(obj: JsonObject, where: Context, config: AdmissionConfig | None = None) -> list[str]:
+def mutated(obj: JsonObject, where: WriteContext, config: AdmissionConfig | None = None) -> list[str]:
     return list(plugins.mutate("create", obj, None, where, config or AdmissionConfig()))
 
 
-def refusal(obj: JsonObject, where: Context, config: AdmissionConfig | None = None) -> ApiError:
+def refusal(obj: JsonObject, where: WriteContext, config: AdmissionConfig | None = None) -> ApiError:
     """Why a create is refused, by mutation or after it."""
     try:
         mutated(obj, where, config)

@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
-from kube32_sim.apiserver.admission.plugins.pod_security import violations
+from kube32_sim.apiserver.admission.plugins.pod_security import format_violations
 from tests.unit.apiserver.admission.helpers import Objects, context, mutated, pod, refusal
 
 
@@ -218,7 +218,7 @@ def test_security_levels_warn_and_refuse() -> None:
     ],
 )
 def test_baseline_of_pods(spec: JsonObject, text: str) -> None:
-    assert violations(spec, "baseline") == text
+    assert format_violations(spec, "baseline") == text
 
 
 @pytest.mark.parametrize(
@@ -241,7 +241,7 @@ def test_baseline_of_pods(spec: JsonObject, text: str) -> None:
     ],
 )
 def test_baseline_of_containers(container: JsonObject, text: str) -> None:
-    assert violations({"containers": [{"name": "app", **container}]}, "baseline") == text
+    assert format_violations({"containers": [{"name": "app", **container}]}, "baseline") == text
 
 
 def test_a_restricted_pod() -> None:
@@ -251,7 +251,7 @@ def test_a_restricted_pod() -> None:
     }
     security = {"runAsNonRoot": True, "seccompProfile": {"type": "RuntimeDefault"}}
     spec = {"containers": [container], "securityContext": security, "volumes": [{"name": "v", "emptyDir": {}}]}
-    assert violations(spec, "restricted") == ""
+    assert format_violations(spec, "restricted") == ""
 
 
 def test_new_nodes_are_tainted_where_wanted() -> None:

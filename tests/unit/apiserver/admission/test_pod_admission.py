@@ -8,7 +8,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
-from kube32_sim.apiserver.admission.plugins.pod_security import violated, violations
+from kube32_sim.apiserver.admission.plugins.pod_security import format_violations, list_forbidden_reasons
 from tests.unit.apiserver.admission.helpers import Objects, context, mutated, pod, refusal
 
 LEVEL = "pod-security.kubernetes.io/"
@@ -124,14 +124,14 @@ def test_who_raises_a_level_is_told_of_the_pods_below_it() -> None:
 def test_windows_has_no_capabilities_to_drop() -> None:
     container = {"name": "app", "image": "i", "securityContext": {"runAsNonRoot": True}}
     spec = {"containers": [container], "os": {"name": "windows"}}
-    assert violations(spec, "restricted") == ""
-    assert violations({"containers": [container]}, "restricted") != ""
+    assert format_violations(spec, "restricted") == ""
+    assert format_violations({"containers": [container]}, "restricted") != ""
 
 
 def test_host_ports_are_listed_as_text() -> None:
     ports = [{"containerPort": number, "hostPort": number} for number in (90, 8080)]
     spec = {"containers": [{"name": "app", "image": "i", "ports": ports}]}
-    assert violations(spec, "baseline") == 'hostPort (container "app" uses hostPorts 8080, 90)'
+    assert format_violations(spec, "baseline") == 'hostPort (container "app" uses hostPorts 8080, 90)'
 
 
 def test_pods_with_users_of_their_own_may_be_root_within() -> None:
@@ -147,10 +147,10 @@ def test_pods_with_users_of_their_own_may_be_root_within() -> None:
     }
     spec = {"hostUsers": False, "containers": [container]}
     unmasked = 'procMount (container "app" must not set securityContext.procMount to "Unmasked")'
-    assert violations(spec, "baseline") == ""
-    assert violations(spec, "restricted") == unmasked
-    assert violations(spec, "baseline", "v1.34") == unmasked
-    assert violations(spec, "restricted", "v1.34") == (
+    assert format_violations(spec, "baseline") == ""
+    assert format_violations(spec, "restricted") == unmasked
+    assert format_violations(spec, "baseline", "v1.34") == unmasked
+    assert format_violations(spec, "restricted", "v1.34") == (
         f'{unmasked}, runAsNonRoot != true (pod or container "app" must set securityContext.runAsNonRoot=true), '
         'runAsUser=0 (container "app" must not set runAsUser=0)'
     )
@@ -166,10 +166,14 @@ def test_older_standards_forbid_less_or_more() -> None:
             "seccompProfile": {"type": "Unconfined"},
         },
     }
-    assert violated(spec, "baseline") == ["probe or lifecycle host", "seccompProfile"]
-    assert violated(spec, "baseline", "v1.99") == violated(spec, "baseline")
-    assert violated(spec, "baseline", "v1.30") == ["seLinuxOptions", "seccompProfile", "forbidden sysctls"]
-    assert violated(spec, "restricted", "v1.0") == ["seLinuxOptions", "forbidden sysctls"]
+    assert list_forbidden_reasons(spec, "baseline") == ["probe or lifecycle host", "seccompProfile"]
+    assert list_forbidden_reasons(spec, "baseline", "v1.99") == list_forbidden_reasons(spec, "baseline")
+    assert list_forbidden_reasons(spec, "baseline", "v1.30") == [
+        "seLinuxOptions",
+        "seccompProfile",
+        "forbidden sysctls",
+    ]
+    assert list_forbidden_reasons(spec, "restricted", "v1.0") == ["seLinuxOptions", "forbidden sysctls"]
 
 
 def test_what_is_enforced_is_warned_of_too() -> None:

@@ -4,22 +4,22 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim import annotations as steering
 from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
-from kube32_sim.apiserver.admission.plugins.pod_security import TEMPLATES
+from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 from kube32_sim.cluster.wiring import admission_config
-from kube32_sim.options import LOOPS, ServeOptions
+from kube32_sim.options import CONTROLLER_NAMES, ServeOptions
 from tests.support.objects import job
 from tests.support.strategies import NOW, TABLE
 from tests.unit.apiserver.admission.helpers import Stored
 
 PODS, NODES, DEPLOYMENTS, JOBS = ("", "pods"), ("", "nodes"), ("apps", "deployments"), ("batch", "jobs")
-WARNING = AdmissionConfig(steering_warnings=True)
+WARNING = AdmissionConfig(annotation_warnings=True)
 PREFIX = "sim.kube32.io/"
-FAULTS = [*steering.FAULTS, "brownout:10s", "brownout:24h", "slow:1ms", "slow:2.5", "slow:1h"]
+FAULTS = [*steering.FAULT_KINDS, "brownout:10s", "brownout:24h", "slow:1ms", "slow:2.5", "slow:1h"]
 NO_FAULTS = ["broken", "Stopped", "", "stopped:5s", "slow:", "slow:0s", "slow:61m", "brownout:9s", "brownout:soon"]
 
 
@@ -31,9 +31,9 @@ def annotated(**annotations: str) -> JsonObject:
 def told(
     storage: tuple[str, str], obj: JsonObject, old: JsonObject | None = None, config: AdmissionConfig = WARNING
 ) -> list[str]:
-    row = TABLE.by_storage(storage)
-    context = Context(row, "ns" if row.namespaced else "", "p", NOW, Stored({}))
-    return list(plugins.remarks(obj, old, context, config))
+    row = TABLE.by_group_resource(storage)
+    context = WriteContext(row, "ns" if row.namespaced else "", "p", NOW, Stored({}))
+    return list(plugins.collect_warnings(obj, old, context, config))
 
 
 def pod(**annotations: str) -> JsonObject:
@@ -47,24 +47,27 @@ def pod(**annotations: str) -> JsonObject:
         ("Pod", "ready-after-seconds", ["0", "2"], ["", "1s"], "no number of seconds"),
         ("Pod", "exit-code", ["0", "255"], ["256", "-1", "²", "", "0001"], "no exit code between 0 and 255"),
         ("Pod", "log", ["", "led on\n"], [], ""),
-        ("Node", "fault", FAULTS, NO_FAULTS, f"none of {steering.FAULT_FORMS}"),
+        ("Node", "fault", FAULTS, NO_FAULTS, f"none of {steering.FAULT_SYNTAX}"),
     ],
 )
 def test_what_fits(kind: str, name: str, good: list[str], bad: list[str], why: str) -> None:
     for text in good:
-        assert steering.problems(kind, {"annotations": {PREFIX + name: text}}) == []
+        assert steering.validate_sim_annotations(kind, {"annotations": {PREFIX + name: text}}) == []
     for text in bad:
-        (problem,) = steering.problems(kind, {"annotations": {PREFIX + name: text}})
+        (problem,) = steering.validate_sim_annotations(kind, {"annotations": {PREFIX + name: text}})
         assert problem == f"annotation {PREFIX}{name} is {why}: {text!r}"
 
 
 def test_what_is_unknown() -> None:
-    (problem,) = steering.problems("Pod", annotated(run_secs="1", log="x") | {"labels": {}})
-    assert problem == f"annotation {PREFIX}run-secs is unknown on a Pod; there are: {', '.join(steering.KNOWN['Pod'])}"
-    (problem,) = steering.problems("Node", annotated(run_seconds="1"))
+    (problem,) = steering.validate_sim_annotations("Pod", annotated(run_secs="1", log="x") | {"labels": {}})
+    assert (
+        problem
+        == f"annotation {PREFIX}run-secs is unknown on a Pod; there are: {', '.join(steering.KNOWN_ANNOTATIONS['Pod'])}"
+    )
+    (problem,) = steering.validate_sim_annotations("Node", annotated(run_seconds="1"))
     assert problem == f"annotation {PREFIX}run-seconds belongs on a Pod, not on a Node"
     for metadata in ({}, {"annotations": None}, {"annotations": {"other/fault": "x"}}):
-        assert steering.problems("Node", metadata) == []
+        assert steering.validate_sim_annotations("Node", metadata) == []
 
 
 def test_who_writes_them_is_warned_as_long_as_they_are_new() -> None:
@@ -77,16 +80,16 @@ def test_who_writes_them_is_warned_as_long_as_they_are_new() -> None:
     assert len(told(NODES, {"metadata": annotated(fault="broken")}, {"metadata": {"name": "n"}})) == 1
 
 
-@pytest.mark.parametrize("storage", TEMPLATES, ids="/".join)
+@pytest.mark.parametrize("storage", POD_TEMPLATE_PATHS, ids="/".join)
 def test_templates_are_looked_at_too(storage: tuple[str, str]) -> None:
-    path = TEMPLATES[storage]
+    path = POD_TEMPLATE_PATHS[storage]
     obj: JsonObject = pod(log_text="x")
     for key in reversed(path):
         obj = {key: obj}
     (text,) = told(storage, {"metadata": {"name": "w"}, **obj})
     assert text.startswith(f"{'.'.join(path)}.metadata.annotations: annotation {PREFIX}log-text is unknown")
     (text,) = told(storage, {"metadata": annotated(log="x")})
-    kind = TABLE.by_storage(storage).kind
+    kind = TABLE.by_group_resource(storage).kind
     assert (
         text
         == f"annotation {PREFIX}log does nothing on a {kind}; it belongs into {'.'.join(path)}.metadata.annotations"
@@ -140,5 +143,5 @@ def test_what_has_an_owner_is_not_told_of(owner: str) -> None:
 
 def test_a_bare_server_does_not_warn() -> None:
     assert told(PODS, pod(run_seconds="soon"), config=AdmissionConfig()) == []
-    assert not admission_config(ServeOptions(controllers="none")).steering_warnings
-    assert all(admission_config(ServeOptions(controllers=loop)).steering_warnings for loop in LOOPS)
+    assert not admission_config(ServeOptions(controllers="none")).annotation_warnings
+    assert all(admission_config(ServeOptions(controllers=loop)).annotation_warnings for loop in CONTROLLER_NAMES)

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apis import unreconciled_kinds
 from kube32_sim.apiserver.admission import plugins
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
@@ -16,29 +16,29 @@ from kube32_sim.options import ServeOptions
 from tests.support.strategies import NOW, TABLE
 from tests.unit.apiserver.admission.helpers import Stored
 
-WARNING = AdmissionConfig(idle_warnings=True)
+WARNING = AdmissionConfig(unreconciled_warnings=True)
 
 
 def told(
     plural: str, group: str, config: AdmissionConfig = WARNING, verb: str = "create", **metadata: Any
 ) -> list[str]:
-    row = TABLE.by_storage((group, plural))
+    row = TABLE.by_group_resource((group, plural))
     obj = {"metadata": {"name": "p", **metadata}, "spec": {"template": {"spec": {"containers": []}}}}
     old = obj if verb == "update" else None
     return list(plugins.mutate(verb, obj, old, context(row), config))
 
 
-def context(row: ResourceType, subresource: str = "") -> Context:
-    return Context(row, "ns" if row.namespaced else "", "p", NOW, Stored({}), False, "admin", subresource)
+def context(row: ResourceType, subresource: str = "") -> WriteContext:
+    return WriteContext(row, "ns" if row.namespaced else "", "p", NOW, Stored({}), False, "admin", subresource)
 
 
-@pytest.mark.parametrize("storage", unreconciled_kinds.IDLE, ids="/".join)
+@pytest.mark.parametrize("storage", unreconciled_kinds.UNRECONCILED_KINDS, ids="/".join)
 def test_the_warning_names_the_kind(storage: tuple[str, str]) -> None:
     group, plural = storage
     (text,) = told(plural, group)
-    kinds, _ = unreconciled_kinds.IDLE[storage]
+    kinds, _ = unreconciled_kinds.UNRECONCILED_KINDS[storage]
     assert kinds.lower() == plural
-    assert kinds.startswith(TABLE.by_storage(storage).kind[:-1])
+    assert kinds.startswith(TABLE.by_group_resource(storage).kind[:-1])
     assert text.startswith(f"kube32-sim stores {kinds} but ")
 
 
@@ -62,9 +62,9 @@ def test_changes_are_not_warned_about_nor_are_creations_where_no_loops_run() -> 
     assert told("statefulsets", "apps", verb="update") == []
     assert told("statefulsets", "apps", AdmissionConfig()) == []
     assert told("deployments", "apps") == []
-    assert admission_config(ServeOptions()).idle_warnings
-    assert admission_config(ServeOptions(controllers="job")).idle_warnings
-    assert not admission_config(ServeOptions(controllers="none")).idle_warnings
+    assert admission_config(ServeOptions()).unreconciled_warnings
+    assert admission_config(ServeOptions(controllers="job")).unreconciled_warnings
+    assert not admission_config(ServeOptions(controllers="none")).unreconciled_warnings
 
 
 def test_a_replica_set_with_a_controller_is_that_controllers() -> None:

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as some
 
 from kube32_sim.apiserver.admission.webhook import review
-from kube32_sim.apiserver.admission.webhook.configuration import VERSIONS, webhooks_of
+from kube32_sim.apiserver.admission.webhook.configuration import REVIEW_VERSIONS, compile_webhooks
 
 JSON = some.recursive(
     some.none() | some.booleans() | some.integers(-5, 700) | some.text(max_size=4),
@@ -32,14 +32,14 @@ RESPONSE = some.fixed_dictionaries(
 )
 
 
-@given(RESPONSE, some.sampled_from(VERSIONS), some.booleans())
+@given(RESPONSE, some.sampled_from(REVIEW_VERSIONS), some.booleans())
 def test_any_answer_is_an_answer_or_unusable(response: dict[str, Any], version: str, mutating: bool) -> None:
     whole = {"kind": "AdmissionReview", "apiVersion": f"admission.k8s.io/{version}", "response": response}
     try:
-        answer = review.read_answer(200, orjson.dumps(whole), "u", version, mutating=mutating)
+        answer = review.parse_response(200, orjson.dumps(whole), "u", version, mutating=mutating)
     except review.InvalidResponseError:
         return
-    error = review.denied("w", answer.status)
+    error = review.denied_error("w", answer.status)
     assert 400 <= error.code <= 599
     orjson.dumps(error.status())
     assert all(isinstance(text, str) for text in answer.warnings)
@@ -49,7 +49,7 @@ def test_any_answer_is_an_answer_or_unusable(response: dict[str, Any], version: 
 @given(some.integers(100, 599), some.binary(max_size=40))
 def test_any_bytes_are_unusable(code: int, data: bytes) -> None:
     with pytest.raises(review.InvalidResponseError):
-        review.read_answer(code, data, "u", "v1", mutating=True)
+        review.parse_response(code, data, "u", "v1", mutating=True)
 
 
 def encoded(value: Any) -> str:
@@ -74,14 +74,14 @@ PATCHES = [
 def test_patches(mutating: bool, response: dict[str, Any], why: str) -> None:
     whole = {"kind": "AdmissionReview", "apiVersion": "admission.k8s.io/v1", "response": {"uid": "u", **response}}
     with pytest.raises(review.InvalidResponseError) as failure:
-        review.read_answer(200, orjson.dumps(whole), "u", "v1", mutating=mutating)
+        review.parse_response(200, orjson.dumps(whole), "u", "v1", mutating=mutating)
     assert why in str(failure.value)
 
 
 def test_an_empty_patch_is_none() -> None:
     response = {"uid": "u", "allowed": True, "patch": "W10=", "patchType": "JSONPatch"}
     whole = {"kind": "AdmissionReview", "apiVersion": "admission.k8s.io/v1", "response": response}
-    assert not review.read_answer(200, orjson.dumps(whole), "u", "v1", mutating=True).patch
+    assert not review.parse_response(200, orjson.dumps(whole), "u", "v1", mutating=True).patch
 
 
 HTTP = {
@@ -97,7 +97,7 @@ HTTP = {
 @pytest.mark.parametrize("code", HTTP)
 def test_http_failures(code: int) -> None:
     with pytest.raises(review.InvalidResponseError) as failure:
-        review.read_answer(code, b" said\n", "u", "v1", mutating=False)
+        review.parse_response(code, b" said\n", "u", "v1", mutating=False)
     assert str(failure.value) == f"failed to call webhook: {HTTP[code]}"
 
 
@@ -112,9 +112,9 @@ def test_a_configuration_made_ready() -> None:
         {"name": "b", "sideEffects": "NoneOnDryRun", "reinvocationPolicy": "IfNeeded", "timeoutSeconds": 3},
         {"name": "c", "sideEffects": "None", "matchConditions": [{"name": "n", "expression": "true"}]},
     ]
-    made = webhooks_of({"metadata": {"name": "m"}, "webhooks": hooks})
+    made = compile_webhooks({"metadata": {"name": "m"}, "webhooks": hooks})
     assert [one.key for one in made] == [("m", "a"), ("m", "b"), ("m", "c")]
-    assert [(one.version, one.timeout, one.ignores, one.again, one.dry_run) for one in made] == [
+    assert [(one.version, one.timeout, one.fail_open, one.reinvoke, one.dry_run) for one in made] == [
         ("v1beta1", 10, True, False, False),
         ("", 3, False, True, True),
         ("", 10, False, False, True),

@@ -7,7 +7,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer import jsontext
-from kube32_sim.apiserver.endpoints.bodies import decode_body, expected
+from kube32_sim.apiserver.endpoints.bodies import build_body_type, decode_body
 
 
 def nested(depth: int) -> bytes:
@@ -16,7 +16,7 @@ def nested(depth: int) -> bytes:
 
 @pytest.mark.parametrize("media", ["json", "protobuf"])
 def test_what_is_nested_too_deeply_is_refused_in_either_form(media: str) -> None:
-    row = expected("apps", "v1", "ControllerRevision")
+    row = build_body_type("apps", "v1", "ControllerRevision")
     body = b'{"apiVersion":"apps/v1","kind":"ControllerRevision","metadata":{"name":"c"},"data":%b}' % nested(300)
     if media == "protobuf":
         raw = nested(300)
@@ -37,7 +37,7 @@ def test_what_may_be_stored_may_lie_deeper_in_what_is_made_of_it() -> None:
 
 def fits(depth: int) -> bool:
     try:
-        jsontext.check_extent(orjson.loads(nested(depth)))
+        jsontext.check_limits(orjson.loads(nested(depth)))
     except jsontext.JsonError:
         return False
     return True
@@ -59,8 +59,8 @@ def unknown(api_version: str, kind: str, raw: bytes) -> bytes:
 
 @pytest.mark.parametrize("media", ["json", "protobuf"])
 def test_bodies_of_more_values_than_anybody_has_are_refused_before_they_are_worked_on(media: str) -> None:
-    row = expected("", "v1", "Pod")
-    count = jsontext.MOST_PARTS + 1
+    row = build_body_type("", "v1", "Pod")
+    count = jsontext.MAX_VALUES + 1
     body = b'{"apiVersion":"v1","kind":"Pod","spec":{"containers":[%b]}}' % b",".join([b"{}"] * count)
     if media == "protobuf":
         spec = b"\x12\x00" * count
@@ -71,7 +71,7 @@ def test_bodies_of_more_values_than_anybody_has_are_refused_before_they_are_work
 
 
 def test_long_texts_are_no_many_values() -> None:
-    row = expected("", "v1", "ConfigMap")
-    text = ",{[" * jsontext.MOST_PARTS
+    row = build_body_type("", "v1", "ConfigMap")
+    text = ",{[" * jsontext.MAX_VALUES
     body = orjson.dumps({"apiVersion": "v1", "kind": "ConfigMap", "data": {"a": text}})
     assert decode_body(body, "json", row, "Strict")[0]["data"] == {"a": text}

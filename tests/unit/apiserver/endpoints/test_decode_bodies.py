@@ -12,11 +12,11 @@ from hypothesis import strategies as st
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import jsontext, protobuf
-from kube32_sim.apiserver.endpoints.bodies import decode_body, decode_plain, expected
+from kube32_sim.apiserver.endpoints.bodies import build_body_type, decode_body, decode_untyped
 
-CONFIG_MAP = expected("", "v1", "ConfigMap")
-POD = expected("", "v1", "Pod")
-DEPLOYMENT = expected("apps", "v1", "Deployment")
+CONFIG_MAP = build_body_type("", "v1", "ConfigMap")
+POD = build_body_type("", "v1", "Pod")
+DEPLOYMENT = build_body_type("apps", "v1", "Deployment")
 WIDGET = ResourceType("x.io", "v1", "Widget", "widgets", "widget", namespaced=True, schema="", names_in_list=True)
 UNRECOGNIZED = "the object provided is unrecognized (must be of type ConfigMap): couldn't get version/kind; "
 
@@ -100,7 +100,7 @@ def test_deep_nesting_is_refused(depth: int) -> None:
         (
             "apps/v1",
             "Deployment",
-            expected("autoscaling", "v1", "Scale"),
+            build_body_type("autoscaling", "v1", "Scale"),
             'Deployment in version "v1" cannot be handled as a Scale: '
             "converting (v1.Deployment) to (autoscaling.Scale): unknown conversion",
         ),
@@ -113,7 +113,7 @@ def test_deep_nesting_is_refused(depth: int) -> None:
         (
             "autoscaling/v2",
             "HorizontalPodAutoscaler",
-            expected("autoscaling", "v1", "HorizontalPodAutoscaler"),
+            build_body_type("autoscaling", "v1", "HorizontalPodAutoscaler"),
             "the API version in the data (autoscaling/v2) does not match the expected API version (autoscaling/v1)",
         ),
     ],
@@ -130,7 +130,7 @@ def test_a_kind_that_is_not_registered(version: str, kind: str, row: ResourceTyp
 
 def test_evictions_come_in_every_version() -> None:
     given = {"apiVersion": "policy/v1beta1", "kind": "Eviction", "metadata": {"name": "a"}}
-    assert body(given, expected("policy", "v1", "Eviction"))[0] == {"metadata": {"name": "a"}}
+    assert body(given, build_body_type("policy", "v1", "Eviction"))[0] == {"metadata": {"name": "a"}}
 
 
 def test_type_errors_name_the_kind() -> None:
@@ -211,9 +211,9 @@ def _repeats(value: Any) -> bool:
 @given(PAIRS)
 def test_the_quick_look_for_repeated_keys_is_exact(value: Any) -> None:
     data = _text(value).encode()
-    encoded = jsontext.check_extent(jsontext.loads(data))
-    assert jsontext.may_repeat(data, encoded) is _repeats(value)
-    assert bool(jsontext.order_of_paths(data)[1]) is _repeats(value)
+    encoded = jsontext.check_limits(jsontext.loads(data))
+    assert jsontext.may_have_duplicate_keys(data, encoded) is _repeats(value)
+    assert bool(jsontext.index_paths(data)[1]) is _repeats(value)
 
 
 def test_broken_unicode_is_replaced() -> None:
@@ -266,14 +266,14 @@ def test_protobuf_bodies() -> None:
 
 
 def test_options_of_a_delete_are_read_as_they_are() -> None:
-    assert decode_plain(b'{"kind":"Pod","apiVersion":"v1","x":[1]}', "json") == {
+    assert decode_untyped(b'{"kind":"Pod","apiVersion":"v1","x":[1]}', "json") == {
         "kind": "Pod",
         "apiVersion": "v1",
         "x": [1],
     }
-    assert decode_plain(b"gracePeriodSeconds: 5", "yaml") == {"gracePeriodSeconds": 5}
+    assert decode_untyped(b"gracePeriodSeconds: 5", "yaml") == {"gracePeriodSeconds": 5}
     with pytest.raises(ApiError) as raised:
-        decode_plain(b"{broken", "json")
+        decode_untyped(b"{broken", "json")
     assert raised.value.message.startswith("couldn't get version/kind; json parse error: ")
 
 

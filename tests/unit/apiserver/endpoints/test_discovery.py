@@ -10,16 +10,16 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.paths import parse
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType, Subresource
-from kube32_sim.apimachinery.serializer.negotiation import PLAIN, Accepted
+from kube32_sim.apimachinery.serializer.negotiation import DEFAULT_FORMAT, NegotiatedFormat
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.apiserver.endpoints.discovery import Discovery, groups_in_order, version_document
+from kube32_sim.apiserver.endpoints.discovery import DiscoveryHandler, build_version_info, groups_in_order
 
-AGGREGATED = Accepted("discovery", "v2")
+AGGREGATED = NegotiatedFormat("discovery", "v2")
 CUSTOM_VERBS = ("delete", "deletecollection", "get", "list", "patch", "create", "update", "watch")
 
 
-def get(discovery: Discovery, path: str, accepted: Accepted = PLAIN) -> Any:
-    return json.loads(discovery.answer(parse("GET", path), accepted).body)
+def get(discovery: DiscoveryHandler, path: str, accepted: NegotiatedFormat = DEFAULT_FORMAT) -> Any:
+    return json.loads(discovery.handle(parse("GET", path), accepted).body)
 
 
 @pytest.fixture
@@ -39,13 +39,13 @@ def widget(version: str = "v1", group: str = "example.com") -> ResourceType:
         short_names=("wd",),
         verbs=CUSTOM_VERBS,
         subresources=(Subresource("status", ("get", "patch", "update"), "Widget"),),
-        storage=(group, "widgets"),
+        group_resource=(group, "widgets"),
         names_in_list=True,
     )
 
 
 def test_core(table: ResourceTable) -> None:
-    document = get(Discovery(table), "/api/v1")
+    document = get(DiscoveryHandler(table), "/api/v1")
     assert "apiVersion" not in document
     assert (document["kind"], document["groupVersion"]) == ("APIResourceList", "v1")
     names = [entry["name"] for entry in document["resources"]]
@@ -78,7 +78,7 @@ def test_core(table: ResourceTable) -> None:
 
 def test_the_storage_version_is_that_of_the_stored_type(table: ResourceTable) -> None:
     """Two versions, two groups, one storage: one hash."""
-    discovery = Discovery(table)
+    discovery = DiscoveryHandler(table)
 
     def hash_of(path: str, name: str) -> str:
         resources = get(discovery, path)["resources"]
@@ -93,7 +93,7 @@ def test_the_storage_version_is_that_of_the_stored_type(table: ResourceTable) ->
 
 def test_what_nobody_may_write_has_no_verbs_for_it(table: ResourceTable) -> None:
     computed = {("", "endpoints"), ("discovery.k8s.io", "endpointslices")}
-    discovery = Discovery(table, read_only=computed)
+    discovery = DiscoveryHandler(table, read_only=computed)
     core = {entry["name"]: entry for entry in get(discovery, "/api/v1")["resources"]}
     assert core["endpoints"]["verbs"] == ["get", "list", "watch"]
     assert "create" in core["services"]["verbs"]
@@ -104,7 +104,7 @@ def test_what_nobody_may_write_has_no_verbs_for_it(table: ResourceTable) -> None
 
 
 def test_groups(table: ResourceTable) -> None:
-    discovery = Discovery(table)
+    discovery = DiscoveryHandler(table)
     groups = get(discovery, "/apis")["groups"]
     assert [group["name"] for group in groups][:3] == ["apiregistration.k8s.io", "apps", "events.k8s.io"]
     autoscaling = get(discovery, "/apis/autoscaling")
@@ -115,13 +115,13 @@ def test_groups(table: ResourceTable) -> None:
 
 
 def test_api_names_the_servers_address(table: ResourceTable) -> None:
-    document = get(Discovery(table, "127.0.0.1:6443"), "/api")
+    document = get(DiscoveryHandler(table, "127.0.0.1:6443"), "/api")
     assert document["versions"] == ["v1"]
     assert document["serverAddressByClientCIDRs"] == [{"clientCIDR": "0.0.0.0/0", "serverAddress": "127.0.0.1:6443"}]
 
 
 def test_aggregated(table: ResourceTable) -> None:
-    discovery = Discovery(table)
+    discovery = DiscoveryHandler(table)
     core = get(discovery, "/api", AGGREGATED)
     assert (core["kind"], core["apiVersion"]) == ("APIGroupDiscoveryList", "apidiscovery.k8s.io/v2")
     assert [item["metadata"] for item in core["items"]] == [{}]
@@ -132,16 +132,16 @@ def test_aggregated(table: ResourceTable) -> None:
         "responseKind": {"group": "policy", "version": "v1", "kind": "Eviction"},
         "verbs": ["create"],
     }
-    apis = get(discovery, "/apis", Accepted("discovery", "v2"))
+    apis = get(discovery, "/apis", NegotiatedFormat("discovery", "v2"))
     assert apis["apiVersion"] == "apidiscovery.k8s.io/v2"
     assert [item["metadata"]["name"] for item in apis["items"]][:2] == ["apiregistration.k8s.io", "apps"]
     assert apis["items"][1]["versions"][0]["freshness"] == "Current"
 
 
 def test_custom_types_come_and_go(table: ResourceTable) -> None:
-    discovery = Discovery(table)
-    before = discovery.answer(parse("GET", "/apis"), AGGREGATED)
-    assert discovery.answer(parse("GET", "/apis"), AGGREGATED) is before
+    discovery = DiscoveryHandler(table)
+    before = discovery.handle(parse("GET", "/apis"), AGGREGATED)
+    assert discovery.handle(parse("GET", "/apis"), AGGREGATED) is before
     row = widget()
     table.add(row)
     assert get(discovery, "/apis/example.com/v1") == {
@@ -174,7 +174,7 @@ def test_custom_types_come_and_go(table: ResourceTable) -> None:
         "kind": "Widget",
     }
     table.remove(row)
-    assert discovery.answer(parse("GET", "/apis"), AGGREGATED) == before
+    assert discovery.handle(parse("GET", "/apis"), AGGREGATED) == before
 
 
 def test_order_of_custom_groups_and_versions(table: ResourceTable) -> None:
@@ -198,21 +198,23 @@ def test_order_of_custom_groups_and_versions(table: ResourceTable) -> None:
 )
 def test_what_there_is_not(table: ResourceTable, method: str, path: str, code: int) -> None:
     with pytest.raises(ApiError) as caught:
-        Discovery(table).answer(parse(method, path), PLAIN)
+        DiscoveryHandler(table).handle(parse(method, path), DEFAULT_FORMAT)
     assert caught.value.code == code
 
 
 def test_etags_tell_documents_apart(table: ResourceTable) -> None:
-    discovery = Discovery(table)
+    discovery = DiscoveryHandler(table)
     tags = {
-        discovery.answer(parse("GET", path), form).etag for path in ("/api", "/apis") for form in (PLAIN, AGGREGATED)
+        discovery.handle(parse("GET", path), form).etag
+        for path in ("/api", "/apis")
+        for form in (DEFAULT_FORMAT, AGGREGATED)
     }
     assert len(tags) == 4
     assert all(tag.startswith('"') and tag.endswith('"') for tag in tags)
 
 
 def test_version() -> None:
-    document = version_document()
+    document = build_version_info()
     assert document["gitVersion"].startswith("v1.36.")
     assert document["gitVersion"].endswith("+kube32-sim")
     assert (document["major"], document["minor"], document["minCompatibilityMinor"]) == ("1", "36", "35")

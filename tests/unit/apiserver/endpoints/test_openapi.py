@@ -11,23 +11,23 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.paths import parse, parse_query
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.apiserver.endpoints.openapi import OpenAPI, OpenAPIResponse
+from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler, OpenAPIResponse
 
-OPENAPI = OpenAPI(builtin_table())
+OPENAPI = OpenAPIHandler(builtin_table())
 
 
-def get(path: str, openapi: OpenAPI = OPENAPI, accept: str = "", if_none_match: str = "") -> OpenAPIResponse:
+def get(path: str, openapi: OpenAPIHandler = OPENAPI, accept: str = "", if_none_match: str = "") -> OpenAPIResponse:
     path, _, query = path.partition("?")
-    return openapi.answer(parse("GET", path), parse_query(query), accept, if_none_match)
+    return openapi.handle(parse("GET", path), parse_query(query), accept, if_none_match)
 
 
-def document(path: str, openapi: OpenAPI = OPENAPI) -> Any:
+def document(path: str, openapi: OpenAPIHandler = OPENAPI) -> Any:
     answer = get(path, openapi)
     assert answer.status == 200
     return json.loads(answer.body)
 
 
-def index(openapi: OpenAPI = OPENAPI) -> dict[str, str]:
+def index(openapi: OpenAPIHandler = OPENAPI) -> dict[str, str]:
     return {name: entry["serverRelativeURL"] for name, entry in document("/openapi/v3", openapi)["paths"].items()}
 
 
@@ -130,7 +130,7 @@ def test_v3_is_served_as_json_only() -> None:
     assert get("/openapi/v3/api/v1", accept="application/com.github.proto-openapi.spec.v3@v1.0+protobuf").status == 406
     assert get("/openapi/v3", accept="application/com.github.proto-openapi.spec.v3@v1.0+protobuf").status == 200
     with pytest.raises(ApiError):
-        OPENAPI.answer(parse("POST", "/openapi/v2"), {})
+        OPENAPI.handle(parse("POST", "/openapi/v2"), {})
 
 
 V2_PROTOBUF = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
@@ -160,8 +160,8 @@ def test_the_form_of_v2_is_negotiated(accept: str, form: str | None) -> None:
 
 
 def test_what_may_be_kept_for_good_says_so() -> None:
-    assert get(index()["apis/apps/v1"]).forever
-    assert not get("/openapi/v3/apis/apps/v1").forever
+    assert get(index()["apis/apps/v1"]).immutable
+    assert not get("/openapi/v3/apis/apps/v1").immutable
     assert get("/openapi/v3/apis/apps/v1", if_none_match="*").status == 304
     both = {get("/openapi/v2", accept=accept).headers["ETag"] for accept in ("", V2_PROTOBUF)}
     assert len(both) == 1

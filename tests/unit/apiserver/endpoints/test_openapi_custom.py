@@ -12,9 +12,9 @@ import pytest
 from kube32_sim.apimachinery.paths import parse, parse_query
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType, Subresource
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.apiserver.endpoints.openapi import OpenAPI
-from kube32_sim.apiserver.endpoints.openapi.custom import definitions_of, published
-from kube32_sim.apiserver.endpoints.openapi.schemas import Flavour
+from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler
+from kube32_sim.apiserver.endpoints.openapi.custom import build_crd_definitions, get_published_versions
+from kube32_sim.apiserver.endpoints.openapi.schemas import OpenAPIVersion
 
 META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 PRESERVES = "x-kubernetes-preserve-unknown-fields"
@@ -47,20 +47,20 @@ class Stored:
         return definition
 
 
-def made(schema: Any, flavour: Flavour, **spec: Any) -> Any:
+def made(schema: Any, flavour: OpenAPIVersion, **spec: Any) -> Any:
     """The definition of Widget."""
-    (each,) = published(crd(schema, **spec)).values()
-    return definitions_of(each, flavour)["com.example.v1.Widget"]
+    (each,) = get_published_versions(crd(schema, **spec)).values()
+    return build_crd_definitions(each, flavour)["com.example.v1.Widget"]
 
 
-def field(schema: dict[str, Any], flavour: Flavour) -> Any:
+def field(schema: dict[str, Any], flavour: OpenAPIVersion) -> Any:
     """What becomes of one field."""
     return made({"type": "object", "properties": {"it": schema}}, flavour)["properties"]["it"]
 
 
-def get(path: str, openapi: OpenAPI) -> Any:
+def get(path: str, openapi: OpenAPIHandler) -> Any:
     path, _, query = path.partition("?")
-    answer = openapi.answer(parse("GET", path), parse_query(query))
+    answer = openapi.handle(parse("GET", path), parse_query(query))
     assert answer.status == 200, path
     return json.loads(answer.body)
 
@@ -78,7 +78,7 @@ def widget() -> ResourceType:
             Subresource("scale", ("get", "patch", "update"), "Scale", "autoscaling", "v1"),
             Subresource("status", ("get", "patch", "update"), "Widget"),
         ),
-        storage=("example.com", "widgets"),
+        group_resource=("example.com", "widgets"),
         names_in_list=True,
     )
 
@@ -87,9 +87,9 @@ SIZED = {"type": "object", "properties": {"size": {"type": "integer", "maximum":
 
 
 def test_definitions_are_named_by_the_group_reversed() -> None:
-    (each,) = published(crd(SIZED, list_kind="WidgetSet")).values()
+    (each,) = get_published_versions(crd(SIZED, list_kind="WidgetSet")).values()
     for flavour, prefix in ((2, "#/definitions/"), (3, "#/components/schemas/")):
-        found = definitions_of(each, flavour)  # type: ignore[arg-type]
+        found = build_crd_definitions(each, flavour)  # type: ignore[arg-type]
         assert list(found) == ["com.example.v1.Widget", "com.example.v1.WidgetSet"]
         whole, listing = found.values()
         assert whole["x-kubernetes-group-version-kind"] == [KIND]
@@ -108,20 +108,20 @@ def test_only_served_versions_are_published() -> None:
         {"name": "v2", "served": False, "storage": False, "schema": {"openAPIV3Schema": SIZED}},
         {"name": "v3", "served": True, "storage": False, "schema": {"openAPIV3Schema": SIZED}},
     ]
-    assert [version for _, version, _ in published(definition)] == ["v1", "v3"]
+    assert [version for _, version, _ in get_published_versions(definition)] == ["v1", "v3"]
 
 
 def test_what_is_not_established_is_not_published() -> None:
     definition = crd(SIZED)
     for status, count in (("False", 0), ("True", 1)):
         definition["status"] = {"conditions": [{"type": "NamesAccepted", "status": status}]}
-        assert len(published(definition)) == 1
+        assert len(get_published_versions(definition)) == 1
         definition["status"]["conditions"].append({"type": "Established", "status": status})
-        assert len(published(definition)) == count
+        assert len(get_published_versions(definition)) == count
 
 
 @pytest.mark.parametrize("flavour", [2, 3])
-def test_without_a_schema_no_field_is_listed(flavour: Flavour) -> None:
+def test_without_a_schema_no_field_is_listed(flavour: OpenAPIVersion) -> None:
     """kubectl would take the list for a complete one."""
     assert made(None, flavour) == {"type": "object", "x-kubernetes-group-version-kind": [KIND]}
 
@@ -228,9 +228,9 @@ def nested(depth: int, name: str) -> dict[str, Any]:
 )
 def test_no_definition_keeps_the_others_from_being_told(schema: Any, published_as: str | None) -> None:
     """Whatever is stored, the documents can be made; what no schema can be is not told of."""
-    openapi = OpenAPI(ResourceTable(), Stored(crd({"type": "object", "properties": {"it": schema}})))
+    openapi = OpenAPIHandler(ResourceTable(), Stored(crd({"type": "object", "properties": {"it": schema}})))
     protobuf = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
-    assert openapi.answer(parse("GET", "/openapi/v2"), {}, protobuf).status == 200
+    assert openapi.handle(parse("GET", "/openapi/v2"), {}, protobuf).status == 200
     for flavour, path in ((2, "/openapi/v2"), (3, "/openapi/v3/apis/example.com/v1")):
         whole = get(path, openapi)
         found = whole["definitions"] if flavour == 2 else whole["components"]["schemas"]
@@ -243,7 +243,7 @@ def test_no_definition_keeps_the_others_from_being_told(schema: Any, published_a
 def test_schemas_of_stored_definitions_are_there_before_they_are_served() -> None:
     stored = Stored()
     table = builtin_table()
-    openapi = OpenAPI(table, stored)
+    openapi = OpenAPIHandler(table, stored)
     before = get("/openapi/v3", openapi)["paths"]
     stored.crds.append(crd(SIZED))
     after = get("/openapi/v3", openapi)["paths"]
@@ -262,14 +262,14 @@ def test_schemas_of_stored_definitions_are_there_before_they_are_served() -> Non
 def test_documents_are_made_anew_only_where_something_changed() -> None:
     other = crd(SIZED, group="other.example")
     stored = Stored(crd(SIZED), other)
-    openapi = OpenAPI(builtin_table(), stored)
+    openapi = OpenAPIHandler(builtin_table(), stored)
     for path in ("/openapi/v3", "/openapi/v3", "/openapi/v3/apis/example.com/v1", "/openapi/v2"):
         get(path, openapi)
     assert stored.asked == 2
-    core = openapi.answer(parse("GET", "/openapi/v3/api/v1"), {}).body
+    core = openapi.handle(parse("GET", "/openapi/v3/api/v1"), {}).body
     hashes = get("/openapi/v3", openapi)["paths"]
     stored.crds[0] = crd({"type": "object", "properties": {"colour": {"type": "string"}}})
-    assert openapi.answer(parse("GET", "/openapi/v3/api/v1"), {}).body is core
+    assert openapi.handle(parse("GET", "/openapi/v3/api/v1"), {}).body is core
     now = get("/openapi/v3", openapi)["paths"]
     assert [name for name in now if now[name] != hashes[name]] == ["apis/example.com/v1"]
     assert stored.asked == 3
@@ -280,7 +280,7 @@ def test_documents_are_made_anew_only_where_something_changed() -> None:
 
 def test_custom_types_that_are_served_have_paths() -> None:
     table = builtin_table()
-    openapi = OpenAPI(table, Stored(crd(SIZED, list_kind="WidgetSet")))
+    openapi = OpenAPIHandler(table, Stored(crd(SIZED, list_kind="WidgetSet")))
     table.add(widget())
     for path in ("/openapi/v2", "/openapi/v3/apis/example.com/v1"):
         paths = {path: each for path, each in get(path, openapi)["paths"].items() if "example.com" in path}
@@ -305,7 +305,7 @@ def test_custom_types_that_are_served_have_paths() -> None:
 
 def test_a_custom_type_that_is_served_without_a_definition_is_an_object() -> None:
     table = builtin_table()
-    openapi = OpenAPI(table)
+    openapi = OpenAPIHandler(table)
     before = get("/openapi/v3", openapi)["paths"]
     table.add(widget())
     after = get("/openapi/v3", openapi)["paths"]

@@ -18,7 +18,7 @@ import pytest
 from kube32_sim.apimachinery.paths import parse
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.apis.sim import GROUP
-from kube32_sim.apiserver.endpoints.openapi import OpenAPI
+from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler
 
 ALPHA = {"ignoreStoreReadErrorWithClusterBreakingPotential", "shardSelector"}
 """Parameters of features that are off unless asked for: they do nothing here and are not told of."""
@@ -47,7 +47,7 @@ def generated() -> Iterator[tuple[tuple[str, str], Operation]]:
 
 
 def served() -> Iterator[tuple[tuple[str, str], Operation]]:
-    document: Any = json.loads(OpenAPI(builtin_table()).answer(parse("GET", "/openapi/v2"), {}).body)
+    document: Any = json.loads(OpenAPIHandler(builtin_table()).handle(parse("GET", "/openapi/v2"), {}).body)
     for path, item in document["paths"].items():
         for method, told in item.items():
             if method != "parameters":

@@ -10,16 +10,16 @@ import pytest
 from kube32_sim.apimachinery.paths import parse, resolve
 from kube32_sim.apimachinery.schema import all_definitions, json_type
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.apiserver.endpoints.openapi import OpenAPI
+from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler
 from kube32_sim.apiserver.endpoints.openapi import schemas as enums
 
 TABLE = builtin_table()
-OPENAPI = OpenAPI(TABLE)
+OPENAPI = OpenAPIHandler(TABLE)
 POD = "/api/v1/namespaces/{namespace}/pods/{name}"
 
 
 def document(path: str) -> Any:
-    return json.loads(OPENAPI.answer(parse("GET", path), {}).body)
+    return json.loads(OPENAPI.handle(parse("GET", path), {}).body)
 
 
 def paths(name: str) -> Any:
@@ -193,6 +193,6 @@ def test_every_field_with_fixed_values_exists() -> None:
         group, _, kind = key.rsplit(".", 3)[-3:]
         for name in (kind, f"{group}.{kind}"):
             kinds.setdefault(name, {}).update(schema.get("properties", {}))
-    for table, wanted in ((enums.FIELDS, "string"), (enums.LISTS, "array")):
+    for table, wanted in ((enums.FIELD_ENUMS, "string"), (enums.ITEM_ENUMS, "array")):
         for kind, field in table:
             assert json_type(kinds[kind][field]) == wanted, (kind, field)

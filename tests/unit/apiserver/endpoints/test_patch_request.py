@@ -8,12 +8,12 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.patch.gomap import go_text
+from kube32_sim.apimachinery.patch.gomap import format_go_value
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apiserver.endpoints.bodies import expected, patcher
+from kube32_sim.apiserver.endpoints.bodies import build_body_type, create_patcher
 
-DEPLOYMENT = expected("apps", "v1", "Deployment")
-CONFIG_MAP = expected("", "v1", "ConfigMap")
+DEPLOYMENT = build_body_type("apps", "v1", "Deployment")
+CONFIG_MAP = build_body_type("", "v1", "ConfigMap")
 WIDGET = ResourceType("x.io", "v1", "Widget", "widgets", "widget", namespaced=True, schema="", names_in_list=True)
 OBJECT: dict[str, Any] = {
     "metadata": {"name": "d"},
@@ -32,7 +32,7 @@ def patch(
 ) -> tuple[dict[str, Any], list[str]]:
     data = body if isinstance(body, bytes) else json.dumps(body).encode()
     suffix = "+json" if kind != "apply" else "+yaml"
-    return patcher(data, f"application/{kind}-patch{suffix}; charset=utf-8", row).apply(obj, validation)
+    return create_patcher(data, f"application/{kind}-patch{suffix}; charset=utf-8", row).apply(obj, validation)
 
 
 def refused(kind: str, body: Any, code: int, **options: Any) -> ApiError:
@@ -146,7 +146,7 @@ def test_members_of_operations_are_strings(member: str) -> None:
 @pytest.mark.parametrize("media", ["application/json", "text/plain", "application/yaml", ""])
 def test_other_media_types(media: str) -> None:
     with pytest.raises(ApiError) as raised:
-        patcher(b"{}", media, DEPLOYMENT)
+        create_patcher(b"{}", media, DEPLOYMENT)
     assert (raised.value.code, raised.value.message) == (415, "415: Unsupported Media Type")
 
 
@@ -159,12 +159,12 @@ def test_custom_resources() -> None:
 
 def test_server_side_apply_is_told_apart() -> None:
     # whether it is served is the server's business
-    assert patcher(b"{}", "application/apply-patch+yaml", DEPLOYMENT).kind == "apply"
+    assert create_patcher(b"{}", "application/apply-patch+yaml", DEPLOYMENT).kind == "apply"
 
 
 def test_values_as_go_prints_them() -> None:
     value = {"b": [1, "x", None, True], "a": {"f": 1.5, "g": 1e21, "h": 2.0, "i": 1e-7}}
-    assert go_text(value) == "map[a:map[f:1.5 g:1e+21 h:2 i:1e-07] b:[1 x <nil> true]]"
+    assert format_go_value(value) == "map[a:map[f:1.5 g:1e+21 h:2 i:1e-07] b:[1 x <nil> true]]"
 
 
 def test_a_result_nested_too_deeply_is_refused() -> None:

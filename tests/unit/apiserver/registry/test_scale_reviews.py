@@ -13,10 +13,16 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.clock import parse_time
-from kube32_sim.apimachinery.util.ids import Ids
-from kube32_sim.apis.autoscaling.scale import apply_scale, scale_of
-from kube32_sim.apis.core.service_account_tokens import claims_of
-from kube32_sim.apiserver.registry.reviews import Known, ReviewContext, check_token_request, review, token_request
+from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apis.autoscaling.scale import apply_scale, to_scale
+from kube32_sim.apis.core.service_account_tokens import verify_token
+from kube32_sim.apiserver.registry.reviews import (
+    AuthenticationResult,
+    ReviewContext,
+    check_token_request,
+    issue_token,
+    review,
+)
 from tests.support.strategies import NOW, TABLE, UID
 
 ADMIN = User("admin", "", ("system:masters", "system:authenticated"))
@@ -42,7 +48,7 @@ def deployment() -> JsonObject:
 
 
 def test_a_scale_shows_what_counts() -> None:
-    assert scale_of(DEPLOYMENT, deployment()) == {
+    assert to_scale(DEPLOYMENT, deployment()) == {
         "kind": "Scale",
         "apiVersion": "autoscaling/v1",
         "metadata": {"name": "d", "namespace": "ns", "uid": UID, "resourceVersion": "7", "creationTimestamp": NOW},
@@ -53,13 +59,13 @@ def test_a_scale_shows_what_counts() -> None:
 
 def test_none_wanted_is_left_out() -> None:
     controller = {"metadata": {"name": "r"}, "spec": {"replicas": 0, "selector": {"x": "y"}}}
-    scale = scale_of(row("", "ReplicationController"), controller)
+    scale = to_scale(row("", "ReplicationController"), controller)
     assert (scale["spec"], scale["status"]) == ({}, {"replicas": 0, "selector": "x=y"})
 
 
 def test_a_scale_is_put_back() -> None:
     obj = deployment()
-    scale = scale_of(DEPLOYMENT, obj)
+    scale = to_scale(DEPLOYMENT, obj)
     scale["spec"] = {}
     assert apply_scale(DEPLOYMENT, obj, scale)["spec"]["replicas"] == 0
     scale["spec"] = {"replicas": 9}
@@ -91,10 +97,10 @@ def test_scales_are_refused(metadata: JsonObject, replicas: int, code: int, mess
 class Fake:
     """Knows one token, which is for whom it is asked for."""
 
-    def known(self, token: str, audiences: Sequence[str] = ()) -> Known | None:
+    def known(self, token: str, audiences: Sequence[str] = ()) -> AuthenticationResult | None:
         if token == "expired":
-            return Known(None, failure="service account token has expired")
-        return Known(User("ann", "7", ("devs",)), audiences or ["api"]) if token == "known" else None
+            return AuthenticationResult(None, failure="service account token has expired")
+        return AuthenticationResult(User("ann", "7", ("devs",)), audiences or ["api"]) if token == "known" else None
 
 
 def asked(kind: str, **fields: Any) -> JsonObject:
@@ -225,10 +231,10 @@ STARTED = parse_time(NOW)
 
 
 def test_a_token_is_known_again() -> None:
-    answer = token_request({"spec": {"expirationSeconds": 600}}, ACCOUNT, STARTED, Ids(1), {})
+    answer = issue_token({"spec": {"expirationSeconds": 600}}, ACCOUNT, STARTED, IdGenerator(1), {})
     assert answer["spec"] == {"audiences": ["https://kubernetes.default.svc"], "expirationSeconds": 600}
     assert answer["status"]["expirationTimestamp"] == "2026-01-01T00:10:00Z"
-    claims = claims_of(answer["status"]["token"]) or {}
+    claims = verify_token(answer["status"]["token"]) or {}
     assert (claims["sub"], claims["exp"] - claims["iat"]) == ("system:serviceaccount:ns:sa", 600)
     assert claims["kubernetes.io"] == {"namespace": "ns", "serviceaccount": {"name": "sa", "uid": UID}}
 

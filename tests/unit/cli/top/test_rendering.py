@@ -10,7 +10,7 @@ from rich.console import Console
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cli.top.cache import PINS, ClusterCache
-from kube32_sim.cli.top.render import View, amount, plain, room, screen
+from kube32_sim.cli.top.render import Viewport, format_amount, render_plain, render_screen, visible_rows
 from kube32_sim.client import WatchEvent
 from tests.support import objects
 
@@ -35,21 +35,21 @@ def pod(name: str, on: str = "", *, revision: int = 1, namespace: str = "default
 
 def picture(nodes: list[JsonObject], pods: list[JsonObject] = [], namespace: str = "") -> ClusterCache:  # noqa: B006
     made = ClusterCache(namespace)
-    made.list_nodes(nodes)
-    made.list_pods(pods)
+    made.replace_nodes(nodes)
+    made.replace_pods(pods)
     return made
 
 
-def drawn(shown: ClusterCache, view: View) -> list[str]:
+def drawn(shown: ClusterCache, view: Viewport) -> list[str]:
     console = Console(file=io.StringIO(), width=view.width, height=view.height, color_system=None, markup=False)
-    console.print(screen(shown, view))
+    console.print(render_screen(shown, view))
     assert isinstance(console.file, io.StringIO)
     return console.file.getvalue().rstrip("\n").split("\n")
 
 
 def test_a_table_for_pipes() -> None:
     nodes = [node("esp32-2"), node("esp32-10", ready="Unknown"), node("a")]
-    found = plain(picture(nodes, [pod("p", "a"), pod("vast", message="0/3 nodes")]), "name")
+    found = render_plain(picture(nodes, [pod("p", "a"), pod("vast", message="0/3 nodes")]), "name")
     assert found == (
         "BOARD      STATUS     HEAP-FREE   HEAP%   PSRAM-FREE   PSRAM%   PINS-FREE   PINS%   PODS\n"
         "a          Ready      300Ki       25%     -            -        30          25%     1/1\n"
@@ -62,7 +62,7 @@ def test_a_table_for_pipes() -> None:
 
 
 def test_no_boards_at_all() -> None:
-    assert plain(picture([]), "name") == "No boards.\n"
+    assert render_plain(picture([]), "name") == "No boards.\n"
 
 
 @pytest.mark.parametrize(
@@ -71,47 +71,47 @@ def test_no_boards_at_all() -> None:
 )
 def test_what_has_least_left_comes_first(sort: str, expected: list[str]) -> None:
     nodes = [node("c", gpio="1"), node("b", memory="10Ki"), node("a")]
-    found = picture(nodes, [pod("p", "a")]).boards(sort)
+    found = picture(nodes, [pod("p", "a")]).node_rows(sort)
     assert [board.name for board in found] == expected
 
 
 def test_free_is_what_the_scheduler_counts() -> None:
     shown = picture([node("a", 5)], [pod("p", "a", revision=9)])
-    assert shown.boards()[0].free["memory"] == 200 * 1024
-    shown.hear_node(WatchEvent("MODIFIED", node("a", 10)))
-    assert shown.boards()[0].free["memory"] == 300 * 1024
-    shown.hear_pod(WatchEvent("DELETED", pod("p", "a", revision=11)))
-    assert (shown.boards()[0].free["memory"], shown.boards()[0].pods) == (300 * 1024, 0)
+    assert shown.node_rows()[0].free["memory"] == 200 * 1024
+    shown.on_node_event(WatchEvent("MODIFIED", node("a", 10)))
+    assert shown.node_rows()[0].free["memory"] == 300 * 1024
+    shown.on_pod_event(WatchEvent("DELETED", pod("p", "a", revision=11)))
+    assert (shown.node_rows()[0].free["memory"], shown.node_rows()[0].pods) == (300 * 1024, 0)
 
 
 def test_a_heartbeat_is_nothing_to_be_drawn() -> None:
     shown = picture([node("a", 5)])
     before = shown.changes
-    shown.hear_node(WatchEvent("MODIFIED", node("a", 6)))
+    shown.on_node_event(WatchEvent("MODIFIED", node("a", 6)))
     assert shown.changes == before
-    shown.hear_node(WatchEvent("MODIFIED", node("a", 7, ready="False")))
+    shown.on_node_event(WatchEvent("MODIFIED", node("a", 7, ready="False")))
     assert shown.changes == before + 1
 
 
 def test_what_is_listed_again_is_the_whole_truth() -> None:
     shown = picture([node("a"), node("b")], [pod("p", "a"), pod("q", message="why")])
-    shown.list_nodes([node("b", 9), node("c", 9)])
-    shown.list_pods([])
-    assert [board.name for board in shown.boards()] == ["b", "c"]
+    shown.replace_nodes([node("b", 9), node("c", 9)])
+    shown.replace_pods([])
+    assert [board.name for board in shown.node_rows()] == ["b", "c"]
     assert (shown.pending(), shown.pods()) == ([], (0, 0))
 
 
 def test_pods_of_one_namespace_are_told_of_and_all_are_counted() -> None:
     pods = [pod("p", "a", namespace="x", revision=9), pod("q", "a", revision=9), pod("r", namespace="y", message="m")]
     shown = picture([node("a", 5)], pods, "x")
-    (board,) = shown.boards()
+    (board,) = shown.node_rows()
     assert (board.pods, shown.pending(), board.free["memory"]) == (1, [], 100 * 1024)
 
 
 def test_status_says_what_is_wrong() -> None:
     broken = node("a", annotations={"sim.kube32.io/fault": "stopped"})
     broken["spec"] = {"unschedulable": True}
-    assert picture([broken]).boards()[0].status == "Ready,SchedulingDisabled,stopped"
+    assert picture([broken]).node_rows()[0].status == "Ready,SchedulingDisabled,stopped"
 
 
 @pytest.mark.parametrize("width", [200, 120, 100, 80, 60, 40, 20])
@@ -119,16 +119,16 @@ def test_status_says_what_is_wrong() -> None:
 def test_no_line_is_too_long_and_none_too_many(width: int, height: int) -> None:
     nodes = [node(f"esp32-with-a-long-name-{number}") for number in range(40)]
     pods = [pod(f"waiting-{number}", message="0/40 nodes are available: " * 9) for number in range(9)]
-    view = View(width, height, clock="2026-01-01T00:00:00Z", trouble="x" * 300)
+    view = Viewport(width, height, clock="2026-01-01T00:00:00Z", error="x" * 300)
     lines = drawn(picture(nodes, pods), view)
     assert max(map(len, lines)) <= width
     assert len(lines) == max(height, 5)
-    assert room(view, 9) >= 1
+    assert visible_rows(view, 9) >= 1
 
 
 def test_wide_screens_have_bars_and_narrow_ones_figures() -> None:
     shown = picture([node("a")])
-    wide, middle, narrow = (drawn(shown, View(width, 10)) for width in (120, 60, 50))
+    wide, middle, narrow = (drawn(shown, Viewport(width, 10)) for width in (120, 60, 50))
     assert "■■········ 300Ki" in wide[3]
     assert wide[3].rstrip().endswith("esp32-s3")
     assert "300Ki" in middle[3]
@@ -138,12 +138,12 @@ def test_wide_screens_have_bars_and_narrow_ones_figures() -> None:
 
 
 def test_terminals_without_such_characters_get_others() -> None:
-    assert "##........ 300Ki" in drawn(picture([node("a")]), View(120, 10, ascii=True))[3]
+    assert "##........ 300Ki" in drawn(picture([node("a")]), Viewport(120, 10, ascii=True))[3]
 
 
 def test_a_long_list_is_scrolled() -> None:
     shown = picture([node(f"n{number}") for number in range(30)])
-    lines = drawn(shown, View(100, 10, offset=4))
+    lines = drawn(shown, Viewport(100, 10, offset=4))
     assert [line.split()[0] for line in lines[3:9]] == ["n4", "n5", "n6", "n7", "n8", "n9"]
     assert lines[-1].startswith("5-10 of 30   sorted by name")
 
@@ -151,16 +151,16 @@ def test_a_long_list_is_scrolled() -> None:
 def test_names_from_outside_stay_on_their_line_and_command_no_terminal() -> None:
     evil = "\x1b[2J[red]x\n\u202ey"
     shown = picture([node(evil)], [pod(evil, message=evil)])
-    for text in ("\n".join(drawn(shown, View(100, 10, trouble=evil))), plain(shown, "name")):
+    for text in ("\n".join(drawn(shown, Viewport(100, 10, error=evil))), render_plain(shown, "name")):
         assert "\x1b" not in text
         assert "\u202e" not in text
         assert "[red]" in text, "nothing is markup"
-    assert len(drawn(shown, View(100, 10))) == 10
+    assert len(drawn(shown, Viewport(100, 10))) == 10
 
 
 @pytest.mark.parametrize(
     ("value", "text"), [(0, "0"), (1536, "1.5Ki"), (245760, "240Ki"), (8 << 20, "8Mi"), (-1024, "-1Ki")]
 )
 def test_amounts_are_short(value: int, text: str) -> None:
-    assert amount("memory", value) == text
-    assert amount(PINS, 1536) == "1536"
+    assert format_amount("memory", value) == text
+    assert format_amount(PINS, 1536) == "1536"

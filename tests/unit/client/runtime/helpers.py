@@ -9,7 +9,7 @@ from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.client import Resource
 from kube32_sim.client.runtime.controller import Controller, ReconcileResult
 from kube32_sim.client.runtime.lister import StoreLister
-from kube32_sim.client.runtime.runner import Runner
+from kube32_sim.client.runtime.runner import ControllerRunner
 from kube32_sim.storage.memory import MemoryStore
 
 MAPS = Resource("", "v1", "configmaps")
@@ -69,7 +69,7 @@ class Stage:
         self.runners = []
 
     def run(self, loop, interval):
-        runner = Runner(loop, StoreLister(self.store), self.client, self.client, self.clock, interval)
+        runner = ControllerRunner(loop, StoreLister(self.store), self.client, self.client, self.clock, interval)
         runner.start()
         self.runners.append(runner)
 

@@ -14,7 +14,7 @@ from kube32_sim.client.runtime.controller import (
     Emit,
     Patch,
     ReconcileResult,
-    SweepingLoop,
+    SweepingController,
     Update,
 )
 from kube32_sim.client.runtime.runner import DelayingQueue
@@ -103,7 +103,7 @@ async def test_conflict_means_look_again():
     async with stage() as on:
         await on.put("a")
         obj = {"metadata": {"name": "a"}}
-        on.client.fails["update"] = errors.conflict("", "configmaps", "a", errors.MODIFIED)
+        on.client.fails["update"] = errors.conflict("", "configmaps", "a", errors.OPTIMISTIC_LOCK_MSG)
         loop = Looking(lambda key, now: ReconcileResult((Update(MAPS, "d", obj), Emit({}, "Normal", "Done", "", "x"))))
         on.run(loop, 1.0)
         await on.clock.settle()
@@ -195,7 +195,7 @@ async def test_a_failure_to_tell_keys_is_logged_and_survived(caplog):
 
 
 async def test_sweeping_loop_is_asked_at_each_pass_and_sees_its_own_effects():
-    class Sweeping(Looking, SweepingLoop):
+    class Sweeping(Looking, SweepingController):
         def sweep(self, view, now):
             for key in ("x", None, "y"):
                 yield key if key != "y" else f"after-{len(self.seen)}"
@@ -211,7 +211,7 @@ async def test_sweeping_loop_is_asked_at_each_pass_and_sees_its_own_effects():
 
 
 async def test_a_broken_sweep_is_logged_and_due_keys_still_run(caplog):
-    class Broken(Looking, SweepingLoop):
+    class Broken(Looking, SweepingController):
         def sweep(self, view, now):
             if not self.seen:
                 yield "x"
@@ -278,7 +278,7 @@ def test_agenda_keeps_one_time_a_key_and_stays_small():
         agenda.set("a", float(when))
     agenda.set("b", 5.0)
     agenda.set("c", 5.0)
-    agenda.drop("c")
+    agenda.discard("c")
     assert len(agenda._heap) < 200
     assert agenda.first() == 5.0
     assert list(agenda.take(10_000.0)) == ["b", "a"]
@@ -384,7 +384,7 @@ async def test_refusals_are_warnings_conflicts_are_not(caplog):
     caplog.set_level(logging.DEBUG)
     async with stage() as on:
         await on.put("a")
-        on.client.fails["update"] = errors.conflict("", "configmaps", "a", errors.MODIFIED)
+        on.client.fails["update"] = errors.conflict("", "configmaps", "a", errors.OPTIMISTIC_LOCK_MSG)
         on.run(Looking(lambda key, now: ReconcileResult((Update(MAPS, "d", {"metadata": {"name": "a"}}),))), 1.0)
         await on.clock.settle()
         assert [r.levelname for r in caplog.records if "looking" in r.message] == ["DEBUG"]

@@ -3,14 +3,14 @@
 from contextlib import asynccontextmanager
 
 import pytest
-from kube32_controllers.event_ttl import EventExpiry, last_told
+from kube32_controllers.event_ttl import EventTTLController, last_observed_time
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.util.clock import EPOCH, VirtualClock
 from kube32_sim.client import EVENTS
 from kube32_sim.client.runtime import recorder as recording
 from kube32_sim.client.runtime.controller import Delete, Emit, ReconcileResult
-from kube32_sim.client.runtime.recorder import Recorder
+from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.storage.interface import StoreUnavailableError
 from tests.support.events import POD, Kept, emit
 
@@ -18,7 +18,7 @@ from tests.support.events import POD, Kept, emit
 @asynccontextmanager
 async def recorder():
     clock, client = VirtualClock(), Kept()
-    built = Recorder(client, clock)
+    built = EventRecorder(client, clock)
     built.start()
     try:
         yield built, client, clock
@@ -169,8 +169,8 @@ async def test_thousands_of_things_said_again_and_again_are_one_event_each():
 
 
 async def test_memory_is_bounded(monkeypatch, caplog):
-    monkeypatch.setattr(recording, "REMEMBERED", 10)
-    monkeypatch.setattr(recording, "QUEUED", 20)
+    monkeypatch.setattr(recording, "MAX_CACHED_EVENTS", 10)
+    monkeypatch.setattr(recording, "MAX_QUEUED_EVENTS", 20)
     async with recorder() as (record, client, clock):
         for number in range(50):
             record.record(emit(str(number)))
@@ -207,16 +207,16 @@ def event(**times):
 
 
 def test_the_latest_time_counts():
-    assert last_told(event()) == EPOCH
-    assert last_told(event(lastTimestamp="2026-01-01T00:00:05Z")) == EPOCH + 5
-    assert last_told(event(eventTime="2026-01-01T00:00:05.500000Z")) == EPOCH + 5.5
-    assert last_told(event(series={"lastObservedTime": "2026-01-01T00:01:00.000000Z"})) == EPOCH + 60
-    assert last_told(event(lastTimestamp="no time")) == EPOCH
+    assert last_observed_time(event()) == EPOCH
+    assert last_observed_time(event(lastTimestamp="2026-01-01T00:00:05Z")) == EPOCH + 5
+    assert last_observed_time(event(eventTime="2026-01-01T00:00:05.500000Z")) == EPOCH + 5.5
+    assert last_observed_time(event(series={"lastObservedTime": "2026-01-01T00:01:00.000000Z"})) == EPOCH + 60
+    assert last_observed_time(event(lastTimestamp="no time")) == EPOCH
 
 
 def test_events_go_an_hour_after_they_were_last_told():
     view = One(event(lastTimestamp="2026-01-01T00:00:05Z"))
-    loop = EventExpiry()
+    loop = EventTTLController()
     assert loop.reconcile("d/e", view, EPOCH + 3604) == ReconcileResult(requeue_at=EPOCH + 3605)
     assert loop.reconcile("d/e", view, EPOCH + 3605) == ReconcileResult((Delete(EVENTS, "d", "e", "u"),))
     assert loop.reconcile("d/e", One(None), EPOCH) == ReconcileResult()
@@ -224,4 +224,4 @@ def test_events_go_an_hour_after_they_were_last_told():
 
 def test_an_event_from_the_future_is_kept_an_hour_from_now():
     view = One(event(lastTimestamp="2036-01-01T00:00:00Z"))
-    assert EventExpiry().reconcile("d/e", view, EPOCH) == ReconcileResult(requeue_at=EPOCH + 3600)
+    assert EventTTLController().reconcile("d/e", view, EPOCH) == ReconcileResult(requeue_at=EPOCH + 3600)

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.cluster.sync.matching import MOST, differences, matching, told
+from kube32_sim.cluster.sync.matching import MAX_DIFFERENCES, find_differences, format_differences, matching
 
 POD = {
     "metadata": {"name": "web", "labels": {"app.kubernetes.io/name": "web"}},
@@ -67,16 +67,16 @@ def test_what_is_held(expected: Any) -> None:
     ],
 )
 def test_what_differs(expected: Any, path: str, wanted: str, actual: str) -> None:
-    assert list(differences(expected, POD)) == [(path, wanted, actual)]
+    assert list(find_differences(expected, POD)) == [(path, wanted, actual)]
     assert matching(expected) != POD
 
 
 def test_long_values_and_many_differences_are_cut() -> None:
-    found = list(differences({str(number): "x" * 1000 for number in range(MOST + 5)}, {}))
-    lines = told(found)
+    found = list(find_differences({str(number): "x" * 1000 for number in range(MAX_DIFFERENCES + 5)}, {}))
+    lines = format_differences(found)
     assert lines[-1] == "and 5 more differences"
     assert "(1002 characters)" in lines[1]
-    assert len(lines) == 3 * MOST + 1
+    assert len(lines) == 3 * MAX_DIFFERENCES + 1
 
 
 PLAIN = st.one_of(st.booleans(), st.integers(), st.text(max_size=3))
@@ -92,7 +92,7 @@ def test_every_part_of_a_value_is_held_by_it(value: Any, data: st.DataObject) ->
             return {name: part(inner) for name, inner in of.items() if data.draw(st.booleans())}
         return [part(inner) for inner in of] if isinstance(of, list) else of
 
-    assert list(differences(part(value), value)) == []
+    assert list(find_differences(part(value), value)) == []
 
 
 def leaves(value: Any, path: tuple[Any, ...] = ()) -> list[tuple[Any, ...]]:
@@ -109,7 +109,7 @@ def test_one_change_is_one_difference(value: dict[str, Any], data: st.DataObject
         made[(steps or [last])[0]] = changed(of[steps[0]], steps[1:]) if steps else {"is": "another"}
         return made
 
-    assert len(list(differences(value, changed(value, way)))) == (0 if leaf_of(value, [*way, last]) == {} else 1)
+    assert len(list(find_differences(value, changed(value, way)))) == (0 if leaf_of(value, [*way, last]) == {} else 1)
 
 
 def leaf_of(value: Any, steps: list[Any]) -> Any:

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.client.references import read_reference
-from kube32_sim.cluster.sync.wait import read_condition
+from kube32_sim.client.references import parse_reference
+from kube32_sim.cluster.sync.wait import parse_condition
 
 WEB: dict[str, Any] = {
     "metadata": {"name": "web", "generation": 2},
@@ -50,9 +50,9 @@ WEB: dict[str, Any] = {
     ],
 )
 def test_conditions(condition: Any, holds: bool) -> None:
-    read = read_condition(condition)
-    assert read.holds(WEB) is holds
-    assert read.holds(None) is (condition == "delete")
+    read = parse_condition(condition)
+    assert read.is_met(WEB) is holds
+    assert read.is_met(None) is (condition == "delete")
     assert read.seen(WEB)
 
 
@@ -72,12 +72,12 @@ def test_conditions(condition: Any, holds: bool) -> None:
 )
 def test_what_is_no_condition(condition: str) -> None:
     with pytest.raises(ValueError, match="is nothing to wait for; there are: condition=NAME"):
-        read_condition(condition)
+        parse_condition(condition)
 
 
 def test_a_path_that_is_none() -> None:
     with pytest.raises(ValueError, match="unrecognized"):
-        read_condition("jsonpath={.a[}=1")
+        parse_condition("jsonpath={.a[}=1")
 
 
 @pytest.mark.parametrize(
@@ -95,7 +95,7 @@ def test_a_path_that_is_none() -> None:
     ],
 )
 def test_references(text: str, meant: str) -> None:
-    assert read_reference(builtin_table(), text, "shop").text == meant
+    assert parse_reference(builtin_table(), text, "shop").text == meant
 
 
 @pytest.mark.parametrize(
@@ -111,9 +111,9 @@ def test_references(text: str, meant: str) -> None:
 )
 def test_what_is_no_reference(text: str, why: str) -> None:
     with pytest.raises(ValueError, match=why):
-        read_reference(builtin_table(), text)
+        parse_reference(builtin_table(), text)
 
 
 def test_a_group_is_kept_apart() -> None:
-    assert read_reference(builtin_table(), "events.events.k8s.io").row.group == "events.k8s.io"
-    assert read_reference(builtin_table(), "events").row.group == ""
+    assert parse_reference(builtin_table(), "events.events.k8s.io").resource_type.group == "events.k8s.io"
+    assert parse_reference(builtin_table(), "events").resource_type.group == ""

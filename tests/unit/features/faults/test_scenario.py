@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.faults.scenario import STATUSES, VERBS, Request, Rule, decoded, read
+from kube32_sim.features.faults.scenario import STATUSES, VERBS, RequestAttributes, Rule, decode_scenario, read
 from tests.support.faults import rule
 
 
@@ -26,9 +26,9 @@ def made(effect: JsonObject | None = None, **match: Any) -> Rule:
     return scenario.rules[0]
 
 
-def request(verb: str = "get", resource: str = "pods", **more: Any) -> Request:
+def request(verb: str = "get", resource: str = "pods", **more: Any) -> RequestAttributes:
     usual = {"group": "", "namespace": "default", "name": "web-0", "user_agent": "kubectl/v1.36.0", "user": "bob"}
-    return Request(verb=verb, resource=resource, **{**usual, **more})
+    return RequestAttributes(verb=verb, resource=resource, **{**usual, **more})
 
 
 @pytest.mark.parametrize(
@@ -101,7 +101,7 @@ def test_scenarios_that_cannot_be() -> None:
 def test_a_file_with_an_unknown_field_is_refused_by_its_name() -> None:
     text = b"kind: FaultScenario\napiVersion: sim.kube32.io/v1alpha1\nspec: {rules: [{name: a, effects: {}}]}\n"
     with pytest.raises(ApiError, match=r'unknown field "spec.rules\[0\].effects"'):
-        decoded(text)
+        decode_scenario(text)
 
 
 @pytest.mark.parametrize(

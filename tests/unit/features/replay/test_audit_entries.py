@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.features.replay.audit import Entry, InvalidAuditEntryError, from_json, to_json
+from kube32_sim.features.replay.audit import AuditEntry, InvalidAuditEntryError, from_json, to_json
 
 REAL = {
     "kind": "Event",
@@ -40,14 +40,14 @@ def test_what_is_written_is_read_back(
     time: float, verb: str, body: dict[str, str] | None, code: int, made: str, revision: int
 ) -> None:
     uri, user = "/api/v1/namespaces/a/pods/b?fieldManager=x", {"username": "ada"}
-    entry = Entry(time, verb, uri, user, "kubectl/1", body, "application/json", code, made, revision, "u")
+    entry = AuditEntry(time, verb, uri, user, "kubectl/1", body, "application/json", code, made, revision, "u")
     assert from_json(to_json(entry)) == entry
 
 
 def test_a_real_servers_entry() -> None:
     entry = from_json(REAL)
     assert entry is not None
-    assert (entry.verb, entry.path, entry.code, entry.made) == (
+    assert (entry.verb, entry.path, entry.code, entry.created_name) == (
         "create",
         "/api/v1/namespaces/default/pods",
         201,
@@ -55,7 +55,7 @@ def test_a_real_servers_entry() -> None:
     )
     assert entry.body["metadata"] == {"generateName": "web-"}
     assert entry.time == 1772359200.25
-    assert entry.done
+    assert entry.succeeded
 
 
 @pytest.mark.parametrize("change", [{"stage": "RequestReceived"}, {"verb": "list"}, {"verb": "watch"}])

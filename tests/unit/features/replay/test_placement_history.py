@@ -6,17 +6,26 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.features.replay.history import BOUND, EVICTED, GONE, WAITS, Placements, Step, compare, from_json
+from kube32_sim.features.replay.history import (
+    BOUND,
+    EVICTED,
+    GONE,
+    WAITS,
+    PlacementStep,
+    PlacementTracker,
+    compare,
+    from_json,
+)
 
 
-class Kept(Placements):
+class Kept(PlacementTracker):
     """With all its steps."""
 
     def __init__(self, begin: float) -> None:
         super().__init__(begin)
-        self.steps: list[Step] = []
+        self.steps: list[PlacementStep] = []
 
-    def changed(self, pod: dict[str, Any], now: float, *, gone: bool = False) -> Step | None:
+    def changed(self, pod: dict[str, Any], now: float, *, gone: bool = False) -> PlacementStep | None:
         step = super().changed(pod, now, gone=gone)
         self.steps += [step] if step is not None else []
         return step
@@ -63,7 +72,7 @@ def test_who_has_ended_is_gone_and_its_deletion_is_no_step(phase: str) -> None:
 
 def test_pods_of_one_owner_are_numbered_in_the_order_in_which_they_came() -> None:
     placements = Kept(0.0)
-    placements.there(pod("web-a", "one", owner="web"))
+    placements.add_existing(pod("web-a", "one", owner="web"))
     placements.changed(pod("web-c", "one", owner="web"), 1.0)
     placements.changed(pod("web-b", "two", owner="web"), 2.0)
     assert [step.pod for step in placements.steps] == ["default/Deployment/web#2", "default/Deployment/web#3"]
@@ -73,13 +82,13 @@ def test_pods_of_one_owner_are_numbered_in_the_order_in_which_they_came() -> Non
 
 def test_what_was_there_is_no_step() -> None:
     placements = Kept(0.0)
-    placements.there(pod("web", "one"))
+    placements.add_existing(pod("web", "one"))
     placements.changed(pod("web", "one", phase="Running"), 1.0)
     assert placements.steps == []
 
 
-def step(name: str, what: str, node: str = "", after: float = 1.0, why: str = "") -> Step:
-    return Step(after, name, what, node, why=why)
+def step(name: str, what: str, node: str = "", after: float = 1.0, why: str = "") -> PlacementStep:
+    return PlacementStep(after, name, what, node, why=why)
 
 
 def test_the_same_places_at_other_moments_are_the_same() -> None:
@@ -108,7 +117,7 @@ def test_the_first_step_that_differs_is_told_of_each_pod() -> None:
 
 
 def test_a_step_is_read_back() -> None:
-    one = Step(1.5, "a", BOUND, "one", "default/a", "why")
+    one = PlacementStep(1.5, "a", BOUND, "one", "default/a", "why")
     assert from_json(one.to_json()) == one
     with pytest.raises(ValueError, match="no step"):
         from_json({"after": "1", "pod": "a", "what": "Bound"})

@@ -12,8 +12,8 @@ from types import SimpleNamespace
 import orjson
 import pytest
 
-from kube32_sim.features.snapshot.files import writing
-from kube32_sim.features.snapshot.reader import read
+from kube32_sim.features.snapshot.files import open_writer
+from kube32_sim.features.snapshot.reader import read_snapshot
 from kube32_sim.options import CommandError
 from tests.support.snapshots import KIND, config_map
 
@@ -22,7 +22,7 @@ DEFINITION = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDe
 
 
 def names(*files: Path | str) -> list[str]:
-    return [orjson.loads(line)["metadata"]["name"] for line in read([str(file) for file in files]).lines]
+    return [orjson.loads(line)["metadata"]["name"] for line in read_snapshot([str(file) for file in files]).lines]
 
 
 def lines(*objects: object) -> bytes:
@@ -49,7 +49,7 @@ def test_what_kubectl_prints_is_read(tmp_path: Path) -> None:
         (tmp_path / name).write_bytes(data)
         assert names(tmp_path / name) == ["a", "b"], name
     (tmp_path / "typed.json").write_bytes(orjson.dumps(typed))
-    (line,) = read([str(tmp_path / "typed.json")]).lines
+    (line,) = read_snapshot([str(tmp_path / "typed.json")]).lines
     assert orjson.loads(line) == {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}}
 
 
@@ -57,7 +57,7 @@ def test_definitions_come_first(tmp_path: Path) -> None:
     (tmp_path / "one").write_bytes(lines(A))
     (tmp_path / "two").write_bytes(lines(B, DEFINITION))
     assert names(tmp_path / "one", tmp_path / "two") == ["x", "a", "b"]
-    assert [str(source) for source in read([str(tmp_path / "two")]).sources] == [
+    assert [str(source) for source in read_snapshot([str(tmp_path / "two")]).sources] == [
         f"{tmp_path}/two, line 2",
         f"{tmp_path}/two, line 1",
     ]
@@ -80,37 +80,37 @@ def test_damaged_files_are_named(tmp_path: Path, data: bytes, told: str) -> None
     file = tmp_path / "state"
     file.write_bytes(data)
     with pytest.raises(CommandError) as caught:
-        read([str(file)])
+        read_snapshot([str(file)])
     assert str(caught.value).startswith(f"{file}")
     assert told in str(caught.value)
 
 
 def test_files_that_are_not_there_are_named(tmp_path: Path) -> None:
     with pytest.raises(CommandError, match="gone: No such file or directory"):
-        read([str(tmp_path / "gone")])
+        read_snapshot([str(tmp_path / "gone")])
     with pytest.raises(CommandError, match="stdin can be read only once"):
-        read(["-", "-"])
+        read_snapshot(["-", "-"])
 
 
 def test_standard_input_is_read(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "stdin", SimpleNamespace(buffer=io.BytesIO(lines(A, B))))
-    objects = read(["-"])
+    objects = read_snapshot(["-"])
     assert [str(source) for source in objects.sources] == ["stdin, line 1", "stdin, line 2"]
 
 
 def test_a_file_without_a_header_tells_its_time() -> None:
-    objects = read([KIND])
+    objects = read_snapshot([KIND])
     assert (objects.time, objects.foreign, objects.complete) == ("2026-03-02T10:15:03Z", True, False)
 
 
 def test_a_file_is_written_as_a_whole_or_not_at_all(tmp_path: Path) -> None:
     file = tmp_path / "state.jsonl"
-    with writing(str(file)) as writer:
+    with open_writer(str(file)) as writer:
         writer.write(A)
     assert stat.S_IMODE(file.stat().st_mode) == 0o600
-    with pytest.raises(TypeError), writing(str(file)) as writer:
+    with pytest.raises(TypeError), open_writer(str(file)) as writer:
         writer.write({"it": object()})
     assert names(file) == ["a"]
     assert [path.name for path in tmp_path.iterdir()] == ["state.jsonl"]
-    with pytest.raises(CommandError, match="No such file or directory"), writing(str(tmp_path / "no" / "where")):
+    with pytest.raises(CommandError, match="No such file or directory"), open_writer(str(tmp_path / "no" / "where")):
         pass

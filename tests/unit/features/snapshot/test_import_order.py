@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.features.snapshot.importer.transaction import waves
+from kube32_sim.features.snapshot.importer.transaction import dependency_batches
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
 
 TABLE = builtin_table()
@@ -11,11 +11,11 @@ MAPS, PODS, NODES, NAMESPACES = ("", "configmaps"), ("", "pods"), ("", "nodes"),
 
 
 def judged(name: str, *owners: str, storage: tuple[str, str] = MAPS, uid: str | None = None) -> ValidatedObject:
-    return ValidatedObject(TABLE.by_storage(storage), name, name if uid is None else uid, b"{}", 0, owners)
+    return ValidatedObject(TABLE.by_group_resource(storage), name, name if uid is None else uid, b"{}", 0, owners)
 
 
 def names(*objects: ValidatedObject) -> list[list[str]]:
-    return [[one.key for one in wave] for wave in waves(objects)]
+    return [[one.key for one in wave] for wave in dependency_batches(objects)]
 
 
 def test_types_come_in_their_order() -> None:

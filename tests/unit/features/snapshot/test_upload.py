@@ -11,8 +11,8 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.snapshot import load as loading
-from kube32_sim.features.snapshot.load import Loaded, Options, load
-from kube32_sim.features.snapshot.reader import Objects, Source
+from kube32_sim.features.snapshot.load import LoadOptions, LoadResult, load
+from kube32_sim.features.snapshot.reader import SnapshotContents, SourceLocation
 from kube32_sim.options import CommandError
 from tests.support.snapshots import config_map
 from tests.support.waiting import eventually
@@ -59,13 +59,15 @@ class Simulator:
 def lines(monkeypatch: pytest.MonkeyPatch) -> Lines:
     """Seven, of which three make a part."""
     made = Lines(orjson.dumps(config_map(f"c-{number}")) for number in range(7))
-    monkeypatch.setattr(loading, "PART", 4 * len(made[0]))
+    monkeypatch.setattr(loading, "MAX_PART_BYTES", 4 * len(made[0]))
     return made
 
 
-async def send(simulator: Simulator, lines: Lines) -> Loaded:
-    objects = Objects(lines, [Source("a.jsonl", number) for number, _ in enumerate(lines, 1)], {"complete": True})
-    return await load(simulator, "test", objects, Options("Skip"), lambda sent: None)
+async def send(simulator: Simulator, lines: Lines) -> LoadResult:
+    objects = SnapshotContents(
+        lines, [SourceLocation("a.jsonl", number) for number, _ in enumerate(lines, 1)], {"complete": True}
+    )
+    return await load(simulator, "test", objects, LoadOptions("Skip"), lambda sent: None)
 
 
 async def test_a_part_is_made_while_the_one_before_is_looked_at(lines: Lines) -> None:

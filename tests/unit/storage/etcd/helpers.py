@@ -30,7 +30,7 @@ class Deaf:
 
     def waits(self) -> bool:
         """For something to be heard."""
-        return bool(self._store._waiting or self._store._curious)
+        return bool(self._store._waiting or self._store._event_waiters)
 
     def hears_again(self) -> None:
         for response in self._missed:

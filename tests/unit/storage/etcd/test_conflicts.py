@@ -10,7 +10,7 @@ import pytest_asyncio
 
 from kube32_sim.storage.etcd.requests import Transaction
 from kube32_sim.storage.etcd.store import EtcdStore
-from kube32_sim.storage.fencing import LeadershipLostError, leading, taking
+from kube32_sim.storage.fencing import LeadershipLostError, acquire_term, fence_writes
 from kube32_sim.storage.interface import (
     KeyExistsError,
     KeyNotFoundError,
@@ -49,7 +49,7 @@ async def test_a_write_that_is_made_asks_nothing(stores: Stores, monkeypatch: py
     async def nothing() -> None: ...
 
     asked = before_it_asks(store, monkeypatch, nothing)
-    async with store.deciding("seats"):
+    async with store.guard("seats"):
         await store.create(MAPS, "a/x", config_map("x"))
     await store.update(MAPS, "a/x", counted)
     await store.delete(MAPS, "a/x", lambda current: None)
@@ -96,12 +96,12 @@ async def test_a_decision_made_before_it_is_asked_for_is_heeded(
     deaf = Deaf(other)
 
     async def decide(name: str) -> None:
-        async with one.deciding("seats"):
+        async with one.guard("seats"):
             await one.create(MAPS, f"a/{name}", config_map(name))
 
     await decide("first")
     before_it_asks(other, monkeypatch, lambda: decide("second"))
-    async with other.deciding("seats"):
+    async with other.guard("seats"):
         with pytest.raises(TransactionConflictError):
             await answered_late(deaf, other.create(MAPS, "a/x", config_map("x")))
         assert [stored.name for stored in other.list(MAPS)] == ["first", "second"]
@@ -110,18 +110,18 @@ async def test_a_decision_made_before_it_is_asked_for_is_heeded(
 
 async def test_who_is_deposed_before_he_asks_is_told_so(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
     one, other = await stores.open(), await stores.open()
-    with taking("other-1"):
+    with acquire_term("other-1"):
         await other.create(MAPS, "a/lease", config_map("lease"))
     await stores.agree()
     Deaf(other)
     await one.create(MAPS, "a/x", config_map("x"))
 
     async def lead() -> None:
-        with taking("one-2"):
+        with acquire_term("one-2"):
             await one.update(MAPS, "a/lease", counted)
 
     before_it_asks(other, monkeypatch, lead)
-    with leading("other-1"), pytest.raises(LeadershipLostError, match="nothing was written"):
+    with fence_writes("other-1"), pytest.raises(LeadershipLostError, match="nothing was written"):
         await other.create(MAPS, "a/x", config_map("x"))
 
 
@@ -138,7 +138,7 @@ async def test_of_what_was_refused_it_is_never_said_that_it_may_have_been_stored
             await one.create(MAPS, "a/y", config_map("y"))
 
             async def hang() -> None:
-                other._etcd.patience = 0.2
+                other._etcd.timeout = 0.2
                 own_etcd.pause()
 
             for work in (
@@ -155,7 +155,7 @@ async def test_of_what_was_refused_it_is_never_said_that_it_may_have_been_stored
                             await work()
                     finally:
                         own_etcd.go_on()
-                other._etcd.patience = PATIENCE
+                other._etcd.timeout = PATIENCE
                 assert not other._pending
             assert one.get(MAPS, "a/x").object()["data"] == {"n": "1"}
 

@@ -6,17 +6,17 @@ import asyncio
 
 import pytest
 
-from kube32_sim.storage.etcd.guards import Guards
-from kube32_sim.storage.etcd.keys import Keys
+from kube32_sim.storage.etcd.guards import GuardManager
+from kube32_sim.storage.etcd.keys import KeyLayout
 from tests.support.waiting import PATIENCE
 
 
 @pytest.mark.parametrize("turns", range(8))
 async def test_who_is_called_off_as_his_turn_comes_keeps_nobody_waiting(turns: int) -> None:
-    guards, end = Guards(Keys("/test")), asyncio.Event()
+    guards, end = GuardManager(KeyLayout("/test")), asyncio.Event()
 
     async def decide(until: asyncio.Event | None = None) -> None:
-        async with guards.deciding(["seats"]):
+        async with guards.guard(["seats"]):
             if until is not None:
                 await until.wait()
 

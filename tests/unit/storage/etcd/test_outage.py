@@ -42,9 +42,9 @@ async def test_while_etcd_is_away_writes_say_so_and_reads_go_on_and_then_all_is_
     await stores.agree()
     last = one.revision
     own_etcd.kill()
-    await eventually(lambda: one.trouble and other.trouble, "both notice")
+    await eventually(lambda: one.health_error and other.health_error, "both notice")
     where = f"etcd at 127.0.0.1:{own_etcd.port} cannot be reached: "
-    await eventually(lambda: one.trouble == f"{where}connection refused", "why, without what is gRPC's own")
+    await eventually(lambda: one.health_error == f"{where}connection refused", "why, without what is gRPC's own")
     with pytest.raises(StoreUnavailableError, match=where) as refused:
         await one.create(MAPS, "a/y", config_map("y"))
     assert "may or may not" not in refused.value.message
@@ -53,7 +53,7 @@ async def test_while_etcd_is_away_writes_say_so_and_reads_go_on_and_then_all_is_
     assert one.get(MAPS, "a/x") is not None
     assert one.events_since(MAPS, last - 1)[-1].stored.key == "a/x"
     own_etcd.start()
-    await eventually(lambda: not (one.trouble or other.trouble), "both follow again")
+    await eventually(lambda: not (one.health_error or other.health_error), "both follow again")
     await one.create(MAPS, "a/y", config_map("y"))
     await other.update(MAPS, "a/x", counted)
     await stores.agree()
@@ -75,14 +75,14 @@ async def test_what_is_written_while_a_store_hears_nothing_is_heard_afterwards(s
 async def test_what_is_known_not_to_answer_is_sent_nothing_that_it_would_store_later(
     stores: Stores, own_etcd: Etcd, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(watcher, "SILENCE", 0.1)
+    monkeypatch.setattr(watcher, "PROBE_INTERVAL", 0.1)
     store = await stores.open()
     own_etcd.pause()
     try:
-        await eventually(lambda: store.trouble, "that it hangs is noticed")
+        await eventually(lambda: store.health_error, "that it hangs is noticed")
         with pytest.raises(StoreUnavailableError, match=r"; nothing was written$"):
             await store.create(MAPS, "a/refused", config_map("refused"))
-        monkeypatch.setattr("kube32_sim.storage.etcd.store.RETURN", PATIENCE)
+        monkeypatch.setattr("kube32_sim.storage.etcd.store.RECONNECT_TIMEOUT", PATIENCE)
         waits = asyncio.create_task(store.create(MAPS, "a/waited", config_map("waited")))
         await asyncio.sleep(0)
     finally:
@@ -96,7 +96,7 @@ async def test_of_a_write_without_an_answer_it_is_said_that_it_may_have_been_sto
     stores: Stores, own_etcd: Etcd
 ) -> None:
     store = await stores.open()
-    store._etcd.patience = 0.3
+    store._etcd.timeout = 0.3
     own_etcd.pause()
     try:
         with pytest.raises(
@@ -104,10 +104,10 @@ async def test_of_a_write_without_an_answer_it_is_said_that_it_may_have_been_sto
         ):
             await store.create(MAPS, "a/x", config_map("x"))
         with pytest.raises(StoreUnavailableError, match=r"no answer within 0\.3 s$"):
-            await store.keep("key", bytes)
+            await store.get_or_create_private("key", bytes)
     finally:
         own_etcd.go_on()
-    store._etcd.patience = PATIENCE
+    store._etcd.timeout = PATIENCE
     await store.create(MAPS, "a/y", config_map("y"))
     store.check()
 
@@ -115,19 +115,19 @@ async def test_of_a_write_without_an_answer_it_is_said_that_it_may_have_been_sto
 async def test_an_etcd_that_hangs_is_noticed_although_nobody_writes(
     stores: Stores, own_etcd: Etcd, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(watcher, "SILENCE", 0.1)
+    monkeypatch.setattr(watcher, "PROBE_INTERVAL", 0.1)
     store = await stores.open()
-    store._etcd.patience = NEVER  # Only the progress requests may detect the hang.
+    store._etcd.timeout = NEVER  # Only the progress requests may detect the hang.
     answers: list = []
     monkeypatch.setattr(store._following, "_hear", answers.append)
-    await eventually(lambda: len(answers) > 4 and not store.trouble, "etcd responds to progress requests")
+    await eventually(lambda: len(answers) > 4 and not store.health_error, "etcd responds to progress requests")
     own_etcd.pause()
     try:
-        await eventually(lambda: store.trouble, "that it hangs is noticed")
-        assert store.trouble == f"etcd at 127.0.0.1:{own_etcd.port} is not followed: it does not answer"
+        await eventually(lambda: store.health_error, "that it hangs is noticed")
+        assert store.health_error == f"etcd at 127.0.0.1:{own_etcd.port} is not followed: it does not answer"
     finally:
         own_etcd.go_on()
-    await eventually(lambda: not store.trouble, "it is followed again")
+    await eventually(lambda: not store.health_error, "it is followed again")
 
 
 async def test_an_etcd_that_takes_no_question_is_noticed_too(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -135,11 +135,11 @@ async def test_an_etcd_that_takes_no_question_is_noticed_too(stores: Stores, mon
         await asyncio.get_running_loop().create_future()
 
     store = await stores.open()
-    monkeypatch.setattr(watcher, "SILENCE", 0.1)
+    monkeypatch.setattr(watcher, "PROBE_INTERVAL", 0.1)
     with monkeypatch.context() as patched:
-        patched.setattr(watcher, "_put_question", stuck)
-        await eventually(lambda: "it does not answer" in store.trouble, "that it does not answer is noticed")
-    await eventually(lambda: not store.trouble, "it is followed again")
+        patched.setattr(watcher, "_request_progress", stuck)
+        await eventually(lambda: "it does not answer" in store.health_error, "that it does not answer is noticed")
+    await eventually(lambda: not store.health_error, "it is followed again")
 
 
 async def test_missed_history_that_etcd_has_forgotten_becomes_the_differences(stores: Stores) -> None:
@@ -157,7 +157,7 @@ async def test_missed_history_that_etcd_has_forgotten_becomes_the_differences(st
     await other.delete(MAPS, "a/comes-again", lambda _: None)
     await other.create(MAPS, "a/comes-again", config_map("comes-again", again="yes"))
     await other.create(MAPS, "a/new", config_map("new"))
-    await other._etcd.compact(requests.compaction(other.revision))
+    await other._etcd.compact(requests.compaction_request(other.revision))
     one._following.start()
     await eventually(lambda: one.get(MAPS, "a/new"), "it has caught up")
     one.check()
@@ -173,7 +173,7 @@ async def test_missed_history_that_etcd_has_forgotten_becomes_the_differences(st
     assert revisions[0] > since
     with pytest.raises(CompactedError):
         one.events_since(MAPS, since)
-    await eventually(lambda: not one.trouble, "it follows again")
+    await eventually(lambda: not one.health_error, "it follows again")
     assert (await one.update(MAPS, "a/new", counted)).changed
 
 
@@ -185,7 +185,7 @@ async def test_history_is_compacted_from_time_to_time(stores: Stores) -> None:
 
     async def forgotten() -> bool:
         try:
-            await store._etcd.range(requests.page(store.keys.root, store.keys.end, first, 1))
+            await store._etcd.range(requests.page_request(store.keys.root, store.keys.end, first, 1))
         except StoreUnavailableError as error:
             return "compacted" in error.message
         return False
@@ -201,7 +201,7 @@ async def test_an_etcd_that_has_lost_what_was_seen_is_not_followed(stores: Store
     own_etcd.kill()
     shutil.rmtree(own_etcd.directory / "data")
     own_etcd.start()
-    await eventually(lambda: "so it has lost data; restart kube32-sim" in store.trouble, "that is noticed")
+    await eventually(lambda: "so it has lost data; restart kube32-sim" in store.health_error, "that is noticed")
     assert store.count(MAPS) == 5
 
 
@@ -211,7 +211,7 @@ async def test_another_member_is_asked_when_one_does_not_answer(own_etcd: Etcd) 
     try:
         await store.create(MAPS, "a/x", config_map("x"))
         await store.create(MAPS, "a/y", config_map("y"))
-        await eventually(lambda: not store.trouble, "it is followed")
+        await eventually(lambda: not store.health_error, "it is followed")
     finally:
         await store.close()
 
@@ -249,6 +249,6 @@ async def test_what_has_lost_its_data_is_not_written_to(stores: Stores, own_etcd
         await again.create(MAPS, f"b/{number}", config_map(str(number)))
     assert f"{where}; nothing was written" in await refused()
     store._following.start()
-    await eventually(lambda: "what was seen here before has gone" in store.trouble, "it is noticed")
+    await eventually(lambda: "what was seen here before has gone" in store.health_error, "it is noticed")
     assert (await refused()).endswith("so it has lost data; restart kube32-sim; nothing was written")
     assert {stored.namespace for stored in store.list(MAPS)} == {"a"}, "nor is it followed"

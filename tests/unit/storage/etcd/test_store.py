@@ -14,7 +14,7 @@ from aetcd import rpc
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.storage.etcd.requests import Transaction
-from kube32_sim.storage.fencing import LeadershipLostError, leading, taking
+from kube32_sim.storage.fencing import LeadershipLostError, acquire_term, fence_writes
 from kube32_sim.storage.interface import (
     CompactedError,
     KeyExistsError,
@@ -143,23 +143,23 @@ async def test_a_decision_that_another_has_outrun_is_made_anew(stores: Stores) -
     await one.create(MAPS, "a/x", config_map("x"))
     await stores.agree()
     deaf = Deaf(other)
-    async with one.deciding("seats"):
+    async with one.guard("seats"):
         await one.create(MAPS, "a/y", config_map("y"))
-    async with other.deciding("seats"):
+    async with other.guard("seats"):
         with pytest.raises(TransactionConflictError):
             await answered_late(deaf, other.create(MAPS, "a/z", config_map("z")))
         assert other.get(MAPS, "a/y") is not None, "who decides anew knows what outran him"
         await other.create(MAPS, "a/z", config_map("z"))
     await stores.agree()
     deaf, asked = Deaf(other), []
-    async with one.deciding("seats"):
+    async with one.guard("seats"):
         await one.create(MAPS, "a/w", config_map("w"))
 
     def change(current):
         asked.append(other.count(MAPS))
         return counted(current)
 
-    async with other.deciding("seats"):
+    async with other.guard("seats"):
         await answered_late(deaf, other.update(MAPS, "a/x", change))
     assert asked == [3, 4]
 
@@ -189,7 +189,7 @@ class Seats:
 
     async def take(self, name: str) -> bool:
         while True:
-            async with self.store.deciding("seats"):
+            async with self.store.guard("seats"):
                 if self.store.count(MAPS) >= self.MOST:
                     return False
                 try:
@@ -217,12 +217,12 @@ async def test_a_decision_makes_several_writes_and_its_tasks_are_no_part_of_it_a
         await begin.wait()
         await one.create(MAPS, "a/later", config_map("later"))
 
-    async with one.deciding("a", "b"):
+    async with one.guard("a", "b"):
         await one.create(MAPS, "a/x", config_map("x"))
         await one.update(MAPS, "a/x", counted)
         task = asyncio.create_task(later())
     await stores.agree()
-    async with other.deciding("b"):
+    async with other.guard("b"):
         await other.create(MAPS, "a/y", config_map("y"))
     deaf = Deaf(one)
     begin.set()
@@ -258,34 +258,36 @@ async def test_a_watch_of_the_past_is_the_same_everywhere_though_many_write(stor
 
 async def test_what_is_kept_besides_objects_is_the_same_for_all(stores: Stores) -> None:
     everywhere = [await stores.open() for _ in range(3)]
-    kept = await asyncio.gather(*(store.keep("key", str(n).encode) for n, store in enumerate(everywhere)))
+    kept = await asyncio.gather(
+        *(store.get_or_create_private("key", str(n).encode) for n, store in enumerate(everywhere))
+    )
     assert len(set(kept)) == 1
-    assert await (await stores.open()).keep("key", lambda: b"another") == kept[0]
-    assert await everywhere[0].keep("other", lambda: b"another") == b"another"
+    assert await (await stores.open()).get_or_create_private("key", lambda: b"another") == kept[0]
+    assert await everywhere[0].get_or_create_private("other", lambda: b"another") == b"another"
 
 
 async def test_a_revision_that_another_has_told_of_is_waited_for(stores: Stores) -> None:
     one, other = await stores.open(), await stores.open()
-    assert await one.reached(other.revision), "where a store begins the others come too"
+    assert await one.wait_for_revision(other.revision), "where a store begins the others come too"
     for number in range(20):
         revision = (await one.create(MAPS, f"a/{number}", config_map(str(number)))).stored.revision
-        assert await other.reached(revision)
+        assert await other.wait_for_revision(revision)
         assert other.get(MAPS, f"a/{number}").revision == revision
 
 
 async def test_who_is_no_longer_the_leader_writes_nothing(stores: Stores) -> None:
     one, other = await stores.open(), await stores.open()
-    with leading("one-1"), pytest.raises(LeadershipLostError):
+    with fence_writes("one-1"), pytest.raises(LeadershipLostError):
         await one.create(MAPS, "a/early", config_map("early"))
-    with taking("one-1"):
+    with acquire_term("one-1"):
         await one.create(MAPS, "a/lease", config_map("lease"))
-    with leading("one-1"):
+    with fence_writes("one-1"):
         await one.create(MAPS, "a/x", config_map("x"))
         task = asyncio.create_task(one.update(MAPS, "a/x", counted))  # what it starts is its own work too
     await task
-    with taking("other-2"):
+    with acquire_term("other-2"):
         await other.update(MAPS, "a/lease", counted)
-    with leading("one-1"):
+    with fence_writes("one-1"):
         with pytest.raises(LeadershipLostError, match="no longer the leader"):
             await one.update(MAPS, "a/x", counted)
         with pytest.raises(LeadershipLostError):
@@ -293,18 +295,18 @@ async def test_who_is_no_longer_the_leader_writes_nothing(stores: Stores) -> Non
         with pytest.raises(LeadershipLostError):
             await one.create(MAPS, "a/y", config_map("y"))
     await one.create(MAPS, "a/z", config_map("z"))  # as anybody may
-    with leading("other-2"):
+    with fence_writes("other-2"):
         await other.update(MAPS, "a/x", counted)
     assert other.get(MAPS, "a/x").object()["data"] == {"n": "2"}
 
 
 async def test_who_fails_to_write_the_lease_does_not_take_the_lead(stores: Stores) -> None:
     store = await stores.open()
-    with taking("one"):
+    with acquire_term("one"):
         await store.create(MAPS, "a/lease", config_map("lease"))
-    with taking("two"), pytest.raises(KeyExistsError):
+    with acquire_term("two"), pytest.raises(KeyExistsError):
         await store.create(MAPS, "a/lease", config_map("lease"))
-    with leading("one"):
+    with fence_writes("one"):
         await store.create(MAPS, "a/x", config_map("x"))
 
 
@@ -411,11 +413,11 @@ async def test_a_key_that_can_be_none_of_ours_is_named(stores: Stores) -> None:
 
 async def test_a_guard_that_somebody_has_removed_stops_nobody(stores: Stores) -> None:
     store = await stores.open()
-    async with store.deciding("pods"):
+    async with store.guard("pods"):
         await store.create(MAPS, "a/x", config_map("x"))
     await store._etcd.txn(Transaction().delete(store.keys.guard("pods")).message)
     await store.create(MAPS, "a/y", config_map("y"))
-    async with store.deciding("pods"):
+    async with store.guard("pods"):
         await store.create(MAPS, "a/z", config_map("z"))
     assert [stored.name for stored in (await stores.open()).list(MAPS)] == ["x", "y", "z"], "etcd has them all"
 
@@ -428,7 +430,7 @@ async def test_who_is_served_from_what_has_been_deleted_is_told(stores: Stores, 
         request_delete_range=rpc.DeleteRangeRequest(key=store.keys.root, range_end=store.keys.end)
     )
     await store._etcd.txn(rpc.TxnRequest(success=[everything]))
-    await eventually(lambda: store.trouble.endswith("restart kube32-sim"), "that is noticed")
+    await eventually(lambda: store.health_error.endswith("restart kube32-sim"), "that is noticed")
     assert f"somebody has deleted what etcd held under {stores.prefix}/; restart kube32-sim" in caplog.text
     with pytest.raises(StoreUnavailableError, match="restart kube32-sim; nothing was written"):
         await store.create(MAPS, "a/y", config_map("y"))
@@ -436,20 +438,20 @@ async def test_who_is_served_from_what_has_been_deleted_is_told(stores: Stores, 
 
 async def test_who_waits_in_vain_leaves_nothing_behind(stores: Stores) -> None:
     store = await stores.open()
-    assert not any(await asyncio.gather(*(store.heard(store.revision + n, 0.01) for n in range(1, 20))))
-    assert not await store.until(lambda: False, 0.01)
+    assert not any(await asyncio.gather(*(store.wait_until_synced(store.revision + n, 0.01) for n in range(1, 20))))
+    assert not await store.wait_until(lambda: False, 0.01)
     assert not store._waiting
-    assert not store._curious
+    assert not store._event_waiters
 
 
 async def test_nobody_waits_for_long_behind_those_whom_etcd_does_not_answer(stores: Stores, monkeypatch) -> None:
-    monkeypatch.setattr("kube32_sim.storage.etcd.guards.PATIENCE", 0.05)
+    monkeypatch.setattr("kube32_sim.storage.etcd.guards.REQUEST_TIMEOUT", 0.05)
     store = await stores.open()
-    async with store.deciding("seats"):
+    async with store.guard("seats"):
         with pytest.raises(StoreUnavailableError, match="too many decide on seats at once"):
-            async with store.deciding("rows", "seats"):
+            async with store.guard("rows", "seats"):
                 pytest.fail("another decides")
-        async with store.deciding("rows"):
+        async with store.guard("rows"):
             pass
-    async with store.deciding("rows", "seats"):
+    async with store.guard("rows", "seats"):
         pass

@@ -9,7 +9,7 @@ import pytest
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.cluster.store_factory import open_store
-from kube32_sim.options import EtcdAccess, OptionError, ServeOptions
+from kube32_sim.options import EtcdTlsOptions, OptionError, ServeOptions
 from kube32_sim.storage.interface import Store, StoreError
 from tests.support.certificates import Maker, certificates_for
 from tests.support.etcd import running_etcd
@@ -26,32 +26,32 @@ async def test_etcd_and_its_callers_know_each_other_by_certificates(tmp_path: Pa
     options = ("--cert-file", tmp_path / "certificate", "--key-file", tmp_path / "key")
     wanted = ("--client-cert-auth", "--trusted-ca-file", callers.file)
 
-    async def opened(access: EtcdAccess) -> Store:
+    async def opened(access: EtcdTlsOptions) -> Store:
         host, port = etcd.endpoint
         place = ServeOptions(store=f"etcd://{host}:{port}/x", etcd=access).store_place
         return await open_store(place, builtin_table(), RealClock())
 
-    good = EtcdAccess(etcd_cafile=tmp_path / "authority", etcd_certfile=ours, etcd_keyfile=ours)
+    good = EtcdTlsOptions(etcd_cafile=tmp_path / "authority", etcd_certfile=ours, etcd_keyfile=ours)
     with running_etcd(tmp_path, [str(word) for word in (*options, *wanted)]) as etcd:
         store = await opened(good)
         await store.create(MAPS, "a/x", config_map("x"))
         await store.close()
         for bad in (
-            EtcdAccess(),
-            EtcdAccess(etcd_cafile=tmp_path / "authority"),
-            EtcdAccess(etcd_cafile=callers.file, etcd_certfile=ours, etcd_keyfile=ours),
+            EtcdTlsOptions(),
+            EtcdTlsOptions(etcd_cafile=tmp_path / "authority"),
+            EtcdTlsOptions(etcd_cafile=callers.file, etcd_certfile=ours, etcd_keyfile=ours),
         ):
             with pytest.raises(StoreError, match=r"--store: etcd at 127\.0\.0\.1:[0-9]+ cannot be reached: "):
                 await opened(bad)
         with pytest.raises(StoreError, match="--etcd-cafile /nowhere: No such file or directory"):
-            await opened(EtcdAccess(etcd_cafile=Path("/nowhere")))
+            await opened(EtcdTlsOptions(etcd_cafile=Path("/nowhere")))
 
 
 def test_options_that_do_not_go_together() -> None:
     file = Path("x.pem")
     with pytest.raises(ValueError, match="--etcd-certfile and --etcd-keyfile must be used together"):
-        EtcdAccess(etcd_cafile=file, etcd_certfile=file)
+        EtcdTlsOptions(etcd_cafile=file, etcd_certfile=file)
     with pytest.raises(ValueError, match="--etcd-certfile requires --etcd-cafile"):
-        EtcdAccess(etcd_certfile=file, etcd_keyfile=file)
+        EtcdTlsOptions(etcd_certfile=file, etcd_keyfile=file)
     with pytest.raises(OptionError, match="--etcd-cafile requires --store etcd://HOST:PORT, not memory"):
-        ServeOptions(etcd=EtcdAccess(etcd_cafile=file))
+        ServeOptions(etcd=EtcdTlsOptions(etcd_cafile=file))

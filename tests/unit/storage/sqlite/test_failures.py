@@ -60,7 +60,7 @@ class Rig:
 
     async def recovered(self) -> None:
         """Wait for that."""
-        await eventually(lambda: not self.store.journal.failing, "the store can be written again")
+        await eventually(lambda: not self.store.journal.health_error, "the store can be written again")
 
     async def reopened(self) -> SqliteStore:
         await self.store.close()
@@ -69,7 +69,7 @@ class Rig:
 
 @pytest.fixture
 def rig(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Rig:
-    monkeypatch.setattr(journal, "RETRY", 0.05)
+    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.05)
     return Rig(tmp_path / "store")
 
 
@@ -120,9 +120,9 @@ async def test_while_it_cannot_be_written_reads_go_on_and_writes_are_refused_at_
         with pytest.raises(StoreUnavailableError, match="database or disk is full"):
             await refused
     with pytest.raises(StoreUnavailableError):
-        await rig.store.keep("key", lambda: b"secret")
+        await rig.store.get_or_create_private("key", lambda: b"secret")
     with pytest.raises(StoreUnavailableError):
-        await rig.store.keep_time(0)
+        await rig.store.persist_time(0)
     assert len(rig.heard) == heard
     await rig.store.wait_until_durable(rig.store.revision)
     assert [stored.name for stored in rig.store.list(MAPS)] == ["there"]
@@ -131,14 +131,14 @@ async def test_while_it_cannot_be_written_reads_go_on_and_writes_are_refused_at_
     later = await rig.create("small")
     assert later > undone  # which is not given out again
     await rig.store.wait_until_durable(later)
-    assert rig.store.durable == later
+    assert rig.store.durable_revision == later
     with pytest.raises(StoreUnavailableError):  # though the store has gone on, that write is not in it
         await rig.store.wait_until_durable(undone)
-    assert await rig.store.keep("key", lambda: b"secret") == b"secret"
+    assert await rig.store.get_or_create_private("key", lambda: b"secret") == b"secret"
     before = picture(rig.store)
     again = await rig.reopened()
     assert picture(again) == before
-    assert await again.keep("key", lambda: b"another") == b"secret"
+    assert await again.get_or_create_private("key", lambda: b"another") == b"secret"
     await again.close()
 
 
@@ -148,7 +148,7 @@ async def test_heartbeats_that_cannot_be_kept_are_undone_and_pulses_end(rig: Rig
         "spec": {"holderIdentity": "n", "renewTime": FIRST},
     }
     created = (await rig.store.create(LEASES, "x/n", lease)).stored
-    pulse = rig.store.pulse(LEASES, "x/n", created.revision, Heartbeat("renewTime", FIRST))
+    pulse = rig.store.heartbeat_writer(LEASES, "x/n", created.revision, Heartbeat("renewTime", FIRST))
     assert pulse is not None
     assert pulse.beat(SECOND)
     await rig.store.wait_until_durable(pulse.revision)
@@ -161,8 +161,8 @@ async def test_heartbeats_that_cannot_be_kept_are_undone_and_pulses_end(rig: Rig
     assert picture(rig.store) == before
     assert [event.heartbeat for event in rig.heard if event.heartbeat] == [SECOND, THIRD, SECOND]
     assert not pulse.beat(THIRD)
-    assert rig.store.pulse(LEASES, "x/n", kept, Heartbeat("renewTime", FIRST)) is None
-    again = rig.store.pulse(LEASES, "x/n", kept, Heartbeat("renewTime", SECOND))
+    assert rig.store.heartbeat_writer(LEASES, "x/n", kept, Heartbeat("renewTime", FIRST)) is None
+    again = rig.store.heartbeat_writer(LEASES, "x/n", kept, Heartbeat("renewTime", SECOND))
     assert again is not None
     assert not again.beat(THIRD)
     rig.make_room()
@@ -178,7 +178,7 @@ async def test_heartbeats_that_cannot_be_kept_are_undone_and_pulses_end(rig: Rig
 
 async def test_history_that_was_forgotten_for_writes_that_were_undone(tmp_path: Path, monkeypatch) -> None:
     """The state that an undone write had replaced is there again, though the history had dropped both."""
-    monkeypatch.setattr(journal, "RETRY", 0.05)
+    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.05)
     rig = Rig(tmp_path / "store", history_events=2)
     await rig.create("a")
     await rig.store.wait_until_durable(rig.store.revision)
@@ -202,7 +202,7 @@ async def test_history_that_was_forgotten_for_writes_that_were_undone(tmp_path: 
 
 
 async def test_what_waits_for_the_disk_is_bounded(tmp_path: Path, monkeypatch) -> None:
-    monkeypatch.setattr(journal, "MOST_WRITES", 10)
+    monkeypatch.setattr(journal, "MAX_PENDING_WRITES", 10)
     rig = Rig(tmp_path / "store")
     for number in range(100):
         await rig.create(f"m{number}")  # never lets the loop turn
@@ -213,7 +213,7 @@ async def test_what_waits_for_the_disk_is_bounded(tmp_path: Path, monkeypatch) -
 
 
 async def test_a_disk_that_fills_up_while_writers_are_held_up(tmp_path: Path, monkeypatch) -> None:
-    monkeypatch.setattr(journal, "MOST_WRITES", 10)
+    monkeypatch.setattr(journal, "MAX_PENDING_WRITES", 10)
     rig = Rig(tmp_path / "store")
     await rig.create("first")
     await rig.store.wait_until_durable(rig.store.revision)
@@ -253,8 +253,8 @@ async def test_whoever_gives_up_waiting_disturbs_nobody(rig: Rig) -> None:
 
 
 async def test_what_is_written_together_is_kept_as_a_whole_or_not_at_all(tmp_path: Path, monkeypatch) -> None:
-    monkeypatch.setattr(journal, "MOST_WRITES", 10)
-    monkeypatch.setattr(journal, "RETRY", 0.05)
+    monkeypatch.setattr(journal, "MAX_PENDING_WRITES", 10)
+    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.05)
     rig = Rig(tmp_path / "store", history_events=20)
     await rig.create("first")
     await rig.store.wait_until_durable(rig.store.revision)
@@ -307,14 +307,14 @@ async def test_who_asks_for_a_key_that_is_being_kept_waits_as_well(rig: Rig) -> 
     await rig.store.wait_until_durable(rig.store.revision)
     rig.fill()
     await rig.create("large", 1 << 20)
-    asked = [asyncio.ensure_future(rig.store.keep("key", lambda: b"lost")) for _ in range(2)]
+    asked = [asyncio.ensure_future(rig.store.get_or_create_private("key", lambda: b"lost")) for _ in range(2)]
     answers = await asyncio.gather(*asked, return_exceptions=True)
     assert [type(answer) for answer in answers] == [StoreUnavailableError, StoreUnavailableError]
     rig.make_room()
     await rig.recovered()
-    first, second = (asyncio.ensure_future(rig.store.keep("key", lambda: b"secret")) for _ in range(2))
+    first, second = (asyncio.ensure_future(rig.store.get_or_create_private("key", lambda: b"secret")) for _ in range(2))
     await asyncio.wait([second], return_when=asyncio.FIRST_COMPLETED)
-    assert rig.store.journal._file.private() == {"key": b"secret"}
+    assert rig.store.journal._file.read_private() == {"key": b"secret"}
     assert (await first, await second) == (b"secret", b"secret")
     await rig.store.close()
 

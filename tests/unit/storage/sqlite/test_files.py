@@ -15,7 +15,7 @@ import pytest
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.storage.interface import StoreError
-from kube32_sim.storage.sqlite.file import FORMAT, MARK
+from kube32_sim.storage.sqlite.file import APPLICATION_ID, FORMAT_VERSION
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.seeds import seeds
 from tests.support.servers import command_environment
@@ -32,7 +32,7 @@ async def written(path: Path, seed: int = 1, steps: int = 60) -> dict[str, Any]:
     store, rng, model = opened(path), random.Random(seed), Model()
     for _ in range(steps):
         await step(rng, store, model)
-    await store.keep("key", lambda: b"secret")
+    await store.get_or_create_private("key", lambda: b"secret")
     told = picture(store)
     await store.close()
     return told
@@ -62,8 +62,8 @@ async def test_it_is_made_for_its_owner_alone_and_says_what_it_is(tmp_path: Path
     await written(tmp_path / "store")
     assert (tmp_path / "store").stat().st_mode & 0o777 == 0o600
     with sqlite3.connect(tmp_path / "store") as database:
-        assert database.execute("PRAGMA application_id").fetchone()[0] == MARK
-        assert database.execute("PRAGMA user_version").fetchone()[0] == FORMAT
+        assert database.execute("PRAGMA application_id").fetchone()[0] == APPLICATION_ID
+        assert database.execute("PRAGMA user_version").fetchone()[0] == FORMAT_VERSION
         assert database.execute("PRAGMA journal_mode").fetchone()[0] == "wal"
     database.close()
     assert os.listdir(tmp_path) == ["store"]
@@ -116,7 +116,7 @@ async def test_a_file_without_permission(tmp_path: Path, monkeypatch: pytest.Mon
     def denied(*arguments: Any) -> None:
         raise PermissionError(13, "Permission denied", str(path))
 
-    monkeypatch.setattr("kube32_sim.storage.sqlite.file._head", denied)  # root may read everything
+    monkeypatch.setattr("kube32_sim.storage.sqlite.file._read_header", denied)  # root may read everything
     assert "Permission denied" in refused(path)
 
 
@@ -152,7 +152,7 @@ async def test_damage_is_never_taken_for_the_truth(tmp_path: Path, seed: int) ->
         assert path.read_bytes() == content
         return
     assert picture(store) == told
-    assert await store.keep("key", lambda: b"another") == b"secret"
+    assert await store.get_or_create_private("key", lambda: b"another") == b"secret"
     await store.close()
 
 

@@ -81,7 +81,7 @@ def cut_file(path: Path) -> None:
 async def test_nothing_is_acknowledged_that_no_start_would_find(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, harm: Callable[[Path], None], why: str
 ) -> None:
-    monkeypatch.setattr(journal, "RETRY", 0.01)
+    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.01)
     path = tmp_path / "store"
     store = opened(path)
     await write(store, "before")
@@ -89,7 +89,7 @@ async def test_nothing_is_acknowledged_that_no_start_would_find(
     harm(path)
     with pytest.raises(StoreUnavailableError, match=why):
         await write(store, "after")
-    assert why in store.trouble
+    assert why in store.health_error
     cancel = store.journal._cancel_retry
     await eventually(lambda: store.journal._cancel_retry not in (None, cancel), "it was tried again")
     with pytest.raises(StoreUnavailableError, match=why):
@@ -99,14 +99,14 @@ async def test_nothing_is_acknowledged_that_no_start_would_find(
 
 
 async def test_a_file_that_is_put_back_is_written_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(journal, "RETRY", 0.01)
+    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.01)
     path = tmp_path / "store"
     store = opened(path)
     path.rename(tmp_path / "elsewhere")
     with pytest.raises(StoreUnavailableError):
         await write(store, "first")
     (tmp_path / "elsewhere").rename(path)
-    await eventually(lambda: not store.trouble, "it can be written again")
+    await eventually(lambda: not store.health_error, "it can be written again")
     await write(store, "second")
     told = picture(store)
     await store.close()

@@ -71,7 +71,7 @@ async def test_a_store_that_cannot_be_written_is_not_ready_and_alive(tmp_path: P
             assert b"[-]etcd failed: reason withheld\n" in answer.body
         assert (await wire("GET", "/livez")).status == 200
         (tmp_path / "elsewhere").rename(path)
-        await eventually(lambda: not cluster.store.trouble, "it can be written again")
+        await eventually(lambda: not cluster.store.health_error, "it can be written again")
         assert (await wire("GET", "/readyz")).status == 200
 
 

@@ -56,7 +56,7 @@ class Life:
         real, file.commit = file.commit, _broken  # type: ignore[method-assign]
         await self.write()
         with pytest.raises(StoreUnavailableError):
-            await self.store.journal.flushed()
+            await self.store.journal.wait_for_commit()
         file.commit = real  # type: ignore[method-assign]
         self.model.now = dict(self.wanted)
         self.model.pulses.clear()
@@ -65,7 +65,7 @@ class Life:
         self.store.check()
         self.store.journal._retry()
         await asyncio.wrap_future(self.store.journal._under_way.commit)  # type: ignore[union-attr,arg-type]
-        await self.store.journal.flushed()
+        await self.store.journal.wait_for_commit()
         self.remember()
 
     async def cut_off(self) -> None:
@@ -103,12 +103,12 @@ class Life:
     async def compact(self) -> None:
         await self.keep()
         self.store.compact(self.store.revision - self.rng.randrange(5))
-        await self.store.journal.flushed()
+        await self.store.journal.wait_for_commit()
         self.remember()
 
     async def advance(self) -> None:
         await self.clock.advance(self.rng.choice((1, 200)))
-        await self.store.keep_time(self.clock.now())
+        await self.store.persist_time(self.clock.now())
         self.store._trim(self.clock.now())
 
 

@@ -7,25 +7,25 @@ from collections.abc import Callable, Collection, Iterator
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.validation.mounts import validate_descending
+from kube32_sim.apis.core.pod.validation.mounts import validate_descending_path
 from kube32_sim.apis.core.pod.validation.security import all_containers
 
-MIRROR = "kubernetes.io/config.mirror"
+MIRROR_POD_ANNOTATION = "kubernetes.io/config.mirror"
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
 SECCOMP_POD = "seccomp.security.alpha.kubernetes.io/pod"
 SECCOMP_CONTAINER = "container.seccomp.security.alpha.kubernetes.io/"
 APP_ARMOR = "container.apparmor.security.beta.kubernetes.io/"
-_LOCAL = "localhost/"
+_LOCALHOST_PREFIX = "localhost/"
 _SECCOMP_DEFAULTS = ("runtime/default", "docker/default")
 _SECCOMP_PROFILES = (*_SECCOMP_DEFAULTS, "unconfined")
 _APP_ARMOR_PROFILES = ("", "runtime/default", "unconfined")
-_is_whole = re.compile(r"-?[0-9]+").fullmatch
-_LONGEST_NUMBER = 12
+_is_integer = re.compile(r"-?[0-9]+").fullmatch
+_MAX_NUMBER_LENGTH = 12
 
 
 def is_deletion_cost(text: str) -> bool:
     """A 32-bit number without a plus sign or leading zeros."""
-    if not _is_whole(text) or len(text) > _LONGEST_NUMBER or (text[0] == "0" and text != "0"):
+    if not _is_integer(text) or len(text) > _MAX_NUMBER_LENGTH or (text[0] == "0" and text != "0"):
         return False
     return -(2**31) <= int(text) < 2**31
 
@@ -35,9 +35,9 @@ def validate_pod_annotations(
 ) -> list[FieldError]:
     """Failures of the annotations of a pod or a template at `path`.  excused: those that were wrong before."""
     found: list[FieldError] = []
-    if MIRROR in annotations and not spec.get("nodeName"):
-        why = "must set spec.nodeName if mirror pod annotation is set"
-        found.append(invalid_value(f"{path}[{MIRROR}]", annotations[MIRROR], why))
+    if MIRROR_POD_ANNOTATION in annotations and not spec.get("nodeName"):
+        reason = "must set spec.nodeName if mirror pod annotation is set"
+        found.append(invalid_value(f"{path}[{MIRROR_POD_ANNOTATION}]", annotations[MIRROR_POD_ANNOTATION], reason))
     cost = annotations.get(DELETION_COST)
     if cost is not None and DELETION_COST not in excused and not is_deletion_cost(cost):
         found.append(invalid_value(f"{path}[{DELETION_COST}]", cost, "must be a 32bit integer"))
@@ -55,8 +55,8 @@ def validate_pod_annotations(
 def _validate_seccomp(profile: str, path: str) -> list[FieldError]:
     if profile in _SECCOMP_PROFILES:
         return []
-    if profile.startswith(_LOCAL):
-        return validate_descending(profile.removeprefix(_LOCAL), path)
+    if profile.startswith(_LOCALHOST_PREFIX):
+        return validate_descending_path(profile.removeprefix(_LOCALHOST_PREFIX), path)
     return [invalid_value(path, profile, "must be a valid seccomp profile")]
 
 
@@ -65,7 +65,7 @@ def _validate_app_armor(key: str, profile: str, spec: JsonObject, path: str) -> 
     found: list[FieldError] = []
     if all(container.get("name", "") != name for container, _ in all_containers(spec, "")):
         found.append(invalid_value(path, name, "container not found"))
-    if profile not in _APP_ARMOR_PROFILES and not profile.startswith(_LOCAL):
+    if profile not in _APP_ARMOR_PROFILES and not profile.startswith(_LOCALHOST_PREFIX):
         found.append(invalid_value(path, profile, f'invalid AppArmor profile name: "{profile}"'))
     return found
 
@@ -76,8 +76,8 @@ def _app_armor_profile(annotation: str) -> JsonObject | None:
         return {"type": "Unconfined"}
     if annotation == "runtime/default":
         return {"type": "RuntimeDefault"}
-    local = annotation.removeprefix(_LOCAL)
-    if annotation.startswith(_LOCAL) and local and local == local.strip():
+    local = annotation.removeprefix(_LOCALHOST_PREFIX)
+    if annotation.startswith(_LOCALHOST_PREFIX) and local and local == local.strip():
         return {"type": "Localhost", "localhostProfile": local}
     return None
 
@@ -86,48 +86,48 @@ def annotated_profiles(annotations: JsonObject, spec: JsonObject) -> Iterator[tu
     """(container, AppArmor profile of its annotation or None) where the pod does not say the same."""
     if not any(key.startswith(APP_ARMOR) for key in annotations) or (spec.get("os") or {}).get("name") == "windows":
         return
-    of_pod = _profile(spec, "appArmorProfile")
+    of_pod = _get_profile(spec, "appArmorProfile")
     for container, _ in all_containers(spec, ""):
         text = annotations.get(APP_ARMOR + container.get("name", ""))
         if text is not None and (_app_armor_profile(text) is None or _app_armor_profile(text) != of_pod):
             yield container, _app_armor_profile(text)
 
 
-def validate_profiles_agree(annotations: JsonObject, spec: JsonObject, path: str) -> list[FieldError]:
+def validate_profiles_match(annotations: JsonObject, spec: JsonObject, path: str) -> list[FieldError]:
     """Failures of profiles that an annotation and a field tell differently; `path` is the spec's."""
     if not any("security." in key for key in annotations):
         return []
-    found = _disagreement(annotations.get(SECCOMP_POD), _profile(spec, "seccompProfile"), "seccomp", path)
+    found = _validate_profile_match(annotations.get(SECCOMP_POD), _get_profile(spec, "seccompProfile"), "seccomp", path)
     containers = list(all_containers(spec, path))
     for container, at in containers:
         told = annotations.get(SECCOMP_CONTAINER + container.get("name", ""))
-        found += _disagreement(told, _profile(container, "seccompProfile"), "seccomp", at)
+        found += _validate_profile_match(told, _get_profile(container, "seccompProfile"), "seccomp", at)
     if (spec.get("os") or {}).get("name") == "windows":
         return found
     for container, at in containers:
         told = annotations.get(APP_ARMOR + container.get("name", ""))
-        profile = _profile(container, "appArmorProfile") or _profile(spec, "appArmorProfile")
-        found += _disagreement(told, profile, "apparmor", at)
+        profile = _get_profile(container, "appArmorProfile") or _get_profile(spec, "appArmorProfile")
+        found += _validate_profile_match(told, profile, "apparmor", at)
     return found
 
 
-def _profile(owner: JsonObject, field: str) -> JsonObject | None:
+def _get_profile(owner: JsonObject, field: str) -> JsonObject | None:
     profile: JsonObject | None = (owner.get("securityContext") or {}).get(field)
     return profile
 
 
-def _disagreement(told: str | None, profile: JsonObject | None, kind: str, path: str) -> list[FieldError]:
+def _validate_profile_match(told: str | None, profile: JsonObject | None, kind: str, path: str) -> list[FieldError]:
     if told is None or profile is None:
         return []
     at = f"{path}.securityContext.{'seccompProfile' if kind == 'seccomp' else 'appArmorProfile'}"
     means: dict[str, Callable[[str], bool]] = {
         "Unconfined": lambda text: text == "unconfined",
         "RuntimeDefault": lambda text: text in (_SECCOMP_DEFAULTS if kind == "seccomp" else _SECCOMP_DEFAULTS[:1]),
-        "Localhost": lambda text: text.startswith(_LOCAL),
+        "Localhost": lambda text: text.startswith(_LOCALHOST_PREFIX),
     }
     wanted = profile.get("type", "")
     if wanted in means and not means[wanted](told):
         return [forbidden_field(f"{at}.type", f"{kind} type in annotation and field must match")]
-    if wanted == "Localhost" and told.removeprefix(_LOCAL) != profile.get("localhostProfile"):
+    if wanted == "Localhost" and told.removeprefix(_LOCALHOST_PREFIX) != profile.get("localhostProfile"):
         return [forbidden_field(f"{at}.localhostProfile", f"{kind} profile in annotation and field must match")]
     return []

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from kube32_sim.apimachinery.errors import (
-    NOT_NEGATIVE,
+    NON_NEGATIVE_MSG,
     FieldError,
     duplicate,
     forbidden_field,
@@ -21,7 +21,12 @@ from kube32_sim.apimachinery.errors import (
     too_many,
 )
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.validation.names import dns1123_label, http_header_name, port_name, port_number
+from kube32_sim.apimachinery.validation.names import (
+    validate_dns1123_label,
+    validate_http_header_name,
+    validate_port_name,
+    validate_port_number,
+)
 from kube32_sim.apis.core.pod.validation.env import validate_env, validate_env_from
 from kube32_sim.apis.core.pod.validation.mounts import validate_devices, validate_mounts
 from kube32_sim.apis.core.pod.validation.resources import validate_resources
@@ -30,25 +35,31 @@ from kube32_sim.apis.validation import PROTOCOLS
 
 PULL_POLICIES = ("Always", "IfNotPresent", "Never")
 MESSAGE_POLICIES = ("File", "FallbackToLogsOnError")
-_NOT_FOR_INIT = "may not be set for init containers without restartPolicy=Always"
-_NOT_FOR_EPHEMERAL = "cannot be set for an Ephemeral Container"
-_NEVER_EPHEMERAL = (
+_NOT_FOR_INIT_MSG = "may not be set for init containers without restartPolicy=Always"
+_NOT_FOR_EPHEMERAL_MSG = "cannot be set for an Ephemeral Container"
+_EPHEMERAL_FORBIDDEN_FIELDS = (
     "ports resources resizePolicy restartPolicy restartPolicyRules livenessProbe readinessProbe startupProbe lifecycle"
 )
 """Fields that an ephemeral container cannot have, in the order of Go's structure."""
-_MOST_RULES = 20
+_MAX_RULES = 20
 _RESTART = "RestartContainer"
-_NO_RESTART_OF_INIT = "must not be set to 'RestartContainer' for non-sidecar initContainers"
-_MOST_EXIT_CODES = 255
+_NO_RESTART_OF_INIT_MSG = "must not be set to 'RestartContainer' for non-sidecar initContainers"
+_MAX_EXIT_CODES = 255
 
 PROBES = ("livenessProbe", "readinessProbe", "startupProbe")
 _PROBE_HANDLERS = ("exec", "httpGet", "tcpSocket", "grpc")
 _HOOK_HANDLERS = ("exec", "httpGet", "tcpSocket", "sleep")
-_NUMBERS = ("initialDelaySeconds", "timeoutSeconds", "periodSeconds", "successThreshold", "failureThreshold")
+_PROBE_NUMERIC_FIELDS = (
+    "initialDelaySeconds",
+    "timeoutSeconds",
+    "periodSeconds",
+    "successThreshold",
+    "failureThreshold",
+)
 
 
 @dataclass(frozen=True, slots=True)
-class Scope:
+class PodContext:
     """What of the pod its containers are checked against.
 
     volumes: volume by name.  claims: names of its resource claims.  grace: its termination grace period.
@@ -61,14 +72,14 @@ class Scope:
     host_users: bool
 
 
-def choice(value: str | None, supported: Sequence[str], path: str) -> list[FieldError]:
+def validate_enum(value: str | None, supported: Sequence[str], path: str) -> list[FieldError]:
     """Failures of a field that must be one of some words."""
     if value in supported:
         return []
     return [not_supported(path, value, supported)] if value else [required(path)]
 
 
-def validate_containers(containers: Sequence[JsonObject], scope: Scope, path: str) -> list[FieldError]:
+def validate_containers(containers: Sequence[JsonObject], scope: PodContext, path: str) -> list[FieldError]:
     if not containers:
         return [required(path)]
     found: list[FieldError] = []
@@ -82,7 +93,7 @@ def validate_containers(containers: Sequence[JsonObject], scope: Scope, path: st
         seen.add(name)
         found += _validate_hooks(container, scope, at)
         found += _validate_restart_policy(container, at)
-    return found + host_port_conflicts(containers, path)
+    return found + validate_host_port_conflicts(containers, path)
 
 
 def _validate_restart_policy(container: JsonObject, path: str) -> list[FieldError]:
@@ -91,12 +102,12 @@ def _validate_restart_policy(container: JsonObject, path: str) -> list[FieldErro
     found: list[FieldError] = []
     if policy is None:
         if rules:
-            why = "must specify restartPolicy when restart rules are used"
-            found.append(required(f"{path}.restartPolicy", why))
+            reason = "must specify restartPolicy when restart rules are used"
+            found.append(required(f"{path}.restartPolicy", reason))
     elif policy not in ("Always", "Never", "OnFailure"):
         found.append(not_supported(f"{path}.restartPolicy", policy, ("Always", "Never", "OnFailure")))
-    if len(rules) > _MOST_RULES:
-        found.append(too_many(f"{path}.restartPolicyRules", len(rules), _MOST_RULES))
+    if len(rules) > _MAX_RULES:
+        found.append(too_many(f"{path}.restartPolicyRules", len(rules), _MAX_RULES))
     for index, rule in enumerate(rules):
         found += _validate_restart_rule(rule, f"{path}.restartPolicyRules[{index}]")
     return found
@@ -112,13 +123,13 @@ def _validate_restart_rule(rule: JsonObject, path: str) -> list[FieldError]:
     operator, values = codes.get("operator", ""), codes.get("values") or ()
     if operator not in ("In", "NotIn"):
         found.append(not_supported(f"{path}.exitCodes.operator", operator, ("In", "NotIn")))
-    if len(values) > _MOST_EXIT_CODES:
-        found.append(too_many(f"{path}.exitCodes.values", len(values), _MOST_EXIT_CODES))
+    if len(values) > _MAX_EXIT_CODES:
+        found.append(too_many(f"{path}.exitCodes.values", len(values), _MAX_EXIT_CODES))
     return found
 
 
 def validate_init_containers(
-    containers: Sequence[JsonObject], ordinary: Iterable[JsonObject], scope: Scope, path: str
+    containers: Sequence[JsonObject], ordinary: Iterable[JsonObject], scope: PodContext, path: str
 ) -> list[FieldError]:
     found: list[FieldError] = []
     seen = {container.get("name", "") for container in ordinary}
@@ -131,17 +142,17 @@ def validate_init_containers(
             found.append(duplicate(f"{at}.name", name))
         elif name:
             seen.add(name)
-        found += host_port_conflicts([container], path)
+        found += validate_host_port_conflicts([container], path)
         if container.get("restartPolicy") == "Always":
             found += _validate_hooks(container, scope, at)
         else:
             found += [
-                forbidden_field(f"{at}.{field}", _NOT_FOR_INIT)
+                forbidden_field(f"{at}.{field}", _NOT_FOR_INIT_MSG)
                 for field in ("lifecycle", *PROBES)
                 if field in container
             ]
             found += [
-                invalid_value(f"{at}.resizePolicy[{number}].restartPolicy", _RESTART, _NO_RESTART_OF_INIT)
+                invalid_value(f"{at}.resizePolicy[{number}].restartPolicy", _RESTART, _NO_RESTART_OF_INIT_MSG)
                 for number, policy in enumerate(container.get("resizePolicy") or ())
                 if policy.get("restartPolicy") == _RESTART
             ]
@@ -149,7 +160,7 @@ def validate_init_containers(
 
 
 def validate_ephemeral_containers(
-    containers: Sequence[JsonObject], others: Iterable[JsonObject], scope: Scope, path: str
+    containers: Sequence[JsonObject], others: Iterable[JsonObject], scope: PodContext, path: str
 ) -> list[FieldError]:
     found: list[FieldError] = []
     other_names = {container.get("name", "") for container in others}
@@ -171,32 +182,32 @@ def validate_ephemeral_containers(
 
 def _validate_ephemeral_fields(container: JsonObject, path: str) -> list[FieldError]:
     found = [
-        forbidden_field(f"{path}.{field}", _NOT_FOR_EPHEMERAL)
-        for field in _NEVER_EPHEMERAL.split()
+        forbidden_field(f"{path}.{field}", _NOT_FOR_EPHEMERAL_MSG)
+        for field in _EPHEMERAL_FORBIDDEN_FIELDS.split()
         if container.get(field) or (field in container and field != "resources")
     ]
     for index, mount in enumerate(container.get("volumeMounts") or ()):
         found += [
-            forbidden_field(f"{path}.volumeMounts[{index}].{field}", _NOT_FOR_EPHEMERAL)
+            forbidden_field(f"{path}.volumeMounts[{index}].{field}", _NOT_FOR_EPHEMERAL_MSG)
             for field in ("subPath", "subPathExpr")
             if mount.get(field)
         ]
     return found
 
 
-def validate_container(container: JsonObject, scope: Scope, path: str) -> list[FieldError]:
+def validate_container(container: JsonObject, scope: PodContext, path: str) -> list[FieldError]:
     """What holds for every container, whatever list it is in."""
     found: list[FieldError] = []
     name = container.get("name")
     if not name:
         found.append(required(f"{path}.name"))
-    elif reasons := dns1123_label(name):
-        found += [invalid_value(f"{path}.name", name, why) for why in reasons]
+    elif reasons := validate_dns1123_label(name):
+        found += [invalid_value(f"{path}.name", name, reason) for reason in reasons]
     if not container.get("image"):
         found.append(required(f"{path}.image"))
     if container.get("terminationMessagePolicy") not in MESSAGE_POLICIES:
         policy = container.get("terminationMessagePolicy")
-        found += choice(policy, MESSAGE_POLICIES, f"{path}.terminationMessagePolicy")
+        found += validate_enum(policy, MESSAGE_POLICIES, f"{path}.terminationMessagePolicy")
     if ports := container.get("ports"):
         found += validate_ports(ports, f"{path}.ports")
     if variables := container.get("env"):
@@ -208,7 +219,7 @@ def validate_container(container: JsonObject, scope: Scope, path: str) -> list[F
     if devices := container.get("volumeDevices"):
         found += validate_devices(devices, container, scope.volumes, f"{path}.volumeDevices")
     if container.get("imagePullPolicy") not in PULL_POLICIES:
-        found += choice(container.get("imagePullPolicy"), PULL_POLICIES, f"{path}.imagePullPolicy")
+        found += validate_enum(container.get("imagePullPolicy"), PULL_POLICIES, f"{path}.imagePullPolicy")
     if resources := container.get("resources"):
         found += validate_resources(resources, scope.claims, f"{path}.resources")
     if policies := container.get("resizePolicy"):
@@ -226,7 +237,7 @@ def validate_image_text(container: JsonObject, path: str) -> list[FieldError]:
     return [invalid_value(f"{path}.image", image, "must not have leading or trailing whitespace")]
 
 
-def _validate_hooks(container: JsonObject, scope: Scope, path: str) -> list[FieldError]:
+def _validate_hooks(container: JsonObject, scope: PodContext, path: str) -> list[FieldError]:
     found: list[FieldError] = []
     if lifecycle := container.get("lifecycle"):
         found += validate_lifecycle(lifecycle, scope.grace, f"{path}.lifecycle")
@@ -242,8 +253,8 @@ def validate_ports(ports: Sequence[JsonObject], path: str) -> list[FieldError]:
     for index, port in enumerate(ports):
         at = f"{path}[{index}]"
         if name := port.get("name"):
-            if reasons := port_name(name):
-                found += [invalid_value(f"{at}.name", name, why) for why in reasons]
+            if reasons := validate_port_name(name):
+                found += [invalid_value(f"{at}.name", name, reason) for reason in reasons]
             elif name in names:
                 found.append(duplicate(f"{at}.name", name))
             names.add(name)
@@ -251,15 +262,15 @@ def validate_ports(ports: Sequence[JsonObject], path: str) -> list[FieldError]:
         if number == 0:
             found.append(required(f"{at}.containerPort"))
         else:
-            found += [invalid_value(f"{at}.containerPort", number, why) for why in port_number(number)]
+            found += [invalid_value(f"{at}.containerPort", number, reason) for reason in validate_port_number(number)]
         if host := port.get("hostPort"):
-            found += [invalid_value(f"{at}.hostPort", host, why) for why in port_number(host)]
+            found += [invalid_value(f"{at}.hostPort", host, reason) for reason in validate_port_number(host)]
         if port.get("protocol") not in PROTOCOLS:
-            found += choice(port.get("protocol"), PROTOCOLS, f"{at}.protocol")
+            found += validate_enum(port.get("protocol"), PROTOCOLS, f"{at}.protocol")
     return found
 
 
-def host_port_conflicts(containers: Iterable[JsonObject], path: str) -> list[FieldError]:
+def validate_host_port_conflicts(containers: Iterable[JsonObject], path: str) -> list[FieldError]:
     """A port of the host can be taken once by a protocol and address."""
     found: list[FieldError] = []
     taken: set[str] = set()
@@ -282,8 +293,8 @@ def _validate_resize_policy(policies: Sequence[JsonObject], restart_policy: str,
         if resource in seen:
             found.append(duplicate(f"{path}[{index}]", resource))
         seen.add(resource)
-        found += choice(resource, ("cpu", "memory"), path)
-        found += choice(restart, ("NotRequired", _RESTART), path)
+        found += validate_enum(resource, ("cpu", "memory"), path)
+        found += validate_enum(restart, ("NotRequired", _RESTART), path)
         if restart_policy == "Never" and restart != "NotRequired":
             found.append(invalid_value(path, restart, "must be 'NotRequired' when pod `restartPolicy` is 'Never'"))
     return found
@@ -292,16 +303,16 @@ def _validate_resize_policy(policies: Sequence[JsonObject], restart_policy: str,
 def validate_probe(kind: str, probe: JsonObject, path: str) -> list[FieldError]:
     """kind: one of PROBES."""
     found = _validate_handler(probe, _PROBE_HANDLERS, None, path)
-    for field in _NUMBERS:
+    for field in _PROBE_NUMERIC_FIELDS:
         if probe.get(field, 0) < 0:
-            found.append(invalid_value(f"{path}.{field}", probe[field], NOT_NEGATIVE))
+            found.append(invalid_value(f"{path}.{field}", probe[field], NON_NEGATIVE_MSG))
     grace = probe.get("terminationGracePeriodSeconds")
     if grace is not None and grace <= 0:
         found.append(invalid_value(f"{path}.terminationGracePeriodSeconds", grace, "must be greater than 0"))
     if kind == "readinessProbe":
         if grace is not None:
-            why = "must not be set for readinessProbes"
-            found.append(invalid_value(f"{path}.terminationGracePeriodSeconds", grace, why))
+            reason = "must not be set for readinessProbes"
+            found.append(invalid_value(f"{path}.terminationGracePeriodSeconds", grace, reason))
     elif probe.get("successThreshold", 0) != 1:
         found.append(invalid_value(f"{path}.successThreshold", probe.get("successThreshold", 0), "must be 1"))
     return found
@@ -320,8 +331,8 @@ def _validate_handler(owner: JsonObject, kinds: tuple[str, ...], grace: int | No
     if not given:
         return [required(path, "must specify a handler type")]
     found = _validate_action(given[0], owner[given[0]], grace, f"{path}.{given[0]}")
-    why = "may not specify more than 1 handler type"
-    return found + [forbidden_field(f"{path}.{kind}", why) for kind in given[1:]]
+    reason = "may not specify more than 1 handler type"
+    return found + [forbidden_field(f"{path}.{kind}", reason) for kind in given[1:]]
 
 
 def _validate_action(kind: str, action: JsonObject, grace: int | None, path: str) -> list[FieldError]:
@@ -333,8 +344,8 @@ def _validate_action(kind: str, action: JsonObject, grace: int | None, path: str
         seconds = action.get("seconds", 0)
         if grace is None or 0 <= seconds <= grace:
             return []
-        why = f"must be non-negative and less than terminationGracePeriodSeconds ({grace})"
-        return [invalid_value(path, seconds, why)]
+        reason = f"must be non-negative and less than terminationGracePeriodSeconds ({grace})"
+        return [invalid_value(path, seconds, reason)]
     return validate_port(action.get("port", 0), f"{path}.port")
 
 
@@ -347,11 +358,11 @@ def _validate_http_get(action: JsonObject, path: str) -> list[FieldError]:
         found.append(not_supported(f"{path}.scheme", action.get("scheme", ""), ("HTTP", "HTTPS")))
     for header in action.get("httpHeaders") or ():
         name = header.get("name", "")
-        found += [invalid_value(f"{path}.httpHeaders", name, why) for why in http_header_name(name)]
+        found += [invalid_value(f"{path}.httpHeaders", name, reason) for reason in validate_http_header_name(name)]
     return found
 
 
 def validate_port(port: int | str, path: str) -> list[FieldError]:
     """A port by number or by name."""
-    reasons = port_name(port) if isinstance(port, str) else port_number(port)
-    return [invalid_value(path, port, why) for why in reasons]
+    reasons = validate_port_name(port) if isinstance(port, str) else validate_port_number(port)
+    return [invalid_value(path, port, reason) for reason in reasons]

@@ -8,11 +8,11 @@ from kube32_sim.apimachinery.errors import FieldError, invalid_value, not_found_
 from kube32_sim.apimachinery.quantity import parse
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import (
-    config_map_key,
-    dns1123_label,
-    dns1123_subdomain,
-    environment_name,
-    qualified_name,
+    validate_config_map_key,
+    validate_dns1123_label,
+    validate_dns1123_subdomain,
+    validate_env_var_name,
+    validate_qualified_name,
 )
 from kube32_sim.apis.core.pod.validation.mounts import validate_no_backsteps
 from kube32_sim.apis.core.pod.validation.security import all_containers
@@ -57,8 +57,8 @@ def validate_env(variables: Sequence[JsonObject], path: str) -> list[FieldError]
         name = variable.get("name")
         if not name:
             found.append(required(f"{path}[{index}].name"))
-        elif reasons := environment_name(name):
-            found += [invalid_value(f"{path}[{index}].name", name, why) for why in reasons]
+        elif reasons := validate_env_var_name(name):
+            found += [invalid_value(f"{path}[{index}].name", name, reason) for reason in reasons]
         if "valueFrom" in variable:
             found += _validate_source(variable, f"{path}[{index}].valueFrom")
     return found
@@ -91,21 +91,21 @@ def _validate_source(variable: JsonObject, path: str) -> list[FieldError]:
 
 def _validate_key_reference(reference: JsonObject, path: str) -> list[FieldError]:
     name, key = reference.get("name", ""), reference.get("key")
-    found = [invalid_value(f"{path}.name", name, why) for why in dns1123_subdomain(name)]
+    found = [invalid_value(f"{path}.name", name, reason) for reason in validate_dns1123_subdomain(name)]
     if not key:
         return [*found, required(f"{path}.key")]
-    return found + [invalid_value(f"{path}.key", key, why) for why in config_map_key(key)]
+    return found + [invalid_value(f"{path}.key", key, reason) for reason in validate_config_map_key(key)]
 
 
 def _validate_file_reference(reference: JsonObject, path: str) -> list[FieldError]:
     """A variable in a file of a volume."""
     found: list[FieldError] = []
-    for field, rule in (("key", environment_name), ("volumeName", dns1123_label)):
+    for field, rule in (("key", validate_env_var_name), ("volumeName", validate_dns1123_label)):
         value = reference.get(field)
         if not value:
             found.append(required(f"{path}.{field}"))
         else:
-            found += [invalid_value(f"{path}.{field}", value, why) for why in rule(value)]
+            found += [invalid_value(f"{path}.{field}", value, reason) for reason in rule(value)]
     if not reference.get("path"):
         return [*found, required(f"{path}.path")]
     return found + validate_no_backsteps(reference["path"], f"{path}.path")
@@ -138,29 +138,29 @@ def validate_field_reference(reference: JsonObject, fields: Collection[str], pat
     if not field:
         return [required(f"{path}.fieldPath")]
     if version != "v1":
-        why = f"error converting fieldPath: unsupported pod version: {version}"
-        return [invalid_value(f"{path}.fieldPath", field, why)]
+        reason = f"error converting fieldPath: unsupported pod version: {version}"
+        return [invalid_value(f"{path}.fieldPath", field, reason)]
     subscripted, bracket, key = field.removesuffix("']").partition("['")
     if subscripted and bracket and field.endswith("']"):
         return _validate_subscript(subscripted, key, field, path)
     if field in fields:
         return []
     if field not in ENV_FIELDS and field not in _LABELS:
-        why = f"error converting fieldPath: field label not supported: {field}"
-        return [invalid_value(f"{path}.fieldPath", field, why)]
+        reason = f"error converting fieldPath: field label not supported: {field}"
+        return [invalid_value(f"{path}.fieldPath", field, reason)]
     shown = "spec.nodeName" if field == "spec.host" else field
     return [] if shown in fields else [not_supported(f"{path}.fieldPath", shown, fields)]
 
 
 def _validate_subscript(field: str, key: str, text: str, path: str) -> list[FieldError]:
     if field == "metadata.annotations":
-        return [invalid_value(path, key.lower(), why) for why in qualified_name(key.lower())]
+        return [invalid_value(path, key.lower(), reason) for reason in validate_qualified_name(key.lower())]
     if field == "metadata.labels":
-        return [invalid_value(path, key, why) for why in qualified_name(key)]
+        return [invalid_value(path, key, reason) for reason in validate_qualified_name(key)]
     if field in ENV_FIELDS:
         return [invalid_value(path, field, "does not support subscript")]
-    why = f"error converting fieldPath: field label does not support subscript: {text}"
-    return [invalid_value(f"{path}.fieldPath", text, why)]
+    reason = f"error converting fieldPath: field label does not support subscript: {text}"
+    return [invalid_value(f"{path}.fieldPath", text, reason)]
 
 
 def validate_resource_reference(reference: JsonObject, in_volume: bool, path: str) -> list[FieldError]:
@@ -179,8 +179,8 @@ def validate_resource_reference(reference: JsonObject, in_volume: bool, path: st
     if divisor.nanos and kind in _DIVISORS:
         allowed, shown, name = _DIVISORS[kind]
         if divisor.text not in allowed:
-            why = f"only divisor's values {shown} are supported with the {name} resource"
-            found.append(invalid_value(f"{path}.divisor", resource, why))
+            reason = f"only divisor's values {shown} are supported with the {name} resource"
+            found.append(invalid_value(f"{path}.divisor", resource, reason))
     return found
 
 
@@ -189,7 +189,7 @@ def validate_env_from(sources: Sequence[JsonObject], path: str) -> list[FieldErr
     for index, source in enumerate(sources):
         at = f"{path}[{index}]"
         if prefix := source.get("prefix"):
-            found += [invalid_value(f"{at}.prefix", prefix, why) for why in environment_name(prefix)]
+            found += [invalid_value(f"{at}.prefix", prefix, reason) for reason in validate_env_var_name(prefix)]
         given = [kind for kind in ("configMapRef", "secretRef") if kind in source]
         for kind in given:
             found += _validate_object_name((source[kind] or {}).get("name"), f"{at}.{kind}.name")
@@ -203,4 +203,4 @@ def validate_env_from(sources: Sequence[JsonObject], path: str) -> list[FieldErr
 def _validate_object_name(name: str | None, path: str) -> list[FieldError]:
     if not name:
         return [required(path)]
-    return [invalid_value(path, name, why) for why in dns1123_subdomain(name, prefix=True)]
+    return [invalid_value(path, name, reason) for reason in validate_dns1123_subdomain(name, prefix=True)]

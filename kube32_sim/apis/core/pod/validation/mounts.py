@@ -14,8 +14,8 @@ from kube32_sim.apimachinery.errors import (
 )
 from kube32_sim.apimachinery.types import JsonObject
 
-_PROPAGATIONS = ("Bidirectional", "HostToContainer", "None")
-_RECURSIONS = ("Disabled", "Enabled", "IfPossible")
+_PROPAGATION_MODES = ("Bidirectional", "HostToContainer", "None")
+_RECURSIVE_READ_ONLY_MODES = ("Disabled", "Enabled", "IfPossible")
 
 
 def validate_mounts(
@@ -44,8 +44,8 @@ def validate_mounts(
         if name in device_names:
             found.append(invalid_value(f"{at}.name", name, "must not already exist in volumeDevices"))
         if target in device_paths:
-            why = "must not already exist as a path in volumeDevices"
-            found.append(invalid_value(f"{at}.mountPath", target, why))
+            reason = "must not already exist as a path in volumeDevices"
+            found.append(invalid_value(f"{at}.mountPath", target, reason))
         found += _validate_options(mount, container, at, path)
     return found
 
@@ -56,17 +56,17 @@ def _validate_options(mount: JsonObject, container: JsonObject, at: str, path: s
     fields = [field for field in ("subPath", "subPathExpr") if mount.get(field)]
     for field in fields:
         if field == "subPathExpr" and len(fields) == 2:
-            why = "subPathExpr and subPath are mutually exclusive"
-            found.append(invalid_value(f"{at}.subPathExpr", mount[field], why))
-        found += validate_descending(mount[field], f"{path}.{field}")
+            reason = "subPathExpr and subPath are mutually exclusive"
+            found.append(invalid_value(f"{at}.subPathExpr", mount[field], reason))
+        found += validate_descending_path(mount[field], f"{path}.{field}")
     if "mountPropagation" in mount:
         found += _validate_propagation(mount["mountPropagation"], container, f"{path}.mountPropagation")
     if mount.get("recursiveReadOnly") not in (None, "Disabled"):
-        found += _validate_recursion(mount, f"{path}.recursiveReadOnly")
+        found += _validate_recursive_read_only(mount, f"{path}.recursiveReadOnly")
     return found
 
 
-def validate_descending(text: str, path: str) -> list[FieldError]:
+def validate_descending_path(text: str, path: str) -> list[FieldError]:
     """A path that stays below where it starts."""
     found: list[FieldError] = []
     if text.startswith("/"):
@@ -76,7 +76,7 @@ def validate_descending(text: str, path: str) -> list[FieldError]:
 
 def validate_file_path(text: str, path: str) -> list[FieldError]:
     """A path of a file in a volume: relative, below it, and not one of the `..` names kept for the volume itself."""
-    found = validate_descending(text, path)
+    found = validate_descending_path(text, path)
     if text.startswith("..") and not text.startswith("../"):
         found.append(invalid_value(path, text, "must not start with '..'"))
     return found
@@ -90,25 +90,25 @@ def validate_no_backsteps(text: str, path: str) -> list[FieldError]:
 
 def _validate_propagation(mode: str, container: JsonObject, path: str) -> list[FieldError]:
     found: list[FieldError] = []
-    if mode not in _PROPAGATIONS:
-        found.append(not_supported(path, mode, _PROPAGATIONS))
+    if mode not in _PROPAGATION_MODES:
+        found.append(not_supported(path, mode, _PROPAGATION_MODES))
     privileged = (container.get("securityContext") or {}).get("privileged")
     if mode == "Bidirectional" and not privileged:
-        why = "Bidirectional mount propagation is available only to privileged containers"
-        found.append(forbidden_field(path, why))
+        reason = "Bidirectional mount propagation is available only to privileged containers"
+        found.append(forbidden_field(path, reason))
     return found
 
 
-def _validate_recursion(mount: JsonObject, path: str) -> list[FieldError]:
+def _validate_recursive_read_only(mount: JsonObject, path: str) -> list[FieldError]:
     mode = mount["recursiveReadOnly"]
     found: list[FieldError] = []
-    if mode not in _RECURSIONS:
-        return [not_supported(path, mode, _RECURSIONS)]
+    if mode not in _RECURSIVE_READ_ONLY_MODES:
+        return [not_supported(path, mode, _RECURSIVE_READ_ONLY_MODES)]
     if not mount.get("readOnly"):
         found.append(forbidden_field(path, "may only be specified when readOnly is true"))
     if mount.get("mountPropagation", "None") != "None":
-        why = "may only be specified when mountPropagation is None or not specified"
-        found.append(forbidden_field(path, why))
+        reason = "may only be specified when mountPropagation is None or not specified"
+        found.append(forbidden_field(path, reason))
     return found
 
 
@@ -135,8 +135,8 @@ def validate_devices(
         if name in mount_names:
             found.append(invalid_value(f"{at}.name", name, "must not already exist in volumeMounts"))
         if target in mount_paths:
-            why = "must not already exist as a path in volumeMounts"
-            found.append(invalid_value(f"{at}.devicePath", target, why))
+            reason = "must not already exist as a path in volumeMounts"
+            found.append(invalid_value(f"{at}.devicePath", target, reason))
         names.add(name)
     return found
 
@@ -151,6 +151,6 @@ def _validate_device_name(name: str, seen: set[str], volumes: Mapping[str, JsonO
     if volume is None:
         found.append(not_found_field(path, name))
     elif "persistentVolumeClaim" not in volume and "ephemeral" not in volume:
-        why = "can only use volume source type of PersistentVolumeClaim or Ephemeral for block mode"
-        found.append(invalid_value(path, name, why))
+        reason = "can only use volume source type of PersistentVolumeClaim or Ephemeral for block mode"
+        found.append(invalid_value(path, name, reason))
     return found

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Mapping
 from functools import lru_cache
 
 from kube32_sim.apimachinery.errors import (
-    NOT_NEGATIVE,
+    NON_NEGATIVE_MSG,
     FieldError,
     duplicate,
     forbidden_field,
@@ -15,22 +15,26 @@ from kube32_sim.apimachinery.errors import (
     not_supported,
     required,
 )
-from kube32_sim.apimachinery.quantity import Quantity, add, parse, parse_all
+from kube32_sim.apimachinery.quantity import Quantity, add, parse, parse_resource_list
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.validation.names import dns1123_label, dns1123_subdomain, qualified_name
+from kube32_sim.apimachinery.validation.names import (
+    validate_dns1123_label,
+    validate_dns1123_subdomain,
+    validate_qualified_name,
+)
 from kube32_sim.apis.core.pod.validation import formatting
 
 _CONTAINER_RESOURCES = frozenset(("cpu", "memory", "ephemeral-storage"))
-_COUNTED = (
+_OBJECT_COUNT_NAMES = (
     "pods resourcequotas services replicationcontrollers secrets configmaps persistentvolumeclaims "
     "services.nodeports services.loadbalancers"
 )
-_QUOTA = (
+_QUOTA_NAMES = (
     "requests.cpu requests.memory requests.ephemeral-storage limits.cpu limits.memory limits.ephemeral-storage storage "
     "requests.storage"
 )
-_INTEGERS = frozenset(_COUNTED.split())
-_STANDARD_RESOURCES = _CONTAINER_RESOURCES | _INTEGERS | frozenset(_QUOTA.split())
+_INTEGER_RESOURCES = frozenset(_OBJECT_COUNT_NAMES.split())
+_STANDARD_RESOURCES = _CONTAINER_RESOURCES | _INTEGER_RESOURCES | frozenset(_QUOTA_NAMES.split())
 _HUGE_PAGES = "hugepages-"
 _NANOS = 1_000_000_000
 _CLAIM_SOURCES = ("resourceClaimName", "resourceClaimTemplateName")
@@ -46,29 +50,29 @@ def is_native(name: str) -> bool:
 
 
 def is_extended(name: str) -> bool:
-    return not is_native(name) and not name.startswith("requests.") and not qualified_name(f"requests.{name}")
+    return not is_native(name) and not name.startswith("requests.") and not validate_qualified_name(f"requests.{name}")
 
 
 _BOARD_DOMAINS = ("esp32.io/", "esp.io/", "hardware.kube32.io/")
 """kube32's own resources: pods may ask for them in requests alone, as its scheduler reads them."""
 
 
-def overcommits(name: str) -> bool:
+def is_overcommit_allowed(name: str) -> bool:
     """Whether a container may be limited to more than it asks for, or not at all."""
     return (is_native(name) and not is_huge_page(name)) or name.startswith(_BOARD_DOMAINS)
 
 
-WrongName = Callable[[str, str], list[FieldError]]
+NameValidator = Callable[[str, str], list[FieldError]]
 
 
-def _wrong_name(name: str, path: str) -> list[FieldError]:
-    return [invalid_value(path, name, why) for why in _reasons(name)]
+def _validate_container_resource_name(name: str, path: str) -> list[FieldError]:
+    return [invalid_value(path, name, reason) for reason in _resource_name_errors(name)]
 
 
 @lru_cache(maxsize=1024)
-def _reasons(name: str) -> tuple[str, ...]:
+def _resource_name_errors(name: str) -> tuple[str, ...]:
     """Why a container cannot ask for a resource of this name."""
-    reasons = list(qualified_name(name))
+    reasons = list(validate_qualified_name(name))
     if not reasons and "/" not in name and name not in _STANDARD_RESOURCES and not is_huge_page(name):
         reasons.append("must be a standard resource type or fully qualified")
     if "/" not in name:
@@ -79,45 +83,48 @@ def _reasons(name: str) -> tuple[str, ...]:
     return tuple(reasons)
 
 
-def validate_amount(name: str, amount: Quantity, path: str) -> list[FieldError]:
+def validate_quantity(name: str, amount: Quantity, path: str) -> list[FieldError]:
     """A quantity of a resource: not negative, and whole where the resource is counted."""
     found: list[FieldError] = []
     if amount.nanos < 0:
-        found.append(invalid_value(path, amount.text, NOT_NEGATIVE))
-    if amount.nanos % _NANOS and (name in _INTEGERS or is_extended(name)):
+        found.append(invalid_value(path, amount.text, NON_NEGATIVE_MSG))
+    if amount.nanos % _NANOS and (name in _INTEGER_RESOURCES or is_extended(name)):
         found.append(invalid_value(path, amount.text, "must be an integer"))
     return found
 
 
 def validate_resources(
-    resources: JsonObject, claims: Collection[str], path: str, wrong_name: WrongName = _wrong_name
+    resources: JsonObject,
+    claims: Collection[str],
+    path: str,
+    wrong_name: NameValidator = _validate_container_resource_name,
 ) -> list[FieldError]:
     """Failures of a container's `resources`.  wrong_name: why a resource cannot be asked for here."""
-    limits = parse_all(resources.get("limits"))
-    requests = parse_all(resources.get("requests"))
+    limits = parse_resource_list(resources.get("limits"))
+    requests = parse_resource_list(resources.get("requests"))
     found: list[FieldError] = []
     for name, amount in limits.items():
         found += _validate_entry(name, amount, f"{path}.limits", wrong_name)
-        found += _validate_pages(name, amount, f"{path}.limits")
+        found += _validate_huge_pages(name, amount, f"{path}.limits")
     for name, amount in requests.items():
         found += _validate_entry(name, amount, f"{path}.requests", wrong_name)
         found += _validate_against_limit(name, amount, limits.get(name), path)
-        found += _validate_pages(name, amount, f"{path}.requests")
+        found += _validate_huge_pages(name, amount, f"{path}.requests")
     asked = limits.keys() | requests.keys()
     if any(is_huge_page(name) for name in asked) and not asked & {"cpu", "memory"}:
         found.append(forbidden_field(path, "HugePages require cpu or memory"))
     return found + _validate_claims(resources.get("claims") or (), claims, f"{path}.claims")
 
 
-def _validate_entry(name: str, amount: Quantity, path: str, wrong_name: WrongName) -> list[FieldError]:
+def _validate_entry(name: str, amount: Quantity, path: str, wrong_name: NameValidator) -> list[FieldError]:
     at = f"{path}[{name}]"
     reasons = wrong_name(name, at)
     if not reasons and amount.nanos >= 0 and name in _CONTAINER_RESOURCES:
         return []
-    return [*reasons, *validate_amount(name, amount, at)]
+    return [*reasons, *validate_quantity(name, amount, at)]
 
 
-def _validate_pages(name: str, amount: Quantity, path: str) -> list[FieldError]:
+def _validate_huge_pages(name: str, amount: Quantity, path: str) -> list[FieldError]:
     """Huge pages come whole."""
     if not is_huge_page(name):
         return []
@@ -127,22 +134,22 @@ def _validate_pages(name: str, amount: Quantity, path: str) -> list[FieldError]:
         page = parse("0")
     if page.nanos > 0 and page.nanos % _NANOS == 0 and amount.value % page.value == 0:
         return []
-    why = f"{amount.text} is not positive integer multiple of {name}"
-    return [invalid_value(f"{path}[{name}]", amount.text, why)]
+    reason = f"{amount.text} is not positive integer multiple of {name}"
+    return [invalid_value(f"{path}[{name}]", amount.text, reason)]
 
 
 def _validate_against_limit(name: str, request: Quantity, limit: Quantity | None, path: str) -> list[FieldError]:
     if limit is None:
-        if overcommits(name):
+        if is_overcommit_allowed(name):
             return []
         return [required(f"{path}.limits", "Limit must be set for non overcommitable resources")]
-    if request.nanos != limit.nanos and not overcommits(name):
-        why = f"must be equal to {name} limit of {limit.text}"
+    if request.nanos != limit.nanos and not is_overcommit_allowed(name):
+        reason = f"must be equal to {name} limit of {limit.text}"
     elif request.nanos > limit.nanos:
-        why = f"must be less than or equal to {name} limit of {limit.text}"
+        reason = f"must be less than or equal to {name} limit of {limit.text}"
     else:
         return []
-    return [invalid_value(f"{path}.requests", request.text, why)]
+    return [invalid_value(f"{path}.requests", request.text, reason)]
 
 
 def _validate_claims(claims: Collection[JsonObject], known: Collection[str], path: str) -> list[FieldError]:
@@ -157,9 +164,9 @@ def _validate_claims(claims: Collection[JsonObject], known: Collection[str], pat
         found += _validate_claim(name, claim.get("request", ""), seen, at)
         if name not in known:
             where = f": {', '.join(sorted(known))}" if known else " which is empty"
-            why = f"must be one of the names in pod.spec.resourceClaims{where}"
+            reason = f"must be one of the names in pod.spec.resourceClaims{where}"
             missing = not_found_field(at, name)
-            found.append(FieldError(missing.reason, at, f"{missing.message}: {why}"))
+            found.append(FieldError(missing.reason, at, f"{missing.message}: {reason}"))
     return found
 
 
@@ -169,7 +176,7 @@ def _validate_claim(name: str, request: str, seen: set[str], path: str) -> list[
     found: list[FieldError] = []
     key = name
     if request:
-        found += [invalid_value(f"{path}.request", request, why) for why in dns1123_label(request)]
+        found += [invalid_value(f"{path}.request", request, reason) for reason in validate_dns1123_label(request)]
         key = f"{name}/{request}"
         found += [duplicate(path, key)] if key in seen else []
     else:
@@ -190,14 +197,17 @@ def validate_pod_resource_claims(claims: Collection[JsonObject], path: str) -> l
         elif name in seen:
             found.append(duplicate(f"{at}.name", name))
         else:
-            found += [invalid_value(f"{at}.name", name, why) for why in dns1123_label(name)]
+            found += [invalid_value(f"{at}.name", name, reason) for reason in validate_dns1123_label(name)]
             seen.add(name)
         if len(sources) != 1:
             named = "at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified"
             unnamed = "must specify one of: `resourceClaimName`, `resourceClaimTemplateName`"
-            found.append(invalid_value(at, formatting.resource_claim(claim), named if sources else unnamed))
+            found.append(invalid_value(at, formatting.format_resource_claim(claim), named if sources else unnamed))
         for field in sources:
-            found += [invalid_value(f"{at}.{field}", claim[field], why) for why in dns1123_subdomain(claim[field])]
+            found += [
+                invalid_value(f"{at}.{field}", claim[field], reason)
+                for reason in validate_dns1123_subdomain(claim[field])
+            ]
     return found
 
 
@@ -208,28 +218,31 @@ def validate_pod_resources(spec: JsonObject, path: str) -> list[FieldError]:
     if resources.get("claims") is not None:
         found.append(forbidden_field(f"{path}.claims", "claims cannot be set for Resources at pod-level"))
     found += validate_resources(
-        {key: resources[key] for key in ("limits", "requests") if key in resources}, (), path, _not_for_pods
+        {key: resources[key] for key in ("limits", "requests") if key in resources},
+        (),
+        path,
+        _validate_pod_resource_name,
     )
-    requests, limits = parse_all(resources.get("requests")), parse_all(resources.get("limits"))
-    asked = aggregate(spec, "requests")
+    requests, limits = parse_resource_list(resources.get("requests")), parse_resource_list(resources.get("limits"))
+    asked = aggregate_resources(spec, "requests")
     for name, amount in requests.items():
         if name in asked and asked[name].nanos > amount.nanos:
-            why = f"must be greater than or equal to aggregate container requests of {asked[name].text}"
-            found.append(invalid_value(f"{path}.requests[{name}]", amount.text, why))
+            reason = f"must be greater than or equal to aggregate container requests of {asked[name].text}"
+            found.append(invalid_value(f"{path}.requests[{name}]", amount.text, reason))
     for index, container in enumerate(spec.get("containers") or ()):
-        for name, amount in parse_all((container.get("resources") or {}).get("limits")).items():
+        for name, amount in parse_resource_list((container.get("resources") or {}).get("limits")).items():
             if name in limits and amount.nanos > limits[name].nanos:
-                why = f"must be less than or equal to pod limits of {limits[name].text}"
-                found.append(invalid_value(f"{path}.containers[{index}][{name}].limits", amount.text, why))
+                reason = f"must be less than or equal to pod limits of {limits[name].text}"
+                found.append(invalid_value(f"{path}.containers[{index}][{name}].limits", amount.text, reason))
     return found
 
 
-def _not_for_pods(name: str, path: str) -> list[FieldError]:
-    reasons = list(qualified_name(name))
+def _validate_pod_resource_name(name: str, path: str) -> list[FieldError]:
+    reasons = list(validate_qualified_name(name))
     if not reasons and "/" not in name and name not in _STANDARD_RESOURCES and not is_huge_page(name):
         reasons.append("must be a standard resource type or fully qualified")
     if reasons:
-        return [invalid_value(path, name, why) for why in reasons]
+        return [invalid_value(path, name, reason) for reason in reasons]
     return [] if is_pod_level(name) else [not_supported(path, name, ("cpu", _HUGE_PAGES, "memory"))]
 
 
@@ -238,34 +251,34 @@ def is_pod_level(name: str) -> bool:
     return name in ("cpu", "memory") or is_huge_page(name)
 
 
-def aggregate(spec: JsonObject, kind: str) -> dict[str, Quantity]:
+def aggregate_resources(spec: JsonObject, kind: str) -> dict[str, Quantity]:
     """What the containers ask for together; an init container counts where it needs more than those beside it."""
     total: dict[str, Quantity] = {}
     for container in spec.get("containers") or ():
-        _add(total, _amounts(container, kind))
+        _add_resources(total, _parse_resources(container, kind))
     beside: dict[str, Quantity] = {}
     most: dict[str, Quantity] = {}
     for container in spec.get("initContainers") or ():
         together = dict(beside)
-        _add(together, _amounts(container, kind))
-        _raise(most, together)
+        _add_resources(together, _parse_resources(container, kind))
+        _max_resources(most, together)
         if container.get("restartPolicy") == "Always":
             beside = together
-    _add(total, beside)
-    _raise(total, most)
+    _add_resources(total, beside)
+    _max_resources(total, most)
     return total
 
 
-def _amounts(container: JsonObject, kind: str) -> dict[str, Quantity]:
-    return parse_all((container.get("resources") or {}).get(kind))
+def _parse_resources(container: JsonObject, kind: str) -> dict[str, Quantity]:
+    return parse_resource_list((container.get("resources") or {}).get(kind))
 
 
-def _add(total: dict[str, Quantity], amounts: Mapping[str, Quantity]) -> None:
+def _add_resources(total: dict[str, Quantity], amounts: Mapping[str, Quantity]) -> None:
     for name, amount in amounts.items():
         total[name] = add(total[name], amount) if name in total else amount
 
 
-def _raise(total: dict[str, Quantity], amounts: Mapping[str, Quantity]) -> None:
+def _max_resources(total: dict[str, Quantity], amounts: Mapping[str, Quantity]) -> None:
     for name, amount in amounts.items():
         if name not in total or total[name].nanos < amount.nanos:
             total[name] = amount

@@ -14,15 +14,20 @@ from kube32_sim.apimachinery.errors import (
     required,
 )
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.validation.names import dns1123_label, dns1123_subdomain, label_value, qualified_name
+from kube32_sim.apimachinery.validation.names import (
+    validate_dns1123_label,
+    validate_dns1123_subdomain,
+    validate_label_value,
+    validate_qualified_name,
+)
 from kube32_sim.apis.validation import validate_label_selector
 
-EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
+TAINT_EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 _PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
-_NO_OPERATOR = "not a valid selector operator"
-_NO_SELECTOR = "must not be specified when labelSelector is not set"
-_IN_BOTH = "exists in both matchLabelKeys and labelSelector"
+_NO_OPERATOR_MSG = "not a valid selector operator"
+_NO_SELECTOR_MSG = "must not be specified when labelSelector is not set"
+_DUPLICATE_KEY_MSG = "exists in both matchLabelKeys and labelSelector"
 
 
 def validate_tolerations(tolerations: Sequence[JsonObject], path: str) -> list[FieldError]:
@@ -37,24 +42,24 @@ def _validate_toleration(toleration: JsonObject, path: str) -> list[FieldError]:
     effect, value = toleration.get("effect", ""), toleration.get("value", "")
     found: list[FieldError] = []
     if key:
-        found += [invalid_value(f"{path}.key", key, why) for why in qualified_name(key)]
+        found += [invalid_value(f"{path}.key", key, reason) for reason in validate_qualified_name(key)]
     elif operator != "Exists":
-        why = 'operator must be Exists when `key` is empty, which means "match all values and all keys"'
-        found.append(invalid_value(f"{path}.operator", operator, why))
+        reason = 'operator must be Exists when `key` is empty, which means "match all values and all keys"'
+        found.append(invalid_value(f"{path}.operator", operator, reason))
     if "tolerationSeconds" in toleration and effect != "NoExecute":
-        why = "effect must be 'NoExecute' when `tolerationSeconds` is set"
-        found.append(invalid_value(f"{path}.effect", effect, why))
+        reason = "effect must be 'NoExecute' when `tolerationSeconds` is set"
+        found.append(invalid_value(f"{path}.effect", effect, reason))
     if operator == "Exists":
         if value:
             found.append(invalid_value(f"{path}.operator", value, "value must be empty when `operator` is 'Exists'"))
     elif operator in ("", "Equal"):
-        if reasons := label_value(value):
+        if reasons := validate_label_value(value):
             found.append(invalid_value(f"{path}.operator", value, ";".join(reasons)))
     else:
         known = ("Equal", "Exists", "Lt", "Gt") if operator in ("Lt", "Gt") else ("Equal", "Exists")
         found.append(not_supported(f"{path}.operator", operator, known))
-    if effect and effect not in EFFECTS:
-        found.append(not_supported(f"{path}.effect", effect, EFFECTS))
+    if effect and effect not in TAINT_EFFECTS:
+        found.append(not_supported(f"{path}.effect", effect, TAINT_EFFECTS))
     return found
 
 
@@ -112,18 +117,18 @@ def _validate_requirement(requirement: JsonObject, check_values: bool, path: str
             found.append(required(f"{path}.values", "must be specified when `operator` is 'In' or 'NotIn'"))
     elif operator in ("Exists", "DoesNotExist"):
         if values:
-            why = "may not be specified when `operator` is 'Exists' or 'DoesNotExist'"
-            found.append(forbidden_field(f"{path}.values", why))
+            reason = "may not be specified when `operator` is 'Exists' or 'DoesNotExist'"
+            found.append(forbidden_field(f"{path}.values", reason))
     elif operator in ("Gt", "Lt"):
         if len(values) != 1:
-            why = "must be specified single value when `operator` is 'Lt' or 'Gt'"
-            found.append(required(f"{path}.values", why))
+            reason = "must be specified single value when `operator` is 'Lt' or 'Gt'"
+            found.append(required(f"{path}.values", reason))
     else:
-        found.append(invalid_value(f"{path}.operator", operator, _NO_OPERATOR))
-    found += [invalid_value(f"{path}.key", key, why) for why in qualified_name(key)]
+        found.append(invalid_value(f"{path}.operator", operator, _NO_OPERATOR_MSG))
+    found += [invalid_value(f"{path}.key", key, reason) for reason in validate_qualified_name(key)]
     if check_values:
         for index, value in enumerate(values):
-            found += [invalid_value(f"{path}.values[{index}]", value, why) for why in label_value(value)]
+            found += [invalid_value(f"{path}.values[{index}]", value, reason) for reason in validate_label_value(value)]
     return found
 
 
@@ -132,15 +137,17 @@ def _validate_field_requirement(requirement: JsonObject, path: str) -> list[Fiel
     values = requirement.get("values") or ()
     found: list[FieldError] = []
     if operator not in ("In", "NotIn"):
-        found.append(invalid_value(f"{path}.operator", operator, _NO_OPERATOR))
+        found.append(invalid_value(f"{path}.operator", operator, _NO_OPERATOR_MSG))
     elif len(values) != 1:
-        why = "must be only one value when `operator` is 'In' or 'NotIn' for node field selector"
-        found.append(required(f"{path}.values", why))
+        reason = "must be only one value when `operator` is 'In' or 'NotIn' for node field selector"
+        found.append(required(f"{path}.values", reason))
     if key != "metadata.name":
         found.append(invalid_value(f"{path}.key", key, "not a valid field selector key"))
         return found
     for index, value in enumerate(values):
-        found += [invalid_value(f"{path}.values[{index}]", value, why) for why in dns1123_subdomain(value)]
+        found += [
+            invalid_value(f"{path}.values[{index}]", value, reason) for reason in validate_dns1123_subdomain(value)
+        ]
     return found
 
 
@@ -159,17 +166,21 @@ def _validate_pod_term(term: JsonObject, path: str) -> list[FieldError]:
     found = validate_label_selector(term.get("labelSelector"), f"{path}.labelSelector")
     found += validate_label_selector(term.get("namespaceSelector"), f"{path}.namespaceSelector")
     for namespace in term.get("namespaces") or ():
-        found += [invalid_value(f"{path}.namespace", namespace, why) for why in dns1123_label(namespace)]
+        found += [invalid_value(f"{path}.namespace", namespace, reason) for reason in validate_dns1123_label(namespace)]
     keys, others = term.get("matchLabelKeys") or (), term.get("mismatchLabelKeys") or ()
     found += _validate_label_keys(keys, term.get("labelSelector"), f"{path}.matchLabelKeys")
     found += _validate_label_keys(others, term.get("labelSelector"), f"{path}.mismatchLabelKeys")
     found += _validate_merged_keys(keys, term.get("labelSelector"), path)
-    why, unwanted = "exists in both matchLabelKeys and mismatchLabelKeys", set(others)
-    found += [invalid_value(f"{path}.matchLabelKeys[{i}]", key, why) for i, key in enumerate(keys) if key in unwanted]
+    reason, unwanted = "exists in both matchLabelKeys and mismatchLabelKeys", set(others)
+    found += [
+        invalid_value(f"{path}.matchLabelKeys[{i}]", key, reason) for i, key in enumerate(keys) if key in unwanted
+    ]
     topology = term.get("topologyKey", "")
     if not topology:
         found.append(required(f"{path}.topologyKey", "can not be empty"))
-    return found + [invalid_value(f"{path}.topologyKey", topology, why) for why in qualified_name(topology)]
+    return found + [
+        invalid_value(f"{path}.topologyKey", topology, reason) for reason in validate_qualified_name(topology)
+    ]
 
 
 def _validate_merged_keys(keys: Sequence[str], selector: JsonObject | None, path: str) -> list[FieldError]:
@@ -182,16 +193,18 @@ def _validate_merged_keys(keys: Sequence[str], selector: JsonObject | None, path
     for expression in selector.get("matchExpressions") or ():
         key = expression.get("key", "")
         if key in indexes and key in seen:
-            found.append(invalid_value(f"{path}[{indexes[key]}]", key, _IN_BOTH))
+            found.append(invalid_value(f"{path}[{indexes[key]}]", key, _DUPLICATE_KEY_MSG))
         seen.add(key)
     return found
 
 
 def _validate_label_keys(keys: Sequence[str], selector: JsonObject | None, path: str) -> list[FieldError]:
     if keys and selector is None:
-        return [forbidden_field(path, _NO_SELECTOR)]
+        return [forbidden_field(path, _NO_SELECTOR_MSG)]
     return [
-        invalid_value(f"{path}[{index}]", key, why) for index, key in enumerate(keys) for why in qualified_name(key)
+        invalid_value(f"{path}[{index}]", key, reason)
+        for index, key in enumerate(keys)
+        for reason in validate_qualified_name(key)
     ]
 
 
@@ -222,8 +235,8 @@ def _validate_spread_options(constraint: JsonObject, action: str, path: str) -> 
         if minimum <= 0:
             found.append(invalid_value(f"{path}.minDomains", minimum, "must be greater than zero"))
         if action != "DoNotSchedule":
-            why = f"can only use minDomains if whenUnsatisfiable=DoNotSchedule, not {action}"
-            found.append(invalid_value(f"{path}.minDomains", minimum, why))
+            reason = f"can only use minDomains if whenUnsatisfiable=DoNotSchedule, not {action}"
+            found.append(invalid_value(f"{path}.minDomains", minimum, reason))
     for field in ("nodeAffinityPolicy", "nodeTaintsPolicy"):
         if field in constraint and constraint[field] not in ("Honor", "Ignore"):
             found.append(not_supported(f"{path}.{field}", constraint[field], ("Honor", "Ignore")))
@@ -237,7 +250,9 @@ def validate_readiness_gates(gates: Sequence[JsonObject], path: str) -> list[Fie
     found: list[FieldError] = []
     for index, gate in enumerate(gates):
         kind = gate.get("conditionType", "")
-        found += [invalid_value(f"{path}[{index}].conditionType", kind, why) for why in qualified_name(kind)]
+        found += [
+            invalid_value(f"{path}[{index}].conditionType", kind, reason) for reason in validate_qualified_name(kind)
+        ]
     return found
 
 
@@ -246,7 +261,7 @@ def validate_scheduling_gates(gates: Sequence[JsonObject], path: str) -> list[Fi
     seen: set[str] = set()
     for index, gate in enumerate(gates):
         name = gate.get("name", "")
-        found += [invalid_value(f"{path}[{index}]", name, why) for why in qualified_name(name)]
+        found += [invalid_value(f"{path}[{index}]", name, reason) for reason in validate_qualified_name(name)]
         if name in seen:
             found.append(duplicate(f"{path}[{index}]", name))
         seen.add(name)

@@ -16,18 +16,18 @@ from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_labels, validate_template_metadata
 from kube32_sim.apimachinery.validation.names import (
-    dns1123_label,
-    dns1123_subdomain,
-    in_range,
-    max_characters,
+    max_len_error,
+    range_error,
     regex_error,
+    validate_dns1123_label,
+    validate_dns1123_subdomain,
 )
-from kube32_sim.apis.core.pod.validation.annotations import MIRROR as MIRROR
-from kube32_sim.apis.core.pod.validation.annotations import validate_pod_annotations, validate_profiles_agree
+from kube32_sim.apis.core.pod.validation.annotations import MIRROR_POD_ANNOTATION as MIRROR_POD_ANNOTATION
+from kube32_sim.apis.core.pod.validation.annotations import validate_pod_annotations, validate_profiles_match
 from kube32_sim.apis.core.pod.validation.containers import (
-    Scope,
-    choice,
+    PodContext,
     validate_containers,
+    validate_enum,
     validate_ephemeral_containers,
     validate_image_text,
     validate_init_containers,
@@ -52,21 +52,21 @@ from kube32_sim.apis.core.pod.validation.security import (
     validate_pod_security,
 )
 from kube32_sim.apis.core.pod.validation.volumes import validate_volumes
-from kube32_sim.apis.ip_validation import ip_errors
+from kube32_sim.apis.ip_validation import validate_ip
 
 MAX_INT32 = 2**31 - 1
 RESTART_POLICIES = ("Always", "OnFailure", "Never")
 DNS_POLICIES = ("ClusterFirstWithHostNet", "ClusterFirst", "Default", "None")
-_LONGEST_HOSTNAME = 64
-_NO_ACCOUNT = "must not be specified when serviceAccountName is not set"
+_MAX_HOSTNAME_LENGTH = 64
+_NO_ACCOUNT_MSG = "must not be specified when serviceAccountName is not set"
 
-MOST_NAMESERVERS = 3
-MOST_SEARCHES = 32
-LONGEST_SEARCHES = 2048
+MAX_NAMESERVERS = 3
+MAX_SEARCH_PATHS = 32
+MAX_SEARCH_LIST_CHARS = 2048
 _PART = "_?[a-z0-9]([-_a-z0-9]*[a-z0-9])?"
 _SEARCH = rf"{_PART}(\.{_PART})*"
 _is_search = re.compile(_SEARCH).fullmatch
-_SEARCH_WRONG = regex_error(
+_INVALID_SEARCH_MSG = regex_error(
     "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '_', '-' or '.', and must "
     "start and end with an alphanumeric character",
     _SEARCH,
@@ -81,10 +81,10 @@ def validate_pod(pod: JsonObject) -> list[FieldError]:
     if spec.get("ephemeralContainers"):
         found.append(forbidden_field("spec.ephemeralContainers", "cannot be set on create"))
     if spec.get("nodeName") and spec.get("schedulingGates"):
-        why = "cannot be set until all schedulingGates have been cleared"
-        found.append(forbidden_field("spec.nodeName", why))
+        reason = "cannot be set until all schedulingGates have been cleared"
+        found.append(forbidden_field("spec.nodeName", reason))
     if annotations := pod["metadata"].get("annotations"):
-        found += validate_profiles_agree(annotations, spec, "spec")
+        found += validate_profiles_match(annotations, spec, "spec")
     return found
 
 
@@ -113,7 +113,7 @@ def _is_valid(spec: bytes) -> bool:
 
 def _validate_token_volumes(spec: JsonObject) -> list[FieldError]:
     return [
-        forbidden_field(f"spec.volumes[{index}].projected.sources[{number}].serviceAccountToken", _NO_ACCOUNT)
+        forbidden_field(f"spec.volumes[{index}].projected.sources[{number}].serviceAccountToken", _NO_ACCOUNT_MSG)
         for index, volume in enumerate(spec["volumes"] or ())
         for number, source in enumerate((volume.get("projected") or {}).get("sources") or ())
         if "serviceAccountToken" in source
@@ -129,10 +129,10 @@ def validate_pod_template(template: JsonObject, path: str, claims: Collection[st
         found += validate_pod_annotations(annotations, spec, f"{path}.annotations")
     found += validate_pod_spec(spec, f"{path}.spec", claims=claims)
     if annotations:
-        found += validate_profiles_agree(annotations, spec, f"{path}.spec")
+        found += validate_profiles_match(annotations, spec, f"{path}.spec")
     if spec.get("ephemeralContainers"):
-        why = "ephemeral containers not allowed in pod template"
-        found.append(forbidden_field(f"{path}.spec.ephemeralContainers", why))
+        reason = "ephemeral containers not allowed in pod template"
+        found.append(forbidden_field(f"{path}.spec.ephemeralContainers", reason))
     return found
 
 
@@ -152,14 +152,14 @@ def validate_pod_spec(
     devices = frozenset(claim["name"] for claim in spec.get("resourceClaims") or () if claim.get("name"))
     if "resourceClaims" in spec:
         found += validate_pod_resource_claims(spec["resourceClaims"] or (), f"{path}.resourceClaims")
-    scope = Scope(volumes, devices, grace, spec.get("restartPolicy", ""), spec.get("hostUsers") is not False)
+    scope = PodContext(volumes, devices, grace, spec.get("restartPolicy", ""), spec.get("hostUsers") is not False)
     found += _validate_container_lists(spec, scope, path)
     if spec.get("resources"):
         found += validate_pod_resources(spec, f"{path}.resources")
     if spec.get("hostNetwork"):
         found += _validate_host_ports(spec, f"{path}.containers", is_pod)
-    found += choice(spec.get("restartPolicy"), RESTART_POLICIES, f"{path}.restartPolicy")
-    found += choice(spec.get("dnsPolicy"), DNS_POLICIES, f"{path}.dnsPolicy")
+    found += validate_enum(spec.get("restartPolicy"), RESTART_POLICIES, f"{path}.restartPolicy")
+    found += validate_enum(spec.get("dnsPolicy"), DNS_POLICIES, f"{path}.dnsPolicy")
     if selector := spec.get("nodeSelector"):
         found += validate_labels(selector, f"{path}.nodeSelector")
     found += validate_pod_security(spec, path)
@@ -168,7 +168,7 @@ def validate_pod_spec(
     return found + _validate_rest(spec, path) + validate_file_volumes(spec, path)
 
 
-def _validate_container_lists(spec: JsonObject, scope: Scope, path: str) -> list[FieldError]:
+def _validate_container_lists(spec: JsonObject, scope: PodContext, path: str) -> list[FieldError]:
     containers = spec.get("containers") or ()
     found = validate_containers(containers, scope, f"{path}.containers")
     initial = spec.get("initContainers") or ()
@@ -182,9 +182,9 @@ def _validate_container_lists(spec: JsonObject, scope: Scope, path: str) -> list
 
 def _validate_host_ports(spec: JsonObject, path: str, is_pod: bool) -> list[FieldError]:
     """In the host's network a host port is the container's port; a template may leave it open."""
-    why = "must match `containerPort` when `hostNetwork` is true"
+    reason = "must match `containerPort` when `hostNetwork` is true"
     return [
-        invalid_value(f"{path}[{index}].ports[{number}].hostPort", port.get("hostPort", 0), why)
+        invalid_value(f"{path}[{index}].ports[{number}].hostPort", port.get("hostPort", 0), reason)
         for index, container in enumerate(spec.get("containers") or ())
         for number, port in enumerate(container.get("ports") or ())
         if (is_pod or port.get("hostPort")) and port.get("hostPort", 0) != port.get("containerPort", 0)
@@ -211,15 +211,15 @@ def _validate_placement(spec: JsonObject, path: str) -> list[FieldError]:
 
 def _validate_names(spec: JsonObject, path: str) -> list[FieldError]:
     found: list[FieldError] = []
-    for field, rule in (("serviceAccountName", dns1123_subdomain), ("nodeName", dns1123_subdomain)):
+    for field, rule in (("serviceAccountName", validate_dns1123_subdomain), ("nodeName", validate_dns1123_subdomain)):
         if value := spec.get(field):
-            found += [invalid_value(f"{path}.{field}", value, why) for why in rule(value)]
+            found += [invalid_value(f"{path}.{field}", value, reason) for reason in rule(value)]
     deadline = spec.get("activeDeadlineSeconds")
     if deadline is not None and not 1 <= deadline <= MAX_INT32:
-        found.append(invalid_value(f"{path}.activeDeadlineSeconds", deadline, in_range(1, MAX_INT32)))
+        found.append(invalid_value(f"{path}.activeDeadlineSeconds", deadline, range_error(1, MAX_INT32)))
     for field in ("hostname", "subdomain"):
         if value := spec.get(field):
-            found += [invalid_value(f"{path}.{field}", value, why) for why in dns1123_label(value)]
+            found += [invalid_value(f"{path}.{field}", value, reason) for reason in validate_dns1123_label(value)]
     return found
 
 
@@ -229,9 +229,9 @@ def _validate_hostname_override(name: str, spec: JsonObject, path: str) -> list[
         for field in ("setHostnameAsFQDN", "hostNetwork")
         if spec.get(field)
     ]
-    if len(name) > _LONGEST_HOSTNAME:
-        found.append(too_long(path, _LONGEST_HOSTNAME))
-    return found + [invalid_value(path, name, why) for why in dns1123_subdomain(name)]
+    if len(name) > _MAX_HOSTNAME_LENGTH:
+        found.append(too_long(path, _MAX_HOSTNAME_LENGTH))
+    return found + [invalid_value(path, name, reason) for reason in validate_dns1123_subdomain(name)]
 
 
 def _validate_rest(spec: JsonObject, path: str) -> list[FieldError]:
@@ -242,10 +242,10 @@ def _validate_rest(spec: JsonObject, path: str) -> list[FieldError]:
         found += _validate_host_alias(alias, f"{path}.hostAliases[{index}]")
     for field in ("priorityClassName", "runtimeClassName"):
         if value := spec.get(field):
-            found += [invalid_value(f"{path}.{field}", value, why) for why in dns1123_subdomain(value)]
+            found += [invalid_value(f"{path}.{field}", value, reason) for reason in validate_dns1123_subdomain(value)]
     if "preemptionPolicy" in spec:
         words = ("PreemptLowerPriority", "Never")
-        found += choice(spec["preemptionPolicy"], words, f"{path}.preemptionPolicy")
+        found += validate_enum(spec["preemptionPolicy"], words, f"{path}.preemptionPolicy")
     if overhead := spec.get("overhead"):
         found += validate_resources({"limits": overhead}, (), f"{path}.overhead")
     if "os" in spec:
@@ -254,9 +254,12 @@ def _validate_rest(spec: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_host_alias(alias: JsonObject, path: str) -> list[FieldError]:
-    found = ip_errors(alias.get("ip", ""), f"{path}.ip")
+    found = validate_ip(alias.get("ip", ""), f"{path}.ip")
     for index, hostname in enumerate(alias.get("hostnames") or ()):
-        found += [invalid_value(f"{path}.hostnames[{index}]", hostname, why) for why in dns1123_subdomain(hostname)]
+        found += [
+            invalid_value(f"{path}.hostnames[{index}]", hostname, reason)
+            for reason in validate_dns1123_subdomain(hostname)
+        ]
     return found
 
 
@@ -265,8 +268,8 @@ def validate_dns_config(config: JsonObject | None, policy: str, path: str) -> li
         if config is None:
             return [required(path, "must provide `dnsConfig` when `dnsPolicy` is None")]
         if not config.get("nameservers"):
-            why = "must provide at least one DNS nameserver when `dnsPolicy` is None"
-            return [required(f"{path}.nameservers", why)]
+            reason = "must provide at least one DNS nameserver when `dnsPolicy` is None"
+            return [required(f"{path}.nameservers", reason)]
     if config is None:
         return []
     found = _validate_nameservers(config.get("nameservers") or [], f"{path}.nameservers")
@@ -280,26 +283,26 @@ def validate_dns_config(config: JsonObject | None, policy: str, path: str) -> li
 
 def _validate_nameservers(servers: list[str], path: str) -> list[FieldError]:
     found: list[FieldError] = []
-    if len(servers) > MOST_NAMESERVERS:
-        found.append(invalid_value(path, servers, f"must not have more than {MOST_NAMESERVERS} nameservers"))
+    if len(servers) > MAX_NAMESERVERS:
+        found.append(invalid_value(path, servers, f"must not have more than {MAX_NAMESERVERS} nameservers"))
     for index, server in enumerate(servers):
-        found += ip_errors(server, f"{path}[{index}]")
+        found += validate_ip(server, f"{path}[{index}]")
     return found
 
 
 def _validate_searches(searches: list[str], path: str) -> list[FieldError]:
     found: list[FieldError] = []
-    if len(searches) > MOST_SEARCHES:
-        found.append(invalid_value(path, searches, f"must not have more than {MOST_SEARCHES} search paths"))
-    if len(" ".join(searches)) > LONGEST_SEARCHES:
-        why = f"must not have more than {LONGEST_SEARCHES} characters (including spaces) in the search list"
-        found.append(invalid_value(path, searches, why))
+    if len(searches) > MAX_SEARCH_PATHS:
+        found.append(invalid_value(path, searches, f"must not have more than {MAX_SEARCH_PATHS} search paths"))
+    if len(" ".join(searches)) > MAX_SEARCH_LIST_CHARS:
+        reason = f"must not have more than {MAX_SEARCH_LIST_CHARS} characters (including spaces) in the search list"
+        found.append(invalid_value(path, searches, reason))
     for index, search in enumerate(searches):
         name = search.removesuffix(".")
         if search == ".":
             continue
         if len(name) > 253:
-            found.append(invalid_value(f"{path}[{index}]", name, max_characters(253)))
+            found.append(invalid_value(f"{path}[{index}]", name, max_len_error(253)))
         if not _is_search(name):
-            found.append(invalid_value(f"{path}[{index}]", name, _SEARCH_WRONG))
+            found.append(invalid_value(f"{path}[{index}]", name, _INVALID_SEARCH_MSG))
     return found

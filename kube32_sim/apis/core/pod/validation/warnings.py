@@ -10,7 +10,7 @@ import orjson
 
 from kube32_sim.apimachinery.quantity import NANO, parse
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.validation.names import dns1123_label
+from kube32_sim.apimachinery.validation.names import validate_dns1123_label
 from kube32_sim.apis.core.node_labels import DEPRECATED_NODE_LABELS, term_warnings
 from kube32_sim.apis.core.pod.validation.annotations import (
     APP_ARMOR,
@@ -38,21 +38,21 @@ _DEPRECATED_VOLUMES = {
     "cephfs": ("cephfs", "deprecated in v1.28, non-functional in v1.31+"),
     "rbd": ("rbd", "deprecated in v1.28, non-functional in v1.31+"),
 }
-_APP_ARMOR = 'deprecated since v1.30; use the "appArmorProfile" field instead'
-_NEEDED = "requiredDuringSchedulingIgnoredDuringExecution"
-_WISHED = "preferredDuringSchedulingIgnoredDuringExecution"
-_SECCOMP = 'non-functional in v1.27+; use the "seccompProfile" field instead'
-_BYTES = ("memory", "ephemeral-storage")
+_APP_ARMOR_WARNING = 'deprecated since v1.30; use the "appArmorProfile" field instead'
+_REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+_PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
+_SECCOMP_WARNING = 'non-functional in v1.27+; use the "seccompProfile" field instead'
+_BYTE_RESOURCES = ("memory", "ephemeral-storage")
 
-_MOST_PATHS = 200
+_MAX_PATHS = 200
 """Of one volume that are looked at: each is compared with those before it, and more warnings help nobody."""
-_LISTS = ("configMap", "secret", "downwardAPI")
+_ITEM_SOURCES = ("configMap", "secret", "downwardAPI")
 _CERTIFICATE = (("certificateChainPath", "chain"), ("keyPath", "key"), ("credentialBundlePath", "credential bundle"))
 
 
 def name_warning(name: str, used_in: str = "the Pod's hostname") -> list[str]:
     """A name that is no DNS label makes odd hostnames."""
-    reasons = dns1123_label(name)
+    reasons = validate_dns1123_label(name)
     if not reasons:
         return []
     return [
@@ -69,7 +69,7 @@ def pod_warnings(pod: JsonObject) -> list[str]:
         return name_warning(metadata.get("name", "")) + list(_spec_warnings(orjson.dumps(pod["spec"])))
     return [
         *(
-            f"metadata.annotations[{APP_ARMOR}{container.get('name', '')}]: {_APP_ARMOR}"
+            f"metadata.annotations[{APP_ARMOR}{container.get('name', '')}]: {_APP_ARMOR_WARNING}"
             for container, profile in (annotated_profiles(annotations, pod["spec"]) if annotations else ())
             if profile == (container.get("securityContext") or {}).get("appArmorProfile")
         ),
@@ -100,10 +100,10 @@ def pod_template_warnings(template: JsonObject, path: str) -> list[str]:
         ]
     if "volumes" in spec:
         found += _volume_warnings(spec, f"{at}spec.volumes")
-        found += overlapping_paths(spec["volumes"] or ())
+        found += overlapping_path_warnings(spec["volumes"] or ())
     found += _duplicate_warnings(spec, f"{at}spec")
     if annotations and SECCOMP_POD in annotations and "seccompProfile" not in (spec.get("securityContext") or {}):
-        found.append(f"{at}metadata.annotations[{SECCOMP_POD}]: {_SECCOMP}")
+        found.append(f"{at}metadata.annotations[{SECCOMP_POD}]: {_SECCOMP_WARNING}")
     containers = list(all_containers(spec, f"{at}spec"))
     has_profile = not path or "appArmorProfile" in (spec.get("securityContext") or {})
     for container, where in containers:
@@ -112,8 +112,8 @@ def pod_template_warnings(template: JsonObject, path: str) -> list[str]:
         found += _container_warnings(container, where)
     found += _port_warnings(containers) + _port_name_warnings(containers)
     if (spec.get("terminationGracePeriodSeconds") or 0) < 0:
-        why = "must be >= 0; negative values are invalid and will be treated as 1"
-        found.append(f"{at}spec.terminationGracePeriodSeconds: {why}")
+        reason = "must be >= 0; negative values are invalid and will be treated as 1"
+        found.append(f"{at}spec.terminationGracePeriodSeconds: {reason}")
     if "affinity" in spec:
         found += _pod_affinity_warnings(spec, f"{at}spec.affinity")
     return found + _address_warnings(spec, f"{at}spec")
@@ -132,9 +132,9 @@ def _annotation_warnings(container: JsonObject, annotations: JsonObject, path: s
     name, security = container.get("name", ""), container.get("securityContext") or {}
     found: list[str] = []
     if f"{SECCOMP_CONTAINER}{name}" in annotations and "seccompProfile" not in security:
-        found.append(f"{path}[{SECCOMP_CONTAINER}{name}]: {_SECCOMP}")
+        found.append(f"{path}[{SECCOMP_CONTAINER}{name}]: {_SECCOMP_WARNING}")
     if f"{APP_ARMOR}{name}" in annotations and not has_profile and "appArmorProfile" not in security:
-        found.append(f"{path}[{APP_ARMOR}{name}]: {_APP_ARMOR}")
+        found.append(f"{path}[{APP_ARMOR}{name}]: {_APP_ARMOR_WARNING}")
     return found
 
 
@@ -142,10 +142,10 @@ def _pod_affinity_warnings(spec: JsonObject, path: str) -> list[str]:
     found: list[str] = []
     for kind in ("podAffinity", "podAntiAffinity"):
         affinity = (spec["affinity"] or {}).get(kind) or {}
-        terms = [(f"{_NEEDED}[{index}]", term) for index, term in enumerate(affinity.get(_NEEDED) or ())]
+        terms = [(f"{_REQUIRED}[{index}]", term) for index, term in enumerate(affinity.get(_REQUIRED) or ())]
         terms += [
-            (f"{_WISHED}[{index}].podAffinityTerm", each.get("podAffinityTerm") or {})
-            for index, each in enumerate(affinity.get(_WISHED) or ())
+            (f"{_PREFERRED}[{index}].podAffinityTerm", each.get("podAffinityTerm") or {})
+            for index, each in enumerate(affinity.get(_PREFERRED) or ())
         ]
         found += [
             f"{path}.{kind}.{where}.labelSelector: a null labelSelector results in matching no pod"
@@ -163,10 +163,10 @@ def _placement_warnings(spec: JsonObject, path: str) -> list[str]:
     ]
     affinity = (spec.get("affinity") or {}).get("nodeAffinity") or {}
     at = f"{path}.affinity.nodeAffinity"
-    for index, term in enumerate((affinity.get(_NEEDED) or {}).get("nodeSelectorTerms") or ()):
-        found += term_warnings(term, f"{at}.{_NEEDED}.nodeSelectorTerms[{index}]")
-    for index, term in enumerate(affinity.get(_WISHED) or ()):
-        found += term_warnings(term.get("preference") or {}, f"{at}.{_WISHED}[{index}].preference", values=True)
+    for index, term in enumerate((affinity.get(_REQUIRED) or {}).get("nodeSelectorTerms") or ()):
+        found += term_warnings(term, f"{at}.{_REQUIRED}.nodeSelectorTerms[{index}]")
+    for index, term in enumerate(affinity.get(_PREFERRED) or ()):
+        found += term_warnings(term.get("preference") or {}, f"{at}.{_PREFERRED}[{index}].preference", values=True)
     for index, constraint in enumerate(spec.get("topologySpreadConstraints") or ()):
         where, key = f"{path}.topologySpreadConstraints[{index}]", constraint.get("topologyKey", "")
         if key in DEPRECATED_NODE_LABELS:
@@ -205,11 +205,14 @@ def _duplicate_warnings(spec: JsonObject, path: str) -> list[str]:
             ]
     overhead = spec.get("overhead") or {}
     return found + [
-        text for name in _BYTES if name in overhead for text in _fraction(overhead, name, f"{path}.overhead")
+        text
+        for name in _BYTE_RESOURCES
+        if name in overhead
+        for text in _fractional_byte_warnings(overhead, name, f"{path}.overhead")
     ]
 
 
-def _fraction(amounts: JsonObject, name: str, path: str) -> list[str]:
+def _fractional_byte_warnings(amounts: JsonObject, name: str, path: str) -> list[str]:
     amount = parse(amounts[name])
     if amount.nanos % NANO == 0:
         return []
@@ -219,10 +222,10 @@ def _fraction(amounts: JsonObject, name: str, path: str) -> list[str]:
 def _container_warnings(container: JsonObject, path: str) -> list[str]:
     found: list[str] = []
     if resources := container.get("resources"):
-        for name in _BYTES:
+        for name in _BYTE_RESOURCES:
             for kind in ("limits", "requests"):
                 if name in (resources.get(kind) or {}):
-                    found += _fraction(resources[kind], name, f"{path}.resources.{kind}")
+                    found += _fractional_byte_warnings(resources[kind], name, f"{path}.resources.{kind}")
     variables = container.get("env") or ()
     return found + _env_warnings(variables, path) if len(variables) > 1 else found
 
@@ -241,7 +244,7 @@ def _env_warnings(variables: Sequence[JsonObject], path: str) -> list[str]:
     return found
 
 
-_MOST_COMPARED = 16
+_MAX_COMPARED = 16
 """Ports of one number that each later one is compared with: warnings about more help nobody."""
 
 
@@ -252,12 +255,12 @@ def _port_warnings(containers: list[tuple[JsonObject, str]]) -> list[str]:
         for index, port in enumerate(container.get("ports") or ()):
             at = f"{path}.ports[{index}]"
             if port.get("hostIP") and not port.get("hostPort"):
-                found.append(f"{at}: hostIP set without hostPort: {_go_port(port)}")
+                found.append(f"{at}: hostIP set without hostPort: {_format_port(port)}")
             others = taken.setdefault(f"{port.get('containerPort', 0)}/{port.get('protocol', '')}", [])
             for where, other in others:
-                if text := _overlap(port, other):
+                if text := _port_overlap_warning(port, other):
                     found.append(f"{at}: {text} port definition with {where}")
-            if len(others) < _MOST_COMPARED:
+            if len(others) < _MAX_COMPARED:
                 others.append((at, port))
     return found
 
@@ -273,12 +276,12 @@ def _port_name_warnings(containers: list[tuple[JsonObject, str]]) -> list[str]:
                 continue
             other = first.setdefault(name, at)
             if other != at:
-                why = f"services and probes that select ports by name will use {other}"
-                found.append(f'{at}: duplicate port name "{name}" with {other}, {why}')
+                reason = f"services and probes that select ports by name will use {other}"
+                found.append(f'{at}: duplicate port name "{name}" with {other}, {reason}')
     return found
 
 
-def _overlap(port: JsonObject, other: JsonObject) -> str:
+def _port_overlap_warning(port: JsonObject, other: JsonObject) -> str:
     here, there = (port.get("hostIP", ""), port.get("hostPort", 0)), (other.get("hostIP", ""), other.get("hostPort", 0))
     if here == there:
         return "duplicate"
@@ -289,7 +292,7 @@ def _overlap(port: JsonObject, other: JsonObject) -> str:
     return ""
 
 
-def _go_port(port: JsonObject) -> str:
+def _format_port(port: JsonObject) -> str:
     """As Go prints the structure."""
     names = ("name", "hostPort", "containerPort", "protocol", "hostIP")
     values = (port.get(name, 0 if name.endswith("Port") else "") for name in names)
@@ -297,24 +300,24 @@ def _go_port(port: JsonObject) -> str:
     return f"{{{' '.join(shown)}}}"
 
 
-def overlapping_paths(volumes: Iterable[JsonObject]) -> list[str]:
+def overlapping_path_warnings(volumes: Iterable[JsonObject]) -> list[str]:
     found: list[str] = []
     for volume in volumes:
-        for kind in _LISTS:
+        for kind in _ITEM_SOURCES:
             source = volume.get(kind)
             if source and source.get("items"):
-                files = ((path, "") for path in _paths(source))
-                found += _overlaps(files, f"{_head(volume)} ({_named(kind, source)})", [])
+                files = ((path, "") for path in _item_paths(source))
+                found += _find_overlaps(files, f"{_describe_volume(volume)} ({_describe_source(kind, source)})", [])
         if projected := volume.get("projected"):
-            found += _projected(projected.get("sources") or (), _head(volume))
+            found += _projected_warnings(projected.get("sources") or (), _describe_volume(volume))
     return found
 
 
-def _head(volume: JsonObject) -> str:
+def _describe_volume(volume: JsonObject) -> str:
     return f'volume "{volume.get("name", "")}"'
 
 
-def _named(kind: str, source: JsonObject) -> str:
+def _describe_source(kind: str, source: JsonObject) -> str:
     if kind == "configMap":
         return f'ConfigMap "{source.get("name", "")}"'
     if kind == "secret":
@@ -322,25 +325,27 @@ def _named(kind: str, source: JsonObject) -> str:
     return "DownwardAPI"
 
 
-def _paths(source: JsonObject) -> list[str]:
+def _item_paths(source: JsonObject) -> list[str]:
     return [item.get("path", "") for item in source.get("items") or ()]
 
 
-def _projected(sources: Iterable[JsonObject], head: str) -> list[str]:
+def _projected_warnings(sources: Iterable[JsonObject], head: str) -> list[str]:
     found: list[str] = []
     seen: list[tuple[str, str]] = []
     for source in sources:
         if not source:
             found.append(f"{head} (Projected) has no sources provided")
-        found += _overlaps(((path, f" ({name})") for path, name in _files(source)), f"{head} (Projected)", seen)
+        found += _find_overlaps(
+            ((path, f" ({name})") for path, name in _projected_paths(source)), f"{head} (Projected)", seen
+        )
     return found
 
 
-def _files(source: JsonObject) -> Iterator[tuple[str, str]]:
+def _projected_paths(source: JsonObject) -> Iterator[tuple[str, str]]:
     """The paths of a projected source, each with what is named as its origin."""
-    for kind in _LISTS:
+    for kind in _ITEM_SOURCES:
         if (source.get(kind) or {}).get("items"):
-            yield from ((path, _named(kind, source[kind])) for path in _paths(source[kind]))
+            yield from ((path, _describe_source(kind, source[kind])) for path in _item_paths(source[kind]))
             return
     if (token := source.get("serviceAccountToken")) is not None:
         yield token.get("path", ""), "ServiceAccountToken"
@@ -350,21 +355,21 @@ def _files(source: JsonObject) -> Iterator[tuple[str, str]]:
         yield from ((certificate[key], f"PodCertificate {what}") for key, what in _CERTIFICATE if certificate.get(key))
 
 
-def _overlaps(files: Iterable[tuple[str, str]], head: str, seen: list[tuple[str, str]]) -> list[str]:
+def _find_overlaps(files: Iterable[tuple[str, str]], head: str, seen: list[tuple[str, str]]) -> list[str]:
     """One line for each pair of files, paths with what is shown behind them; `seen` takes them in."""
     found: list[str] = []
-    for full, origin in islice(files, _MOST_PATHS - len(seen)):
+    for full, origin in islice(files, _MAX_PATHS - len(seen)):
         path = full.rstrip("/")
         found += [
             f'{head}: overlapping paths: "{path}"{origin} with "{other}"{its}'
             for other, its in seen
-            if _collide(path, other)
+            if _paths_overlap(path, other)
         ]
         seen.append((path, origin))
     return found
 
 
-def _collide(one: str, other: str) -> bool:
+def _paths_overlap(one: str, other: str) -> bool:
     if not one or not other:
         return False
     return one == other or one.startswith(f"{other}/") or other.startswith(f"{one}/")

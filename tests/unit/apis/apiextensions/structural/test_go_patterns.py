@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.apis.apiextensions.structural.patterns import PatternError, find_all, searcher
+from kube32_sim.apis.apiextensions.structural.patterns import PatternError, compile_matcher, find_all
 
 MATCHING = [
     ("^[a-z]+$", "abc"),
@@ -102,43 +102,43 @@ REFUSED = {
 
 @pytest.mark.parametrize(("pattern", "text"), MATCHING)
 def test_a_text_that_matches(pattern: str, text: str) -> None:
-    assert searcher(pattern)(text)
+    assert compile_matcher(pattern)(text)
 
 
 @pytest.mark.parametrize(("pattern", "text"), NOT_MATCHING)
 def test_a_text_that_does_not_match(pattern: str, text: str) -> None:
-    assert not searcher(pattern)(text)
+    assert not compile_matcher(pattern)(text)
 
 
 @pytest.mark.parametrize(("pattern", "why"), REFUSED.items())
 def test_a_pattern_that_go_refuses(pattern: str, why: str) -> None:
     with pytest.raises(PatternError) as refused:
-        searcher(pattern)
+        compile_matcher(pattern)
     assert str(refused.value) == f"error parsing regexp: {why}"
 
 
 def test_a_pattern_that_searches_every_way_takes_no_time() -> None:
     """An engine that tries all ways would never be done."""
-    assert not searcher("^(a+)+$")("a" * 1_000_000 + "b")
-    assert not searcher("(a|b)*a(a|b){20}$")("ab" * 100_000 + "c")
+    assert not compile_matcher("^(a+)+$")("a" * 1_000_000 + "b")
+    assert not compile_matcher("(a|b)*a(a|b){20}$")("ab" * 100_000 + "c")
 
 
 @pytest.mark.parametrize("pattern", ["a{1000}" * 4000, r"\pL{1000}" * 100, r"\pL" * 100_000], ids=lambda text: text[:9])
 def test_a_pattern_that_would_take_all_memory_is_refused(pattern: str) -> None:
     with pytest.raises(PatternError) as refused:
-        searcher(pattern)
+        compile_matcher(pattern)
     assert str(refused.value) == f"error parsing regexp: expression too large: `{pattern}`"
 
 
 def test_groups_are_nested_a_thousand_deep_at_most() -> None:
-    assert searcher("(" * 999 + "a" + ")" * 999)("a")
+    assert compile_matcher("(" * 999 + "a" + ")" * 999)("a")
     with pytest.raises(PatternError, match="expression nests too deeply"):
-        searcher("(" * 1000 + "a" + ")" * 1000)
+        compile_matcher("(" * 1000 + "a" + ")" * 1000)
 
 
 def test_no_pattern_is_told_of_on_standard_error(capfd: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(PatternError):
-        searcher("(a|(b[")
+        compile_matcher("(a|(b[")
     assert capfd.readouterr().err == ""
 
 

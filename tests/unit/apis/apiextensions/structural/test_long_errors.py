@@ -6,37 +6,37 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.errors import MOST_FAILURE_TEXT, MOST_FAILURES
-from kube32_sim.apis.apiextensions.structural.validation import MOST_LOOKS, explain
-from kube32_sim.apis.apiextensions.structural.values import Enum
+from kube32_sim.apimachinery.errors import MAX_ERROR_TEXT_LENGTH, MAX_FIELD_ERRORS
+from kube32_sim.apis.apiextensions.structural.validation import MAX_VISITS, validate_value
+from kube32_sim.apis.apiextensions.structural.values import EnumValues
 
 NAMES = [f"name-{number}" for number in range(20_000)]
 
 
 def test_of_a_long_list_no_more_faults_are_told_than_anybody_reads() -> None:
-    found = explain({"type": "array", "items": {"type": "string"}}, [1] * 10 * MOST_FAILURES)
-    assert len(found.faults) == MOST_FAILURES
+    found = validate_value({"type": "array", "items": {"type": "string"}}, [1] * 10 * MAX_FIELD_ERRORS)
+    assert len(found.violations) == MAX_FIELD_ERRORS
 
 
 def test_of_a_large_map_no_more_faults_are_told_than_anybody_reads() -> None:
     schema = {"type": "object", "additionalProperties": {"type": "string"}}
-    found = explain(schema, {str(number): 1 for number in range(10 * MOST_FAILURES)})
-    assert len(found.faults) == MOST_FAILURES
+    found = validate_value(schema, {str(number): 1 for number in range(10 * MAX_FIELD_ERRORS)})
+    assert len(found.violations) == MAX_FIELD_ERRORS
 
 
 @pytest.mark.parametrize("schema", [{"enum": NAMES}, {"anyOf": [{"enum": NAMES}, {"enum": NAMES[1:]}]}])
 def test_of_faults_that_show_a_long_enum_each_few_are_told(schema: dict[str, Any]) -> None:
-    text = sum(map(len, explain({"type": "array", "items": schema}, ["x"] * 10_000).faults))
-    assert text < MOST_FAILURE_TEXT + 2 * sum(map(len, NAMES)) + len(NAMES) * 4
+    text = sum(map(len, validate_value({"type": "array", "items": schema}, ["x"] * 10_000).violations))
+    assert text < MAX_ERROR_TEXT_LENGTH + 2 * sum(map(len, NAMES)) + len(NAMES) * 4
 
 
 def test_alternatives_are_tried_for_no_more_items_than_it_takes_to_tell_what_is_wrong() -> None:
     one: dict[str, Any] = {"minimum": 2}
     for _ in range(3):
         one = {"anyOf": [one] * 10}
-    found = explain({"type": "array", "items": one}, [1] * 500)
-    assert found.faults
-    assert found.looks < 2 * MOST_LOOKS
+    found = validate_value({"type": "array", "items": one}, [1] * 500)
+    assert found.violations
+    assert found.visits < 2 * MAX_VISITS
 
 
 @pytest.mark.parametrize(
@@ -57,4 +57,4 @@ def test_alternatives_are_tried_for_no_more_items_than_it_takes_to_tell_what_is_
     ],
 )
 def test_an_enum_allows_what_go_takes_for_the_same(value: object, values: list[object], allowed: bool) -> None:
-    assert (value in Enum(values)) is allowed
+    assert (value in EnumValues(values)) is allowed

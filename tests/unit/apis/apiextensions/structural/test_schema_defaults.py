@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.apiextensions.structural.defaults import default_faults
+from kube32_sim.apis.apiextensions.structural.defaults import validate_defaults
 
 STRING = {"type": "string"}
 EMBEDDED = {"type": "object", "x-kubernetes-embedded-resource": True}
@@ -69,7 +69,7 @@ CASES: list[tuple[JsonObject, list[str]]] = [
 
 @pytest.mark.parametrize(("schema", "expected"), CASES)
 def test_the_defaults_of_a_schema(schema: JsonObject, expected: list[str]) -> None:
-    found = [str(fault) for fault in default_faults(schema, "s")]
+    found = [str(fault) for fault in validate_defaults(schema, "s")]
     assert len(found) == len(expected)
     for text, start in zip(found, expected, strict=True):
         assert text.startswith(start)

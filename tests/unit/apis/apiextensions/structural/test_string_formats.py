@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.apis.apiextensions.structural.formats import format_check
+from kube32_sim.apis.apiextensions.structural.formats import get_format_checker
 
 GOOD = {
     "bsonobjectid": ["507f1f77bcf86cd799439011"],
@@ -120,20 +120,20 @@ BAD = {
 
 @pytest.mark.parametrize(("name", "text"), [(name, text) for name, texts in GOOD.items() for text in texts])
 def test_a_good_text(name: str, text: str) -> None:
-    check = format_check(name)
+    check = get_format_checker(name)
     assert check is not None
     assert check(text)
 
 
 @pytest.mark.parametrize(("name", "text"), [(name, text) for name, texts in BAD.items() for text in texts])
 def test_a_bad_text(name: str, text: str) -> None:
-    check = format_check(name)
+    check = get_format_checker(name)
     assert check is not None
     assert not check(text)
 
 
 def test_a_format_that_nobody_knows() -> None:
-    assert format_check("int-or-string") is None
+    assert get_format_checker("int-or-string") is None
 
 
 @pytest.mark.parametrize(
@@ -141,6 +141,6 @@ def test_a_format_that_nobody_knows() -> None:
 )
 def test_a_long_text_that_is_no_quantity(text: str) -> None:
     """One that is read in every way would never be done."""
-    fits = format_check("quantity")
+    fits = get_format_checker("quantity")
     assert fits is not None
     assert not fits(text)

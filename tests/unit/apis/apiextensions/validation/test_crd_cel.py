@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from kube32_sim.apis.apiextensions.validation.openapi import Options
-from kube32_sim.apis.apiextensions.validation.schemas import schema_faults
+from kube32_sim.apis.apiextensions.validation.openapi import ValidationOptions
+from kube32_sim.apis.apiextensions.validation.schemas import validate_schema
 from tests.support.crd_objects import AT, change_refusals, crd, refusals, stored
 
 RULES = "x-kubernetes-validations"
@@ -44,7 +44,7 @@ def test_a_wrong_default_hides_no_wrong_rule() -> None:
         "x-kubernetes-validations": [{"rule": "self.a"}],
     }
     schema = {"type": "object", "properties": {"spec": spec}}
-    found = schema_faults(schema, "p", status=False, options=Options(), old=None)
+    found = validate_schema(schema, "p", status=False, options=ValidationOptions(), old=None)
     assert [fault.field for fault in found] == [
         "p.properties[spec].properties[a].default",
         "p.properties[spec].x-kubernetes-validations[0].rule",

@@ -9,7 +9,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.validation.expressions import check_schema_rules
-from kube32_sim.apis.cel.rules import normalized
+from kube32_sim.apis.cel.rules import normalize_field_path
 
 _INT = {"type": "integer"}
 
@@ -185,4 +185,4 @@ def test_rules_in_all_of_are_about_the_schema_around_them() -> None:
     ],
 )
 def test_field_paths(path: str, shown: str) -> None:
-    assert normalized(path, _TYPES) == shown
+    assert normalize_field_path(path, _TYPES) == shown

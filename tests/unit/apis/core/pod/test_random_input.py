@@ -11,7 +11,7 @@ import pytest
 from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.errors import ApiError, FieldError
 from kube32_sim.apimachinery.serializer.decode import decode
-from kube32_sim.apimachinery.strategy import Context
+from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata, validate_metadata_update
 from kube32_sim.apis.builtin import builtin_table
@@ -53,8 +53,8 @@ class Maker:
         self.random = random.Random(seed)
 
     def value(self, of: JsonObject, depth: int) -> Any:
-        key = schema.reference(of)
-        of = schema.resolved(of)
+        key = schema.ref_key(of)
+        of = schema.resolve_ref(of)
         kind = schema.json_type(of)
         if key and key.endswith("Quantity"):
             return self.random.choice(QUANTITIES)
@@ -90,7 +90,7 @@ class Maker:
 def test_every_object_gets_an_answer(kind: tuple[str, str, str]) -> None:
     row = TABLE.by_path(*kind)
     assert row is not None
-    context = Context(row, "ns" if row.namespaced else "", "n", "2026-01-01T00:00:00Z", Empty())
+    context = WriteContext(row, "ns" if row.namespaced else "", "n", "2026-01-01T00:00:00Z", Empty())
     outcomes = set()
     previous: JsonObject | None = None
     for seed in range(120):
@@ -113,19 +113,19 @@ def made(key: str, kind: str, seed: int) -> JsonObject:
     return obj
 
 
-def create(obj: JsonObject, context: Context) -> str:
-    strategy, config = context.row.strategy, plugins.AdmissionConfig(service_accounts=True)
+def create(obj: JsonObject, context: WriteContext) -> str:
+    strategy, config = context.resource_type.strategy, plugins.AdmissionConfig(service_accounts=True)
     strategy.default(obj)
     admitted = asked(plugins.mutate, obj, context, config)
     strategy.prepare_create(obj, context)
-    failures = validate_metadata(obj["metadata"], context.row) + strategy.validate(obj, context)
+    failures = validate_metadata(obj["metadata"], context.resource_type) + strategy.validate(obj, context)
     assert all(isinstance(failure, FieldError) for failure in failures)
     assert all(isinstance(text, str) for text in strategy.warnings(obj, None, context))
     admitted = asked(plugins.validate, obj, context, config) and admitted
     return "accepted" if admitted and not failures else "refused"
 
 
-def asked(step: Callable[..., object], obj: JsonObject, context: Context, config: plugins.AdmissionConfig) -> bool:
+def asked(step: Callable[..., object], obj: JsonObject, context: WriteContext, config: plugins.AdmissionConfig) -> bool:
     try:
         step("create", obj, None, context, config)
     except ApiError as error:
@@ -135,10 +135,10 @@ def asked(step: Callable[..., object], obj: JsonObject, context: Context, config
     return True
 
 
-def update(obj: JsonObject, old: JsonObject, context: Context) -> str:
-    strategy = context.row.strategy
+def update(obj: JsonObject, old: JsonObject, context: WriteContext) -> str:
+    strategy = context.resource_type.strategy
     strategy.prepare_update(obj, old, context)
-    failures = validate_metadata_update(obj["metadata"], old["metadata"], context.row)
+    failures = validate_metadata_update(obj["metadata"], old["metadata"], context.resource_type)
     failures += strategy.validate_update(obj, old, context)
     status = {**obj, "metadata": dict(obj["metadata"])}
     strategy.prepare_status_update(status, old, context)

@@ -11,7 +11,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.strategy import PodStrategy
 from kube32_sim.apis.core.pod.validation.status import pod_status_warnings
-from kube32_sim.apis.core.pod.validation.warnings import overlapping_paths, pod_template_warnings
+from kube32_sim.apis.core.pod.validation.warnings import overlapping_path_warnings, pod_template_warnings
 from tests.support.objects import pod_manifest
 from tests.support.pod_validation import after
 from tests.support.strategies import changed, context_of, created, row_of, texts
@@ -255,7 +255,7 @@ def source_at(name: str, path: str) -> JsonObject:
 @pytest.mark.parametrize("name", PROJECTED)
 def test_a_projected_file_is_told_of_with_its_source(name: str, paths: tuple[str, str]) -> None:
     sources = [source_at('Secret "Test"', paths[0]), source_at(name, paths[1])]
-    assert overlapping_paths([{"name": "v", "projected": {"sources": sources}}]) == [
+    assert overlapping_path_warnings([{"name": "v", "projected": {"sources": sources}}]) == [
         f'volume "v" (Projected): overlapping paths: "{paths[1]}" ({name}) with "{paths[0]}" (Secret "Test")'
     ]
 
@@ -268,7 +268,7 @@ def test_each_pair_of_projected_files_is_told_of_once() -> None:
         source_at('ConfigMap "Test"', "ab"),
     ]
     head = 'volume "v" (Projected): overlapping paths: '
-    assert overlapping_paths([{"name": "v", "projected": {"sources": sources}}]) == [
+    assert overlapping_path_warnings([{"name": "v", "projected": {"sources": sources}}]) == [
         f'{head}"a" (Secret "Test") with "a/b" (DownwardAPI)',
         f'{head}"a" (ServiceAccountToken) with "a/b" (DownwardAPI)',
         f'{head}"a" (ServiceAccountToken) with "a" (Secret "Test")',

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.defaults import default_pod_template, pull_policy
+from kube32_sim.apis.core.pod.defaults import default_pod_template, default_pull_policy
 from kube32_sim.apis.core.pod.resources import qos_class
 from kube32_sim.apis.core.pod.strategy import PodStrategy
 from tests.support import objects
@@ -63,7 +63,7 @@ def test_a_plain_pod() -> None:
     ],
 )
 def test_pull_policies(image: str, policy: str) -> None:
-    assert pull_policy(image) == policy
+    assert default_pull_policy(image) == policy
 
 
 def test_probes_and_hooks() -> None:

@@ -8,13 +8,13 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.ids import Ids
-from kube32_sim.apiserver.registry.service_allocation import Allocators, allocate
+from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators, allocate
 from tests.support.objects import service_manifest
 from tests.support.strategies import changed, created, texts
 
 
-def stored(allocators: Allocators, **spec: Any) -> JsonObject:
+def stored(allocators: ServiceAllocators, **spec: Any) -> JsonObject:
     obj, failures, _ = created(service_manifest(**spec))
     assert failures == []
     allocate(obj, None, allocators)
@@ -22,7 +22,7 @@ def stored(allocators: Allocators, **spec: Any) -> JsonObject:
     return obj
 
 
-def refused(allocators: Allocators, **spec: Any) -> str:
+def refused(allocators: ServiceAllocators, **spec: Any) -> str:
     obj = created(service_manifest(**spec))[0]
     with pytest.raises(ApiError) as caught:
         allocate(obj, None, allocators)
@@ -31,7 +31,7 @@ def refused(allocators: Allocators, **spec: Any) -> str:
 
 
 def test_a_service_gets_its_defaults_and_an_address() -> None:
-    spec = stored(Allocators())["spec"]
+    spec = stored(ServiceAllocators())["spec"]
     address = spec["clusterIP"]
     assert address.startswith("10.96.")
     assert spec == {
@@ -47,7 +47,7 @@ def test_a_service_gets_its_defaults_and_an_address() -> None:
 
 
 def test_node_ports_and_traffic_of_outside() -> None:
-    spec = stored(Allocators(), type="NodePort", sessionAffinity="ClientIP")["spec"]
+    spec = stored(ServiceAllocators(), type="NodePort", sessionAffinity="ClientIP")["spec"]
     assert 30000 <= spec["ports"][0]["nodePort"] <= 32767
     assert spec["externalTrafficPolicy"] == "Cluster"
     assert spec["sessionAffinityConfig"] == {"clientIP": {"timeoutSeconds": 10800}}
@@ -55,20 +55,22 @@ def test_node_ports_and_traffic_of_outside() -> None:
 
 def test_one_number_serves_both_protocols_of_a_port() -> None:
     ports = [{"name": "tcp", "port": 53}, {"name": "udp", "port": 53, "protocol": "UDP"}, {"name": "x", "port": 80}]
-    tcp, udp, other = (port["nodePort"] for port in stored(Allocators(), type="NodePort", ports=ports)["spec"]["ports"])
+    tcp, udp, other = (
+        port["nodePort"] for port in stored(ServiceAllocators(), type="NodePort", ports=ports)["spec"]["ports"]
+    )
     assert tcp == udp
     assert tcp != other
 
 
 def test_headless_services_have_no_address() -> None:
-    spec = stored(Allocators(), clusterIP="None", selector={"a": "b"})["spec"]
+    spec = stored(ServiceAllocators(), clusterIP="None", selector={"a": "b"})["spec"]
     assert (spec["clusterIPs"], spec["ipFamilies"], spec["ipFamilyPolicy"]) == (["None"], ["IPv4"], "SingleStack")
-    by_hand = stored(Allocators(), clusterIP="None")["spec"]
+    by_hand = stored(ServiceAllocators(), clusterIP="None")["spec"]
     assert (by_hand["ipFamilies"], by_hand["ipFamilyPolicy"]) == (["IPv4", "IPv6"], "RequireDualStack")
 
 
 def test_an_external_name_needs_nothing_else() -> None:
-    spec = stored(Allocators(), type="ExternalName", externalName="a.example.com", ports=[])["spec"]
+    spec = stored(ServiceAllocators(), type="ExternalName", externalName="a.example.com", ports=[])["spec"]
     assert spec == {"externalName": "a.example.com", "sessionAffinity": "None", "type": "ExternalName"}
 
 
@@ -106,13 +108,13 @@ def test_an_external_name_needs_nothing_else() -> None:
     ],
 )
 def test_what_is_taken_or_elsewhere_is_refused(spec: JsonObject, expected: str) -> None:
-    allocators = Allocators()
+    allocators = ServiceAllocators()
     stored(allocators, clusterIP="10.96.7.7", type="NodePort", ports=[{"port": 80, "nodePort": 30777}])
     assert refused(allocators, **spec) == expected
 
 
 def test_allocating_takes_nothing_until_the_service_is_stored() -> None:
-    allocators = Allocators()
+    allocators = ServiceAllocators()
     dry = created(service_manifest(clusterIP="10.96.7.7"))[0]
     allocate(dry, None, allocators)
     again = stored(allocators, clusterIP="10.96.7.7")
@@ -122,7 +124,7 @@ def test_allocating_takes_nothing_until_the_service_is_stored() -> None:
 
 
 def test_addresses_are_not_given_twice_and_come_back() -> None:
-    allocators = Allocators(cidr="10.1.0.0/28")
+    allocators = ServiceAllocators(cidr="10.1.0.0/28")
     services = [stored(allocators) for _ in range(14)]
     assert len({each["spec"]["clusterIP"] for each in services}) == 14
     assert "range is full" in refused(allocators)
@@ -131,7 +133,7 @@ def test_addresses_are_not_given_twice_and_come_back() -> None:
 
 
 def test_node_ports_run_out_and_come_back() -> None:
-    allocators = Allocators(ports=(30000, 30002))
+    allocators = ServiceAllocators(ports=(30000, 30002))
     services = [stored(allocators, type="NodePort") for _ in range(3)]
     assert "range is full" in refused(allocators, type="NodePort")
     allocators.observe(None, services[0])
@@ -139,12 +141,12 @@ def test_node_ports_run_out_and_come_back() -> None:
 
 
 def test_chance_is_the_seed_s() -> None:
-    first, second = (stored(Allocators(Ids(5)))["spec"]["clusterIP"] for _ in range(2))
-    assert first == second != stored(Allocators(Ids(6)))["spec"]["clusterIP"]
+    first, second = (stored(ServiceAllocators(IdGenerator(5)))["spec"]["clusterIP"] for _ in range(2))
+    assert first == second != stored(ServiceAllocators(IdGenerator(6)))["spec"]["clusterIP"]
 
 
 def test_a_put_need_not_know_what_was_given_out() -> None:
-    allocators = Allocators()
+    allocators = ServiceAllocators()
     old = stored(allocators, type="NodePort")
     new, failures = changed(old, service_manifest(type="NodePort"))
     assert failures == []
@@ -153,7 +155,7 @@ def test_a_put_need_not_know_what_was_given_out() -> None:
 
 
 def test_another_type_lets_go_of_node_ports_and_addresses() -> None:
-    allocators = Allocators()
+    allocators = ServiceAllocators()
     old = stored(allocators, type="NodePort")
     body = service_manifest(**(old["spec"] | {"type": "ClusterIP"}))
     plain, failures = changed(old, body)
@@ -172,7 +174,7 @@ def test_another_type_lets_go_of_node_ports_and_addresses() -> None:
 
 
 def test_the_address_may_not_change() -> None:
-    old = stored(Allocators())
+    old = stored(ServiceAllocators())
     body = service_manifest(**(old["spec"] | {"clusterIP": "10.96.0.250"}))
     assert texts(changed(old, body)[1]) == [
         'spec.clusterIPs[0]: Invalid value: ["10.96.0.250"]: may not change once set'
@@ -270,10 +272,10 @@ def test_an_endpoint_slice_counts_labels_as_content() -> None:
 
 
 def test_the_range_is_passed_once_for_all_ports_of_a_service() -> None:
-    class Probed(Allocators):
+    class Probed(ServiceAllocators):
         probes = 0
 
-    allocators = Probed(ids=Ids(1))
+    allocators = Probed(ids=IdGenerator(1))
     held = allocators._node_ports._held
 
     class Counted(type(held)):  # type: ignore[misc]

@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.registry.service_allocation import Allocators, allocate
+from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators, allocate
 from tests.support.objects import service_manifest
 from tests.support.strategies import changed, created, texts
 
@@ -17,7 +17,7 @@ RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"
 HINTS, MODE = "service.kubernetes.io/topology-aware-hints", "service.kubernetes.io/topology-mode"
 
 
-def stored(allocators: Allocators, **spec: Any) -> JsonObject:
+def stored(allocators: ServiceAllocators, **spec: Any) -> JsonObject:
     obj, failures, _ = created(service_manifest(**spec))
     assert failures == []
     allocate(obj, None, allocators)
@@ -25,7 +25,7 @@ def stored(allocators: Allocators, **spec: Any) -> JsonObject:
     return obj
 
 
-def updated(old: JsonObject, allocators: Allocators, **spec: Any) -> JsonObject:
+def updated(old: JsonObject, allocators: ServiceAllocators, **spec: Any) -> JsonObject:
     """The answer to a PUT of this Service."""
     obj, failures = changed(old, service_manifest(**spec))
     assert failures == []
@@ -33,7 +33,7 @@ def updated(old: JsonObject, allocators: Allocators, **spec: Any) -> JsonObject:
     return obj
 
 
-def merged(old: JsonObject, allocators: Allocators, **spec: Any) -> JsonObject:
+def merged(old: JsonObject, allocators: ServiceAllocators, **spec: Any) -> JsonObject:
     """The answer to a patch: what is not named stays; None takes out."""
     after = {key: value for key, value in (old["spec"] | spec).items() if value is not None}
     obj, failures = changed(old, {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "s"}, "spec": after})
@@ -42,7 +42,7 @@ def merged(old: JsonObject, allocators: Allocators, **spec: Any) -> JsonObject:
     return obj
 
 
-def refusal(obj: JsonObject, old: JsonObject | None, allocators: Allocators) -> str:
+def refusal(obj: JsonObject, old: JsonObject | None, allocators: ServiceAllocators) -> str:
     with pytest.raises(ApiError) as caught:
         allocate(obj, old, allocators)
     assert caught.value.code == 422
@@ -180,7 +180,7 @@ def test_services_are_refused(spec: JsonObject, expected: list[str]) -> None:
     ],
 )
 def test_changes_are_refused(before: JsonObject, after: JsonObject, expected: list[str]) -> None:
-    assert texts(changed(stored(Allocators(), **before), service_manifest(**after))[1]) == expected
+    assert texts(changed(stored(ServiceAllocators(), **before), service_manifest(**after))[1]) == expected
 
 
 @pytest.mark.parametrize(
@@ -213,16 +213,16 @@ def test_changes_are_refused(before: JsonObject, after: JsonObject, expected: li
     ],
 )
 def test_what_a_cluster_of_one_family_has_not_got(spec: JsonObject, expected: str) -> None:
-    assert refusal(created(service_manifest(**spec))[0], None, Allocators()) == expected
+    assert refusal(created(service_manifest(**spec))[0], None, ServiceAllocators()) == expected
 
 
 def test_a_preference_for_two_families_makes_do_with_one() -> None:
-    spec = stored(Allocators(), ipFamilyPolicy="PreferDualStack")["spec"]
+    spec = stored(ServiceAllocators(), ipFamilyPolicy="PreferDualStack")["spec"]
     assert (spec["ipFamilies"], spec["ipFamilyPolicy"], len(spec["clusterIPs"])) == (["IPv4"], "PreferDualStack", 1)
 
 
 def test_a_hand_made_headless_service_lets_go_of_a_family_by_its_policy() -> None:
-    allocators = Allocators()
+    allocators = ServiceAllocators()
     both = stored(allocators, clusterIP="None")
     single = merged(both, allocators, ipFamilyPolicy="SingleStack")["spec"]
     assert (single["ipFamilies"], single["ipFamilyPolicy"]) == (["IPv4"], "SingleStack")
@@ -237,7 +237,7 @@ DNS = [{"name": "tcp", "port": 53}, {"name": "udp", "port": 53, "protocol": "UDP
 
 
 def test_a_node_port_belongs_to_one_service_whatever_the_protocol() -> None:
-    allocators = Allocators()
+    allocators = ServiceAllocators()
     stored(allocators, type="NodePort", ports=[{"port": 80, "nodePort": 30001}])
     other = created(service_manifest(type="NodePort", ports=[{"port": 80, "protocol": "UDP", "nodePort": 30001}]))[0]
     taken = "spec.ports[0].nodePort: Invalid value: 30001: provided port is already allocated"
@@ -246,14 +246,18 @@ def test_a_node_port_belongs_to_one_service_whatever_the_protocol() -> None:
 
 def test_a_named_node_port_serves_the_other_protocol_of_its_port() -> None:
     ports = [DNS[0], DNS[1] | {"nodePort": 30053}]
-    assert [each["nodePort"] for each in stored(Allocators(), type="NodePort", ports=ports)["spec"]["ports"]] == [
+    assert [
+        each["nodePort"] for each in stored(ServiceAllocators(), type="NodePort", ports=ports)["spec"]["ports"]
+    ] == [
         30053,
         30053,
     ]
     first = {"name": "a", "port": 80, "nodePort": 30001}
     apart = [first, {"name": "b", "port": 81, "protocol": "UDP", "nodePort": 30001}]
     wrong = created(service_manifest(type="NodePort", ports=apart))[0]
-    assert refusal(wrong, None, Allocators()).startswith("spec.ports[1].nodePort: Invalid value: 30001: provided port")
+    assert refusal(wrong, None, ServiceAllocators()).startswith(
+        "spec.ports[1].nodePort: Invalid value: 30001: provided port"
+    )
 
 
 def test_a_node_port_asked_for_twice_is_all_a_new_service_hears_of() -> None:
@@ -261,11 +265,11 @@ def test_a_node_port_asked_for_twice_is_all_a_new_service_hears_of() -> None:
     wrong, found, *_ = created(service_manifest(type="NodePort", ports=ports, sessionAffinity="x"))
     assert found == []
     taken = "spec.ports[1].nodePort: Invalid value: 30001: provided port is already allocated"
-    assert refusal(wrong, None, Allocators()) == taken
+    assert refusal(wrong, None, ServiceAllocators()) == taken
 
 
 def test_a_load_balancer_without_node_ports_still_has_those_it_asks_for() -> None:
-    allocators = Allocators()
+    allocators = ServiceAllocators()
     stored(allocators, type="NodePort", ports=[{"port": 80, "nodePort": 30001}])
     plain = {"type": "LoadBalancer", "allocateLoadBalancerNodePorts": False}
     assert "nodePort" not in stored(allocators, **plain)["spec"]["ports"][0]
@@ -274,7 +278,7 @@ def test_a_load_balancer_without_node_ports_still_has_those_it_asks_for() -> Non
 
 
 def test_ports_are_known_again_by_name() -> None:
-    allocators = Allocators()
+    allocators = ServiceAllocators()
     old = stored(allocators, type="NodePort", ports=[{"name": "a", "port": 80}, {"name": "b", "port": 81}])
     a, b = (port["nodePort"] for port in old["spec"]["ports"])
     new = updated(old, allocators, type="NodePort", ports=[{"name": "b", "port": 90}, {"name": "c", "port": 80}])
@@ -284,7 +288,7 @@ def test_ports_are_known_again_by_name() -> None:
 
 
 def test_node_ports_move_between_the_types_that_have_them() -> None:
-    allocators = Allocators()
+    allocators = ServiceAllocators()
     old = stored(allocators, type="NodePort")
     balancer = merged(old, allocators, type="LoadBalancer", externalTrafficPolicy="Local")
     spec = balancer["spec"]
@@ -299,7 +303,7 @@ def test_node_ports_move_between_the_types_that_have_them() -> None:
 
 
 def test_an_external_name_gets_an_address_when_it_becomes_another() -> None:
-    allocators = Allocators()
+    allocators = ServiceAllocators()
     old = stored(allocators)
     named = merged(old, allocators, type="ExternalName", externalName="a.example.com")
     assert not {"clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"} & named["spec"].keys()
@@ -313,7 +317,7 @@ def test_an_external_name_gets_an_address_when_it_becomes_another() -> None:
 
 
 def test_another_type_forgets_what_the_load_balancer_said() -> None:
-    allocators = Allocators()
+    allocators = ServiceAllocators()
     old = stored(allocators, type="LoadBalancer")
     told = old | {"status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.1", "ipMode": "VIP"}]}}}
     assert merged(told, allocators, type="LoadBalancer")["status"] == told["status"]
@@ -341,7 +345,7 @@ def test_another_type_forgets_what_the_load_balancer_said() -> None:
     ],
 )
 def test_reports_of_load_balancers(entry: JsonObject, expected: list[str]) -> None:
-    old = stored(Allocators(), type="LoadBalancer")
+    old = stored(ServiceAllocators(), type="LoadBalancer")
     body = service_manifest(type="LoadBalancer") | {"status": {"loadBalancer": {"ingress": [entry]}}}
     head = "status.loadBalancer.ingress[0]."
     assert texts(changed(old, body, "status")[1]) == [head + each for each in expected]
@@ -377,7 +381,7 @@ def test_services_earn_warnings(spec: JsonObject, expected: list[str]) -> None:
 
 
 def test_a_full_range_goes_on_in_the_next() -> None:
-    allocators = Allocators(cidr="10.0.0.0/28")
+    allocators = ServiceAllocators(cidr="10.0.0.0/28")
     assert [stored(allocators)["spec"]["clusterIP"] for _ in range(14)][-1] == "10.0.0.14"
     assert "range is full" in refusal(created(service_manifest())[0], None, allocators)
     allocators.add_range("more", "10.0.0.0/27")

@@ -9,11 +9,16 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.builtin import builtin_table
-from kube32_sim.apiserver.admission.matching import Equivalents, RequestMatcher, of_policy, of_webhook
+from kube32_sim.apiserver.admission.matching import (
+    EquivalentResourceMapper,
+    RequestMatcher,
+    build_policy_matcher,
+    build_webhook_matcher,
+)
 from kube32_sim.apiserver.admission.request import AdmissionRequest
 
 TABLE = builtin_table()
-EQUIVALENTS = Equivalents(TABLE)
+EQUIVALENTS = EquivalentResourceMapper(TABLE)
 
 
 class Cluster:
@@ -55,11 +60,11 @@ def rule(*resources: str, **more: Any) -> JsonObject:
 
 def policy(*rules: JsonObject, **more: Any) -> RequestMatcher:
     defaults = {"matchPolicy": "Equivalent", "namespaceSelector": {}, "objectSelector": {}}
-    return of_policy({**defaults, "resourceRules": list(rules), **more})
+    return build_policy_matcher({**defaults, "resourceRules": list(rules), **more})
 
 
 def matched(matching: RequestMatcher, asked: AdmissionRequest) -> str:
-    row = matching.row(asked, EQUIVALENTS, asked.cluster)
+    row = matching.match_type(asked, EQUIVALENTS, asked.cluster)
     return "" if row is None else f"{row.group}/{row.version}/{row.plural}"
 
 
@@ -95,7 +100,7 @@ def test_a_rule_says_which_operations_on_which_resources(
     matching = policy(wanted)
     assert bool(matched(matching, asked)) is answer
     if answer:
-        assert matching.possible(asked.row, asked.subresource, asked.operation, EQUIVALENTS)
+        assert matching.could_match(asked.resource_type, asked.subresource, asked.operation, EQUIVALENTS)
 
 
 def test_excluded_rules_win() -> None:
@@ -107,8 +112,8 @@ def test_excluded_rules_win() -> None:
 def test_a_policy_without_rules_is_for_everything_and_a_webhook_for_nothing() -> None:
     assert matched(policy(), request())
     selectors: JsonObject = {"namespaceSelector": {}, "objectSelector": {}, "rules": []}
-    assert not matched(of_webhook(selectors), request())
-    assert matched(of_webhook(selectors | {"rules": [rule("deployments")]}), request())
+    assert not matched(build_webhook_matcher(selectors), request())
+    assert matched(build_webhook_matcher(selectors | {"rules": [rule("deployments")]}), request())
 
 
 def test_an_equivalent_resource_is_matched_as_the_rule_names_it() -> None:
@@ -116,21 +121,21 @@ def test_an_equivalent_resource_is_matched_as_the_rule_names_it() -> None:
     wanted = rule("horizontalpodautoscalers", apiGroups=["autoscaling"], apiVersions=["v2"])
     assert matched(policy(wanted), asked) == "autoscaling/v2/horizontalpodautoscalers"
     assert not matched(policy(wanted, matchPolicy="Exact"), asked)
-    assert not policy(wanted, matchPolicy="Exact").possible(asked.row, "", "CREATE", EQUIVALENTS)
+    assert not policy(wanted, matchPolicy="Exact").could_match(asked.resource_type, "", "CREATE", EQUIVALENTS)
     both = rule("horizontalpodautoscalers", apiGroups=["autoscaling"], apiVersions=["v2", "v1"])
     assert matched(policy(both), asked) == "autoscaling/v1/horizontalpodautoscalers"
 
 
 def test_equivalents_follow_the_table() -> None:
     table = builtin_table()
-    equivalents = Equivalents(table)
+    equivalents = EquivalentResourceMapper(table)
     row = table.by_path("autoscaling", "v2", "horizontalpodautoscalers")
     other = table.by_path("autoscaling", "v1", "horizontalpodautoscalers")
     assert row is not None
     assert other is not None
-    assert list(equivalents.of(row, "")) == [other]
+    assert list(equivalents.find(row, "")) == [other]
     table.remove(other)
-    assert list(equivalents.of(row, "")) == []
+    assert list(equivalents.find(row, "")) == []
 
 
 SELECTED: JsonObject = {"matchLabels": {"team": "a"}}

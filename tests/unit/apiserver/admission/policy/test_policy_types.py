@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.admission.policy.typechecking import MOST_TYPES, type_warnings
+from kube32_sim.apiserver.admission.policy.typechecking import MAX_TYPES, type_warnings
 from tests.support.policies import TABLE, policy
 
 
@@ -90,10 +90,10 @@ def test_nothing_is_told_where_the_types_are_not_named(wanted: JsonObject) -> No
 
 
 def test_no_more_than_some_types_are_looked_at() -> None:
-    core = [row.plural for row in TABLE.rows("", "v1") if row.stored]
-    assert len(core) > MOST_TYPES
+    core = [row.plural for row in TABLE.resource_types("", "v1") if row.stored]
+    assert len(core) > MAX_TYPES
     (found,) = type_warnings(policy("object.nope == 1", rules=[rule("", *core)]), TABLE)
-    assert found["warning"].count("undefined field") == MOST_TYPES
+    assert found["warning"].count("undefined field") == MAX_TYPES
 
 
 def test_every_type_can_be_checked() -> None:

@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.authorization import AlwaysAllow, Attributes, Decision
+from kube32_sim.apimachinery.authorization import AlwaysAllowAuthorizer, Attributes, Decision
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
-from kube32_sim.apiserver.admission.policy.validating import LONGEST_MESSAGE
+from kube32_sim.apiserver.admission.policy.validating import MAX_MESSAGE_BYTES
 from tests.support.policies import (
     Cluster,
     binding,
@@ -61,8 +61,8 @@ def test_a_request_that_breaks_a_rule_is_refused_as_invalid() -> None:
         ({"message": "too many", "messageExpression": "'a\\nb'"}, "too many"),
         ({"message": "too many", "messageExpression": "'a' + object.none"}, "too many"),
         ({"messageExpression": "'a' + object.none"}, "failed expression: object.spec.replicas < 5"),
-        ({"message": "long", "messageExpression": f"'{'x' * LONGEST_MESSAGE}' + 'x'"}, "long"),
-        ({"message": "long", "messageExpression": f"'{'x' * LONGEST_MESSAGE}'"}, "x" * LONGEST_MESSAGE),
+        ({"message": "long", "messageExpression": f"'{'x' * MAX_MESSAGE_BYTES}' + 'x'"}, "long"),
+        ({"message": "long", "messageExpression": f"'{'x' * MAX_MESSAGE_BYTES}'"}, "x" * MAX_MESSAGE_BYTES),
     ],
 )
 def test_the_message_is_the_best_there_is(validation: JsonObject, message: str) -> None:
@@ -269,7 +269,7 @@ def test_an_equivalent_resource_is_seen_as_the_policy_names_it() -> None:
     assert validate(asked, policy(seen, kinds, rules=rules)) == []
 
 
-class OnlyReads(AlwaysAllow):
+class OnlyReads(AlwaysAllowAuthorizer):
     """Everybody may get, nobody anything else."""
 
     def decide(self, user: User, attributes: Attributes) -> Decision:
