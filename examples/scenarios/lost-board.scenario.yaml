@@ -7,7 +7,7 @@ spec:
   cluster:
     nodes: 3
   steps:
-    - apply: ../../../manifests/blinky.yaml
+    - apply: ../../manifests/blinky.yaml
     - wait: {object: deployment/blinky, for: condition=Available}
 
     - at: 20s
