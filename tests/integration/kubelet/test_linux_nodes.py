@@ -18,7 +18,7 @@ from kube32_sim.kubelet.admission import admit, free
 from kube32_sim.kubelet.node_object import node_object
 from kube32_sim.kubelet.node_types import boards, machines
 from kube32_sim.options import LINUX
-from tests.support.objects import pod
+from tests.support import objects
 
 MACHINE = machines()[LINUX]
 MI = 1024 * 1024
@@ -37,6 +37,10 @@ def chart(replicas: int) -> JsonObject:
         "metadata": {"name": "web", "labels": labels},
         "spec": {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template},
     }
+
+
+def pod(name: str, spec: JsonObject) -> JsonObject:
+    return objects.pod(name, namespace="default", spec=spec)
 
 
 async def seen(cluster: Cluster) -> list[tuple[str, str]]:
@@ -85,7 +89,7 @@ def test_addresses_are_apart_from_those_of_boards() -> None:
     "resource", ["esp32.io/gpio", "esp32.io/gpio-5", "esp32.io/i2c-0", "esp32.io/rmt-tx", "hardware.kube32.io/wifi"]
 )
 def test_a_machine_refuses_what_only_boards_have(resource: str) -> None:
-    refused = admit(pod("p", namespace="default", spec=pod_spec({resource: "1"})), MACHINE, [])
+    refused = admit(pod("p", pod_spec({resource: "1"})), MACHINE, [])
     assert refused is not None
     assert refused.reason == f"OutOf{resource}"
     assert refused.message.endswith("requested: 1, used: 0, capacity: 0")
@@ -121,16 +125,14 @@ async def test_ordinary_nodes_alone_share_pods_by_memory_until_they_are_full() -
     async with Cluster(nodes=2, board=LINUX, clock="virtual", controllers="*") as cluster:
         assert [node["metadata"]["name"] for node in (await cluster.client.list(NODES)).items] == ["linux-0", "linux-1"]
         for number in range(5):
-            await cluster.client.create(
-                PODS, "default", pod(f"p{number}", namespace="default", spec=pod_spec({"memory": "7Gi"}))
-            )
+            await cluster.client.create(PODS, "default", pod(f"p{number}", pod_spec({"memory": "7Gi"})))
             await cluster.advance("5s")
         assert await seen(cluster) == [("", "Pending"), *[("linux-0", "Running")] * 2, *[("linux-1", "Running")] * 2]
 
 
 async def test_a_pod_that_declares_no_memory_counts_16_kib() -> None:
     async with Cluster(nodes=1, board=LINUX, clock="virtual") as cluster:
-        await cluster.client.create(PODS, "default", pod("p", namespace="default", spec=pod_spec()))
+        await cluster.client.create(PODS, "default", pod("p", pod_spec()))
         await cluster.advance("5s")
         assert await seen(cluster) == [("linux-0", "Running")]
         assert await memory_left(cluster) == MACHINE.allocatable()["memory"] - 16 * 1024
@@ -140,16 +142,14 @@ async def test_what_boards_can_have_goes_to_boards() -> None:
     """Half of a node's score is the share of its pins that is free: an ordinary node has none."""
     async with Cluster(nodes="linux=1,esp32-s3=1", clock="virtual") as cluster:
         for name, requests in (("pins", {"esp32.io/gpio": "2"}), ("small", {"memory": "16Ki"})):
-            await cluster.client.create(PODS, "default", pod(name, namespace="default", spec=pod_spec(requests)))
+            await cluster.client.create(PODS, "default", pod(name, pod_spec(requests)))
             await cluster.advance("5s")
         assert await seen(cluster) == [("esp32-s3-0", "Running")] * 2
 
 
 async def test_a_refusal_on_an_ordinary_node_is_told_in_the_pods_status() -> None:
     async with Cluster(nodes=1, board=LINUX, clock="virtual") as cluster:
-        await cluster.client.create(
-            PODS, "default", pod("p", namespace="default", spec=pod_spec({"memory": "16Gi"}, nodeName="linux-0"))
-        )
+        await cluster.client.create(PODS, "default", pod("p", pod_spec({"memory": "16Gi"}, nodeName="linux-0")))
         await cluster.advance("5s")
         status = (await cluster.client.get(PODS, "default", "p"))["status"]
         assert (status["phase"], status["reason"]) == ("Failed", "OutOfmemory")
@@ -173,26 +173,16 @@ def board(name: str = "esp32-0") -> JsonObject:
 def test_the_preview_places_a_chart_beside_boards() -> None:
     placer = create_placer("kube32", ClusterState([board(), machine(15 << 30)], []))
     spec = chart(1)["spec"]["template"]["spec"]
-    placement = placer.place(CandidatePod(pod("web", namespace="default", spec=spec)), details=True)
+    placement = placer.place(CandidatePod(pod("web", spec)), details=True)
     assert (placement.node, placement.note) == ("linux-0", "")
-    assert (
-        placer.place(
-            CandidatePod(pod("led", namespace="default", spec=pod_spec({"esp32.io/gpio": "1"}))), details=True
-        ).node
-        == "esp32-0"
-    )
+    assert placer.place(CandidatePod(pod("led", pod_spec({"esp32.io/gpio": "1"}))), details=True).node == "esp32-0"
 
 
 def test_preview_counts_a_running_pod_once_on_a_simulated_linux_node() -> None:
-    running = pod("a", namespace="default", spec=pod_spec({"memory": "10Gi"}, nodeName="linux-0")) | {
-        "status": {"phase": "Running"}
-    }
+    running = pod("a", pod_spec({"memory": "10Gi"}, nodeName="linux-0")) | {"status": {"phase": "Running"}}
     running["metadata"] |= {"uid": "a", "resourceVersion": "1"}
     state = ClusterState([machine(15 << 30)], [running])
-    wanted = [
-        CandidatePod(pod("b", namespace="default", spec=pod_spec({"memory": "5Gi"}))),
-        CandidatePod(pod("c", namespace="default", spec=pod_spec({"memory": "1Gi"}))),
-    ]
+    wanted = [CandidatePod(pod("b", pod_spec({"memory": "5Gi"}))), CandidatePod(pod("c", pod_spec({"memory": "1Gi"})))]
     for placer in (create_placer("kube32", state), create_placer("kestrel", state, wanted)):
         assert [placer.place(one, details=False).node for one in wanted] == ["linux-0", ""], placer.profile
     (warning,) = create_placer("kube32", state).warnings
@@ -202,5 +192,5 @@ def test_preview_counts_a_running_pod_once_on_a_simulated_linux_node() -> None:
 def test_the_preview_tells_what_an_ordinary_node_would_refuse() -> None:
     placer = create_placer("kube32", ClusterState([machine(15 << 30)], []))
     spec = pod_spec({"hardware.kube32.io/wifi": "1"})
-    note = placer.place(CandidatePod(pod("p", namespace="default", spec=spec)), details=False).note
+    note = placer.place(CandidatePod(pod("p", spec)), details=False).note
     assert note == "linux-0 refuses it: OutOfhardware.kube32.io/wifi"
