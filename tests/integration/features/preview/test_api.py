@@ -21,6 +21,7 @@ from kube32_sim.features.preview.printer import document
 from kube32_sim.features.preview.state import read_cluster
 from kube32_sim.features.preview.workloads import expand_manifests
 from tests.integration.features.preview.worlds import ONLY_SCHEDULER, World, refusal
+from tests.support import objects
 from tests.support.rbac import binding, rule
 from tests.support.seeds import seeds
 from tests.support.wire import Answer, connected
@@ -31,17 +32,12 @@ ROLES = "rbac.authorization.k8s.io"
 
 
 def pod(name: str = "web", memory: str = "20Ki", **spec: Any) -> JsonObject:
-    asked = {"requests": {"memory": memory}}
-    return {
-        "metadata": {"name": name},
-        "spec": {"containers": [{"name": "c", "image": "i", "resources": asked}], **spec},
-    }
+    return objects.pod(name, requests={"memory": memory}, spec=spec)
 
 
 def deployment(replicas: int, memory: str = "20Ki") -> JsonObject:
     template = {"metadata": {"labels": {"app": "web"}}, "spec": pod(memory=memory)["spec"]}
-    spec = {"replicas": replicas, "selector": {"matchLabels": {"app": "web"}}, "template": template}
-    return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": spec}
+    return objects.with_kind("Deployment", objects.deployment("web", replicas, template=template))
 
 
 async def preview(cluster: Cluster, **spec: Any) -> JsonObject:

@@ -11,6 +11,7 @@ import yaml
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cli import main
+from tests.support import objects
 from tests.support.servers import running_server
 
 
@@ -27,20 +28,13 @@ def node(name: str, zone: str, memory: str = "100Ki", **labels: str) -> JsonObje
 
 
 def pod(name: str, memory: str, **spec: Any) -> JsonObject:
-    container = {"name": "c", "image": "i", "resources": {"requests": {"memory": memory}}}
-    return {
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": {"name": name},
-        "spec": {"containers": [container], **spec},
-    }
+    return objects.with_kind("Pod", objects.pod(name, requests={"memory": memory}, spec=spec))
 
 
 def deployment(name: str, replicas: int, memory: str) -> JsonObject:
     labels = {"app": name}
     template = {"metadata": {"labels": labels}, "spec": pod(name, memory)["spec"]}
-    spec = {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template}
-    return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": spec}
+    return objects.with_kind("Deployment", objects.deployment(name, replicas, template=template))
 
 
 @pytest.fixture

@@ -14,6 +14,7 @@ from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.kubelet.resume import running_nodes
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.framework import load_plugin_set
+from tests.support import objects
 from tests.support.snapshots import load_files
 
 PREVIEWS = Resource("sim.kube32.io", "v1alpha1", "schedulingpreviews")
@@ -28,14 +29,8 @@ def make_node(name: str = "linux-0", labels: dict[str, str] | None = None, **res
 
 
 def make_pod(name: str, memory: str, node: str = "") -> dict[str, Any]:
-    container = {"name": "c", "image": "i", "resources": {"requests": {"memory": memory}}}
-    return {
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": {"name": name, "namespace": "default"},
-        "spec": {"nodeName": node, "containers": [container]},
-        "status": {"phase": "Running" if node else "Pending"},
-    }
+    body = objects.pod(name, namespace="default", requests={"memory": memory}, spec={"nodeName": node})
+    return objects.with_kind("Pod", body) | {"status": {"phase": "Running" if node else "Pending"}}
 
 
 def write(path: Path, *objects: Any) -> str:

@@ -16,12 +16,11 @@ from tests.support import objects
 
 
 def node(name: str = "n1", **more: Any) -> JsonObject:
-    return {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}, **more}
+    return objects.manifest("Node", name, **more)
 
 
 def pod(**more: Any) -> JsonObject:
-    spec = {"nodeName": "n1", "containers": [{"name": "c", "image": "i"}]}
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}, "spec": spec, **more}
+    return objects.pod_manifest(nodeName="n1") | more
 
 
 def file(directory: Path, *objects: JsonObject) -> str:
