@@ -1,7 +1,7 @@
 """The garbage collector: objects go when all their owners have gone, and owners wait or let go as they were asked to.
 
 It knows every stored type, so it reads the store itself: owners by uid, dependents by owner.  A key is the uid of an
-object to look at; `keys_of` says which objects an event of the store concerns, `plan` decides about one of them.
+object to look at; `keys_for_event` says which objects an event of the store concerns, `plan` decides about one of them.
 The rules are those of kube-controller-manager's garbage collector:
 
     background   dependents of an object that is gone are deleted

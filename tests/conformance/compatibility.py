@@ -3,7 +3,7 @@
     python -m tests.conformance.compatibility
 
 Everything on the page is the program's own or held by a test: the served types are the table's, the scores those that
-`judging.judge` holds every run of the cases to, the refusals are asked for (`test_compatibility.py`).
+`evaluation.judge` holds every run of the cases to, the refusals are asked for (`test_compatibility.py`).
 """
 
 from __future__ import annotations

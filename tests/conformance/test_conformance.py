@@ -1,4 +1,4 @@
-"""Recorded answers of a real API server, played against a bare one of ours; `judging` says what is made of them."""
+"""Recorded answers of a real API server, played against a bare one of ours; `evaluation` says what is made of them."""
 
 from __future__ import annotations
 

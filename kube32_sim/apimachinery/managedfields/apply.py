@@ -153,7 +153,7 @@ def apply_config(
 ) -> tuple[JsonObject | None, ManagedFields]:
     """(the object wanted, None where it is the live one; its owners).  Raises ApplyConflictError.
 
-    All objects are without managedFields and in the version of the request; config has been checked (see `checking`).
+    All objects are without managedFields and in the version of the request; config has been checked (see `validation`).
     """
     manager = Manager(write.manager, APPLY, "", write.subresource)
     last = owners.get(manager)

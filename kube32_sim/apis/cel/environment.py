@@ -5,9 +5,9 @@
     program.evaluate({"object": {...}, "request": {...}})        # True
 
 Values are plain Python (dict, list, str, int, float, bool, None, bytes; datetime and timedelta not within a dict),
-`Optional` for variables of the type `optional_of(...)`, and for an authorizer
+`OptionalValue` for variables of the type `optional_of(...)`, and for an authorizer
 `apis.cel.functions.authorizer.AuthorizerValue`.
-So are results; one of Kubernetes' own types is a `Special`.  A field that a dict lacks is absent: `has()` says no,
+So are results; one of Kubernetes' own types is a `OpaqueValue`.  A field that a dict lacks is absent: `has()` says no,
 selecting it is the error `no such key: x`.
 
 Limits of the library's own: it does not measure upstream's cost units, but stops an expression after 10,000 iterations

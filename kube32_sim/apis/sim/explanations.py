@@ -1,4 +1,4 @@
-"""`explanations`: why a pod is where it is; `explaining` answers (docs/why.md)."""
+"""`explanations`: why a pod is where it is; `features.why` answers (docs/why.md)."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Bodies of requests, from bytes to decoded objects: JSON, YAML or protobuf, with the checks that come with them.
 
-`decode_body` is for creates and updates, `decode_plain` for the options of a delete, `patcher` for patches (the work
+`decode_body` is for creates and updates, `decode_untyped` for the options of a delete, `patcher` for patches (the work
 is done in `patch`).  Objects leave here without apiVersion and kind: a type's row says them.
 """
 

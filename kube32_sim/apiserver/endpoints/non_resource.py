@@ -54,7 +54,7 @@ class NonResourceResponse:
 
 
 class StoreCRDSource:
-    """The CustomResourceDefinitions of a store (see `openapi.StoredDefinitions`)."""
+    """The CustomResourceDefinitions of a store (see `openapi.CRDSource`)."""
 
     def __init__(self, store: Store) -> None:
         self._store = store

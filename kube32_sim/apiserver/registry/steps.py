@@ -1,7 +1,7 @@
 """What a write goes through before it is stored, one function a step; the order of the steps is the registry's.
 
 All of them are plain functions: they look at the cluster as it is at that moment.  An object that had to wait between
-two steps (`dynamic_admission`) is looked at once more (`admit_again`) in the moment in which it is stored.
+two steps (`dynamic_admission`) is looked at once more (`readmit`) in the moment in which it is stored.
 """
 
 from __future__ import annotations

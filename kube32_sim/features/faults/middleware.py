@@ -70,7 +70,7 @@ class _LimitedFrames:
         self._remaining = maximum
         self._on_limit = enough
         self.key: Any = (frames.key, id(self))
-        self.frame, self.bookmark, self.begin = frames.frame, frames.bookmark, frames.mark_caught_up
+        self.frame, self.bookmark, self.mark_caught_up = frames.frame, frames.bookmark, frames.mark_caught_up
 
     def encode(self, kind: str, stored: StoredObject) -> bytes:
         return self._counted(self._frames.encode, kind, stored)

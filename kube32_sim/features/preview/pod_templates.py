@@ -42,7 +42,7 @@ class PodFactory:
     """count: of pods.  pod: makes one, 0 the first, without its name.  empty_reason: what a number of 0 comes from.
 
     prefix: of names that are generated.  name: the names where they are not.  alike: all pods are the same but for
-    their names.  volumes_from: as a `WantedPod`'s.
+    their names.  volumes_from: as a `CandidatePod`'s.
     """
 
     count: int

@@ -1,6 +1,6 @@
 """Cache etcd objects in memory by revision, and resynchronize after missed events.
 
-Nothing here speaks to etcd.  `load` and `learn_anew` take in what was read at one revision, `hear` what a watch tells,
+Nothing here speaks to etcd.  `load` and `resync` take in what was read at one revision, `hear` what a watch tells,
 and `written` what etcd answers to a write of our own: where that is the very next revision there is nothing else to
 wait for, and the watch, which tells of it too, comes second.
 """

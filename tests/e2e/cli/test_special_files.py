@@ -81,8 +81,8 @@ def test_a_pipe_that_nobody_reads_is_told(fifo: Path) -> None:
 
 SAVE = """
 import sys
-from kube32_sim.features.snapshot.files import writing
-with writing(sys.argv[1]) as writer:
+from kube32_sim.features.snapshot.files import open_writer
+with open_writer(sys.argv[1]) as writer:
     writer.write({"a": 1})
 """
 

@@ -35,7 +35,7 @@ def refusal(call: Callable[[], Any]) -> tuple[int, str]:
 
 def test_list_options() -> None:
     plain = listing("")
-    assert (plain.limit, plain.resource_version, plain.watch, plain.labels.everything) == (0, None, False, True)
+    assert (plain.limit, plain.resource_version, plain.watch, plain.labels.matches_all) == (0, None, False, True)
     full = listing(
         "limit=5&continue=t&timeoutSeconds=7&labelSelector=a&labelSelector=b&fieldSelector=metadata.name%3Dx"
     )

@@ -63,7 +63,7 @@ class Played:
             yield event
         raise refused()
 
-    def end_watches(self) -> None:
+    def close_watches(self) -> None:
         self.ended += 1
 
 

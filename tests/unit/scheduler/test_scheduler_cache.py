@@ -190,7 +190,7 @@ def test_equal_pods_look_only_at_the_nodes_that_changed(monkeypatch):
 class Beat:
     """An event of a heartbeat of a node."""
 
-    type, heartbeat, storage = "MODIFIED", "2026-01-01T00:00:00Z", ("", "nodes")
+    type, heartbeat, group_resource = "MODIFIED", "2026-01-01T00:00:00Z", ("", "nodes")
 
     def __init__(self, obj, revision):
         self.stored, self.key, self.revision = self, obj["metadata"]["name"], revision

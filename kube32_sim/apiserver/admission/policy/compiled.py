@@ -125,8 +125,8 @@ def compile_common_fields(obj: JsonObject) -> CommonPolicyFields:
     scope = ExpressionCompiler(params=params is not None, composed=True)
     fields = {
         "name": obj["metadata"]["name"],
-        "matching": build_policy_matcher(spec["matchConstraints"]),
-        "ignore": ignore,
+        "matcher": build_policy_matcher(spec["matchConstraints"]),
+        "fail_open": ignore,
         "param_kind": params,
         "conditions": MatchConditions(spec.get("matchConditions") or (), params=params is not None, ignore=ignore),
         "variables": {one["name"]: scope.add(one["name"], one["expression"]) for one in spec.get("variables") or ()},

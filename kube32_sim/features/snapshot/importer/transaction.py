@@ -156,7 +156,7 @@ class ImportTransaction:
         self._outcome = ImportResult()
 
     async def run(self) -> ImportResult:
-        """Raises ApiError; `way_on` says then what is to be done."""
+        """Raises ApiError; `recovery_hint` says then what is to be done."""
         self._objects.sort(key=lambda validated: import_rank(validated.resource_type))
         wanted = self._resolve_conflicts(self._objects)
         self._objects = []

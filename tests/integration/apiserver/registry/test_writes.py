@@ -56,7 +56,7 @@ async def test_the_order_of_a_write(cluster: Cluster, monkeypatch: pytest.Monkey
     for name in ("validate_metadata", "validate_metadata_update"):
         monkeypatch.setattr(steps_module, name, told(name, getattr(steps_module, name)))
     hooks = cluster.registry._hooks
-    for name in ("before_create", "created", "before_update"):
+    for name in ("before_create", "after_create", "before_update"):
         monkeypatch.setattr(hooks, name, told(name, getattr(hooks, name)))
     cluster.store.subscribe(lambda event: steps.append(event.type))
     await cluster.client.create(MAPS, "default", config_map("a"))
@@ -70,7 +70,7 @@ async def test_the_order_of_a_write(cluster: Cluster, monkeypatch: pytest.Monkey
         "warnings",
         "before_create",
         "ADDED",
-        "created",
+        "after_create",
     ]
     steps.clear()
     await cluster.client.update(MAPS, "default", config_map("a", k="v"))

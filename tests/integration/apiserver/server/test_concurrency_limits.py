@@ -220,18 +220,18 @@ async def test_the_kernel_asks_whether_silent_peers_are_still_there(wire: Wire, 
 
 
 class Reader:
-    """A stream as `Streams` sees it."""
+    """A stream as `StreamTracker` sees it."""
 
-    storage = ("", "configmaps")
+    group_resource = ("", "configmaps")
 
     def __init__(self, unread: int) -> None:
         self.left = unread
         self.was_cut = False
 
-    def unread(self) -> int:
+    def backlog_bytes(self) -> int:
         return self.left
 
-    def cut(self) -> None:
+    def terminate(self) -> None:
         self.was_cut = True
 
 
@@ -269,7 +269,7 @@ async def test_many_slow_readers_are_cut_off_though_none_has_left_too_much() -> 
         for number in range(20):
             await cluster.client.create(MAPS_TYPE, "default", config_map(f"m{number}", k="x" * 400_000))
             await asyncio.sleep(0)
-            held = sum(stream.unread() for stream in handler_of(cluster).streams._open)  # type: ignore[attr-defined]
+            held = sum(stream.backlog_bytes() for stream in handler_of(cluster).streams._open)  # type: ignore[attr-defined]
             assert held < 7 << 20
         assert len(handler_of(cluster).streams) < 6
         assert (await wire("GET", "/healthz")).status == 200
