@@ -76,7 +76,7 @@ def reconcile_namespace(namespace: JsonObject, content: Sequence[RemainingObject
     old = namespace.get("status", {}).get("conditions", [])
     if deletes:
         told = {"status": {"conditions": calculate_conditions(old, content, now, refused=True)}}
-        return ReconcileResult((*deletes, Patch(NAMESPACES, "", name, {}, "status", if_refused=told)))
+        return ReconcileResult((*deletes, Patch(NAMESPACES, "", name, {}, "status", failure_patch=told)))
     conditions = calculate_conditions(old, content, now)
     if conditions == old:
         return ReconcileResult()

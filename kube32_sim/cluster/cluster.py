@@ -103,11 +103,13 @@ class Cluster:
     Options are `ServeOptions`, or its fields by name: `Cluster(nodes=10, clock="virtual")`.
     """
 
-    def __init__(self, options: ServeOptions | None = None, *, ground: ForkState | None = None, **fields: Any) -> None:
-        """ground: what a fork stands on."""
+    def __init__(
+        self, options: ServeOptions | None = None, *, fork_state: ForkState | None = None, **fields: Any
+    ) -> None:
+        """Create a cluster that is not yet running. `fields` override `options`; `fork_state` is set only for forks."""
         self.options = replace(options or ServeOptions(port=0), **fields)
         self.profile = resolve_profile(self.options)
-        self._fork_state = ground
+        self._fork_state = fork_state
         self.port = 0
         self.candidate: LeaderCandidate | None = None
         self._ready = False
@@ -359,7 +361,7 @@ class Cluster:
             self._users_by_token, self._token, self.registry.signing_key, self._context, self.access.ca
         )
         parts = self.options, self.store, self.clock, self.ids, self.journal, credentials, self._forks.quota, port
-        return await create_fork(*parts, lambda options, fork_state: Cluster(options, ground=fork_state))
+        return await create_fork(*parts, lambda options, fork_state: Cluster(options, fork_state=fork_state))
 
     @asynccontextmanager
     async def fork(self, name: str = "", port: int = 0) -> AsyncIterator[Cluster]:

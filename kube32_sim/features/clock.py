@@ -26,7 +26,7 @@ class ClockResource:
         self._clock = clock
         self._persist = keep
         self._metadata = {"name": NAME, "uid": ids.uid(), "creationTimestamp": clock.timestamp()}
-        self._under_way: set[asyncio.Task[float]] = set()
+        self._in_flight: set[asyncio.Task[float]] = set()
         self._stopped = False
 
     def objects(self) -> Iterable[JsonObject]:
@@ -68,7 +68,7 @@ class ClockResource:
         """Answers the time that was reached."""
         # A task of its own: the server's stop ends it, and whoever waits for it still gets an answer.
         work = asyncio.get_running_loop().create_task(self._clock.advance(seconds), name="advance")
-        self._under_way.add(work)
+        self._in_flight.add(work)
         try:
             reached = await work
             await self._persist(reached)
@@ -81,12 +81,12 @@ class ClockResource:
                 raise errors.unavailable(f"the server is stopping; {stands}") from None
             raise
         finally:
-            self._under_way.discard(work)
+            self._in_flight.discard(work)
 
     async def stop(self) -> None:
         """End the advances that are under way: each where it is, between two things that are due."""
         self._stopped = True
-        for work in tuple(self._under_way):
+        for work in tuple(self._in_flight):
             work.cancel()
 
 

@@ -1,8 +1,6 @@
-"""Kestrel, the scheduling core: exact, incremental, over integers; knows no Kubernetes, no I/O, no clock.
+"""Kestrel, the scheduling core: pure, incremental and integer-only.
 
-`run(operations)` replays operations against an empty cluster.  Who keeps a picture of a cluster of his own, as the
-simulator's scheduler does, takes `policies`, `models`, `nodes`, `selection` and `filters`; `cluster` adds what happens
-to pods: affinity, preemption, a log.
+`run(operations)` replays operations against an empty cluster. Imports no other package of this project.
 """
 
 from __future__ import annotations

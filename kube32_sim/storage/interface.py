@@ -221,10 +221,8 @@ class Store(Protocol):
     async def create_encoded(self, group_resource: GroupResource, key: str, encoded: EncodedObject) -> Change:
         """The same, of an object that is encoded already.  Its values are those of the type's selectable fields."""
 
-    async def update(
-        self, group_resource: GroupResource, key: str, updater: Updater, *, always: bool = False
-    ) -> Change:
-        """Raises KeyNotFoundError, and what `updater` raises.  always: a write that changes nothing is a new revision
+    async def update(self, group_resource: GroupResource, key: str, updater: Updater, *, force: bool = False) -> Change:
+        """Raises KeyNotFoundError, and what `updater` raises.  force: a write that changes nothing is a new revision
         too."""
 
     async def delete(self, group_resource: GroupResource, key: str, check: Callable[[StoredObject], None]) -> Change:

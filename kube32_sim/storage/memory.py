@@ -315,9 +315,7 @@ class MemoryStore:
         self._append(bucket, "ADDED", stored, None)
         return Change(stored, None, True)
 
-    async def update(
-        self, group_resource: GroupResource, key: str, updater: Updater, *, always: bool = False
-    ) -> Change:
+    async def update(self, group_resource: GroupResource, key: str, updater: Updater, *, force: bool = False) -> Change:
         bucket = self.bucket(group_resource)
         current: StoredObject | None = bucket.objects.get(key)
         if current is None:
@@ -328,7 +326,7 @@ class MemoryStore:
         if result is None:
             return Change(current, current, False)
         result["metadata"]["resourceVersion"] = str(current.revision)
-        if not always and json_equal(result, current.object()):
+        if not force and json_equal(result, current.object()):
             return Change(current, current, False)
         stored = self._new(bucket, key, result)
         bucket.put(stored, current)

@@ -134,7 +134,7 @@ class Fuzzer:
             (4, self._strange_path),
         ]
         self._weights = [weight for weight, _ in self._made]
-        self._under_way: list[dict[str, Any]] = []
+        self._in_flight: list[dict[str, Any]] = []
         self._namespace = NAMESPACES[0]
 
     def attempt(self) -> Attempt:
@@ -216,9 +216,9 @@ class Fuzzer:
     def _spoiled(self) -> Attempt:
         """The next request of a conversation, so that there is something to talk about; not always as it was."""
         rng = self._rng
-        while not self._under_way:
-            self._under_way, self._namespace = list(rng.choice(conversations())), rng.choice(NAMESPACES)
-        request = self._under_way.pop(0)
+        while not self._in_flight:
+            self._in_flight, self._namespace = list(rng.choice(conversations())), rng.choice(NAMESPACES)
+        request = self._in_flight.pop(0)
         headers = {key: self._fill(value) for key, value in (request.get("headers") or {}).items() if value is not None}
         made = Attempt(request["method"], self._fill(request["path"]), None, headers)
         if request.get("body") is not None:

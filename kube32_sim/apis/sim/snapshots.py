@@ -1,4 +1,5 @@
-"""`snapshots`: objects to be stored as they are; `features.snapshot.importer` says what becomes of them (docs/snapshots.md)."""
+"""`snapshots`: objects to be stored as they are; `features.snapshot.importer` says what becomes of them
+(docs/snapshots.md)."""
 
 from __future__ import annotations
 

@@ -85,10 +85,10 @@ CHECK_INTERVAL = 1.0
 class ConcurrencyLimiter:
     """So many of one sort may be worked on at a time."""
 
-    def __init__(self, maximum: int, patience: float, option: str) -> None:
-        """patience: seconds that one waits at most.  option: that sets `maximum`."""
+    def __init__(self, maximum: int, wait_seconds: float, option: str) -> None:
+        """Admit `maximum` requests, as set by the flag `option`. Others wait for up to `wait_seconds`."""
         self.free = maximum
-        self._timeout = patience
+        self._timeout = wait_seconds
         self._limit = maximum
         self._option = option
         self._queue: OrderedDict[asyncio.Future[None], None] = OrderedDict()
@@ -171,18 +171,18 @@ class DeadlineTracker:
 
     def __init__(self, seconds: float) -> None:
         self.seconds = seconds
-        self._under_way: dict[Deadline, None] = {}
+        self._in_flight: dict[Deadline, None] = {}
         """The first to end first."""
         self._check_scheduled = False
 
     def __len__(self) -> int:
-        return len(self._under_way)
+        return len(self._in_flight)
 
     def start(self, request: web.BaseRequest, seconds: float = 0.0) -> Deadline:
         """seconds: as the client wants, within what may be; 0: that."""
         loop = asyncio.get_running_loop()
         made = Deadline(request, asyncio.current_task(), loop.time() + self.seconds)
-        self._under_way[made] = None
+        self._in_flight[made] = None
         if not self._check_scheduled:
             self._schedule_check(loop)
         if 0 < seconds < self.seconds:
@@ -190,12 +190,12 @@ class DeadlineTracker:
         return made
 
     def stop(self, deadline: Deadline) -> None:
-        self._under_way.pop(deadline, None)
+        self._in_flight.pop(deadline, None)
         if deadline.timer is not None:
             deadline.timer.cancel()
 
     def _expire(self, deadline: Deadline) -> None:
-        if self._under_way.pop(deadline, deadline) is None:
+        if self._in_flight.pop(deadline, deadline) is None:
             deadline.expire()
 
     def _schedule_check(self, loop: asyncio.AbstractEventLoop) -> None:
@@ -206,11 +206,11 @@ class DeadlineTracker:
         self._check_scheduled = False
         loop = asyncio.get_running_loop()
         now = loop.time()
-        for deadline in tuple(self._under_way):
+        for deadline in tuple(self._in_flight):
             if deadline.expires_at > now:
                 break
             self._expire(deadline)
-        if self._under_way:
+        if self._in_flight:
             self._schedule_check(loop)
 
 

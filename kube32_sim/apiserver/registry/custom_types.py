@@ -1,8 +1,8 @@
 """Register and remove custom resource types as CRDs are written, and finish interrupted CRD operations.
 
-After every write of a definition (`RegistryHooks.after_write`) its names are accepted or not, its status says so, its rows are
-in the table, and there are APIServices for its versions; so the answer to a create comes when the type is served.  A
-definition that is deleted goes when the last of its objects has gone.
+After every write of a definition (`RegistryHooks.after_write`) its names are accepted or not, its status says so, its
+rows are in the table, and there are APIServices for its versions; so the answer to a create comes when the type is
+served.  A definition that is deleted goes when the last of its objects has gone.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The subresource `eviction` of pods: a deletion that PodDisruptionBudgets may refuse.
 
-A budget's status says how many of its pods may go; `kube32_controllers.disruption` counts it.  What is taken from it here is
-noted beside the pod's name, so that two evictions at once cannot both have the last one.
+A budget's status says how many of its pods may go; `kube32_controllers.disruption` counts it.  What is taken from it
+here is noted beside the pod's name, so that two evictions at once cannot both have the last one.
 """
 
 from __future__ import annotations

@@ -307,7 +307,7 @@ class Registry:
         async def write(chosen: Updater) -> StoredObject:
             async with self._guard(resource_type, request.namespace):
                 done = await self.store.update(
-                    resource_type.group_resource, request.key, chosen, always=self._is_status_report(request)
+                    resource_type.group_resource, request.key, chosen, force=self._is_status_report(request)
                 )
             if done.changed and done.previous is not None and not outcome.removed:
                 await self._hooks.reserve(resource_type, outcome.obj, done.previous.object(), self.clock.timestamp())

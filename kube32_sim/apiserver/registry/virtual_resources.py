@@ -2,7 +2,8 @@
 
 `features.clock` is such a type.  Rows without storage that can be read are served from here; so are POSTs to
 subresources of theirs.  (What only answers a POST, as SubjectAccessReview does, has nothing to be read:
-`apiserver/endpoints/reviews`.)  `snapshots` only answers a POST, too, but somebody else makes the answer (`features.snapshot.importer`).
+`apiserver/endpoints/reviews`.)  `snapshots` only answers a POST, too, but somebody else makes the answer
+(`features.snapshot.importer`).
 
 Objects of some types are made and removed by clients, too (`CreatableResource`): what they stand for comes and goes
 with them.

@@ -124,7 +124,7 @@ class ApiHandler:
         accept, about, begun = request.headers.get("Accept", ""), _RequestInfoHolder(), stopwatch()
         try:
             try:
-                response = await self._answer(request, accept, about)
+                response = await self._dispatch(request, accept, about)
             except ApiError as error:
                 if request.writer.output_size:
                     raise
@@ -150,7 +150,7 @@ class ApiHandler:
         form = negotiation.negotiate_error(accept)
         return build_response(status_body(error), error.code, form.content_type, (), error.headers)
 
-    async def _answer(self, request: web.BaseRequest, accept: str, about: _RequestInfoHolder) -> web.StreamResponse:
+    async def _dispatch(self, request: web.BaseRequest, accept: str, about: _RequestInfoHolder) -> web.StreamResponse:
         target = request.rel_url.raw_path_qs
         path, _, raw_query = target.partition("?")
         query = paths.parse_query(raw_query)

@@ -33,7 +33,7 @@ class Screen:
 
     def __init__(self, cache: ClusterCache, watcher: ClusterWatcher, console: Console, sort: str) -> None:
         self._cache = cache
-        self._following = watcher
+        self._watcher = watcher
         self._console = console
         self._sort = sort
         self._offset = 0
@@ -41,9 +41,9 @@ class Screen:
 
     def view(self) -> Viewport:
         width, height = self._console.size
-        trouble = next((text for text in self._following.errors.values() if text), "")
+        trouble = next((text for text in self._watcher.errors.values() if text), "")
         view = Viewport(
-            width, height, self._sort, 0, self._following.clock(), trouble, not _supports_unicode(self._console)
+            width, height, self._sort, 0, self._watcher.clock(), trouble, not _supports_unicode(self._console)
         )
         maximum = len(self._cache.node_rows()) - self._lines(view)
         self._offset = max(0, min(self._offset, maximum))
@@ -64,7 +64,7 @@ class Screen:
                 far = len(self._cache.node_rows())
                 steps = {"up": -1, "down": 1, "page up": -page, "page down": page, "home": -far, "end": far}
                 self._offset += steps[key]
-        self._following.changed.set()
+        self._watcher.changed.set()
 
 
 def _parse_keys(pressed: bytes) -> Iterator[str]:

@@ -86,8 +86,8 @@ async def _create(action: Create, client: Client, recorder: Recorder) -> bool:
 
 async def _patch(action: Patch, client: Client, refusal: ApiError | None) -> None:
     patch = action.patch
-    if refusal is not None and action.if_refused is not None:
-        patch = _substitute_error(action.if_refused, refusal.message)
+    if refusal is not None and action.failure_patch is not None:
+        patch = _substitute_error(action.failure_patch, refusal.message)
     if patch:
         await client.patch(action.resource, action.namespace, action.name, patch, subresource=action.subresource)
 

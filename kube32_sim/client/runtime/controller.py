@@ -71,8 +71,8 @@ class Update:
 class Patch:
     """Merge patch of one object or its subresource.
 
-    if_refused: the patch to make instead where a Create or Delete before it was refused; `{error}` in its texts stands
-    for the message of the refusal.  An empty patch is not made.
+    failure_patch: the patch to make instead where a Create or Delete before it was refused; `{error}` in its texts
+    stands for the message of the refusal.  An empty patch is not made.
     """
 
     resource: Resource
@@ -80,7 +80,7 @@ class Patch:
     name: str
     patch: JsonObject
     subresource: str = ""
-    if_refused: JsonObject | None = None
+    failure_patch: JsonObject | None = None
     cause: Cause | None = field(default=None, compare=False)
 
 

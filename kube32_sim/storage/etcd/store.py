@@ -67,7 +67,7 @@ class EtcdStore(WatchCache):
         self._etcd = connection
         self._if_same_history = b""
         """Of every write's transaction: encoded, as it is the same for all."""
-        self._following = EtcdWatcher(connection, self.keys, lambda: self.revision, self.handle_response, self._relist)
+        self._watcher = EtcdWatcher(connection, self.keys, lambda: self.revision, self.handle_response, self._relist)
         self._compaction_task: asyncio.Task[None] | None = None
 
     @classmethod
@@ -91,7 +91,7 @@ class EtcdStore(WatchCache):
         try:
             connection.open()
             await store._check_format()
-            origin = store._following.origin = await store.get_or_create_private(
+            origin = store._watcher.origin = await store.get_or_create_private(
                 ORIGIN, lambda: IdGenerator().uid().encode()
             )
             store._if_same_history = Transaction().if_value(store.keys.origin, origin).encoded()
@@ -107,7 +107,7 @@ class EtcdStore(WatchCache):
             for kv in kvs:
                 if kv.key == store.keys.clock:
                     clock.resume(float(kv.value))
-        store._following.start()
+        store._watcher.start()
         store._compaction_task = asyncio.get_running_loop().create_task(
             store._compact(compaction), name="compacting etcd"
         )
@@ -116,13 +116,13 @@ class EtcdStore(WatchCache):
     @property
     def health_error(self) -> str:
         """Why etcd's changes are not heard now; "" while all is well."""
-        return self._following.health_error
+        return self._watcher.health_error
 
     async def close(self) -> None:
         if self._compaction_task is not None:
             self._compaction_task.cancel()
             await asyncio.wait([self._compaction_task])
-        await self._following.stop()
+        await self._watcher.stop()
         await self._etcd.close()
 
     # following
@@ -210,9 +210,7 @@ class EtcdStore(WatchCache):
     async def create_encoded(self, group_resource: GroupResource, key: str, encoded: EncodedObject) -> Change:
         return await self.create(group_resource, key, orjson.loads(encoded.content))
 
-    async def update(
-        self, group_resource: GroupResource, key: str, updater: Updater, *, always: bool = False
-    ) -> Change:
+    async def update(self, group_resource: GroupResource, key: str, updater: Updater, *, force: bool = False) -> Change:
         bucket = self.bucket(group_resource)
         while True:
             current: StoredObject | None = bucket.objects.get(key)
@@ -232,7 +230,7 @@ class EtcdStore(WatchCache):
                 continue
             if result is not None:
                 result["metadata"]["resourceVersion"] = str(current.revision)
-            if result is None or (not always and json_equal(result, current.object())):
+            if result is None or (not force and json_equal(result, current.object())):
                 if await self._is_latest(group_resource, key, current):
                     return Change(current, current, False)
                 continue
@@ -281,7 +279,7 @@ class EtcdStore(WatchCache):
 
         An etcd that is known not to answer is sent nothing: it might store that long after we said that it has failed.
         """
-        if self.health_error and not await self._following.wait_for_reconnect(RECONNECT_TIMEOUT):
+        if self.health_error and not await self._watcher.wait_for_reconnect(RECONNECT_TIMEOUT):
             raise StoreUnavailableError(f"{self.health_error}; nothing was written")
         before, decision, term = self.revision, current_scope(), CURRENT_TERM.get()
         wanted.if_mod_revision(name, current.revision if current is not None else 0)
@@ -326,7 +324,7 @@ class EtcdStore(WatchCache):
         except StoreUnavailableError as error:
             raise StoreUnavailableError(f"{error.message}; nothing was written") from None
         origin, leader = requests.get_key_value(response, 0), requests.get_key_value(response, 1)
-        if origin is None or origin.value != self._following.origin:
+        if origin is None or origin.value != self._watcher.origin:
             raise StoreUnavailableError(f"{self._data_loss_message()}; nothing was written")
         if term and (leader is None or leader.value != term.encode()):
             raise LeadershipLostError(term)

@@ -56,7 +56,7 @@ class EtcdWatcher:
         self._connection = connection
         self._keys = keys
         self._position = position
-        self._hear = hear
+        self._on_response = hear
         self._relist = begin_anew
         self._task: asyncio.Task[None] | None = None
         self._waiting: set[asyncio.Future[None]] = set()
@@ -141,7 +141,7 @@ class EtcdWatcher:
                 return
             if response.canceled:
                 raise _WatchEndedError(response.cancel_reason or "it has ended the watch")
-            self._hear(response)
+            self._on_response(response)
 
     async def _probe(self, stream: Any, patience: asyncio.Timeout) -> None:
         """End the patience where etcd is silent.  Looks are counted, not seconds: this process may be slow, too.

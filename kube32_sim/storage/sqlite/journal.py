@@ -81,7 +81,7 @@ class Journal:
         self.durable_revision: int = state["revision"]
         self.health_error = ""
         self._next = _Batch()
-        self._under_way: _Batch | None = None
+        self._in_flight: _Batch | None = None
         self._scheduled = self._closed = self._in_atomic = False
         self._torn = ""
         """Why what is written together cannot be kept any more."""
@@ -126,13 +126,13 @@ class Journal:
 
     def is_pending(self, name: str) -> bool:
         """Whether that is not on disk yet."""
-        return any(batch is not None and name in batch.private for batch in (self._next, self._under_way))
+        return any(batch is not None and name in batch.private for batch in (self._next, self._in_flight))
 
     async def wait_for_commit(self, revision: int | None = None) -> None:
         """Wait for the commit that a revision (None: everything so far) is part of; raises Unavailable."""
         if self.health_error:
             raise StoreUnavailableError(self.health_error)
-        under_way = self._under_way
+        under_way = self._in_flight
         batch = self._next if under_way is None or revision is None or revision > under_way.revision else under_way
         done = asyncio.get_running_loop().create_future()
         batch.waiting.append(done)
@@ -149,12 +149,12 @@ class Journal:
 
     def _commit_if_idle(self) -> None:
         self._scheduled = False
-        if self._under_way is None and not self.health_error and not self._in_atomic:
+        if self._in_flight is None and not self.health_error and not self._in_atomic:
             self._start_batch()
 
     def _start_batch(self) -> None:
         batch, self._next = self._next, _Batch()
-        self._under_way = batch
+        self._in_flight = batch
         batch.revision = self._store.revision
         try:
             self._stage(batch)
@@ -186,14 +186,14 @@ class Journal:
 
     def _on_commit_done(self, batch: _Batch) -> None:
         """A commit has ended, and may have been waited for already."""
-        if self._under_way is batch and batch.commit is not None and not self._closed:
+        if self._in_flight is batch and batch.commit is not None and not self._closed:
             self._finish_batch(batch, batch.commit.exception())
 
     def _finish_batch(self, batch: _Batch, error: BaseException | None) -> None:
         if error is not None:
             self._fail(batch, error)
             return
-        self._under_way = None
+        self._in_flight = None
         if batch.entries is not None:
             self._ledger.commit(batch.entries)
             self._state = batch.state
@@ -208,7 +208,7 @@ class Journal:
 
     def _block_until_committed(self) -> None:
         """Hold everything up until the disk has caught up: what waits must not grow without end."""
-        batch = self._under_way
+        batch = self._in_flight
         if batch is not None and batch.commit is not None:
             try:
                 error = batch.commit.exception(COMMIT_TIMEOUT)
@@ -226,7 +226,7 @@ class Journal:
 
     def _fail(self, batch: _Batch, error: BaseException) -> None:
         self._file.rollback()
-        self._under_way = None
+        self._in_flight = None
         lost, self._next = self._next, _Batch()
         reason = f"the store cannot be written: {error} ({self._file.path}){RETRY_HINT}"
         if reason != self.health_error:
@@ -247,8 +247,8 @@ class Journal:
 
     def _retry(self) -> None:
         self._cancel_retry = None
-        self._under_way = _Batch(revision=self.durable_revision)
-        self._commit(self._under_way, self._file.probe)
+        self._in_flight = _Batch(revision=self.durable_revision)
+        self._commit(self._in_flight, self._file.probe)
 
     def _recovered(self) -> None:
         if self.health_error:

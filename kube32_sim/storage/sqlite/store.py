@@ -151,11 +151,9 @@ class SqliteStore(MemoryStore):
         self.journal.ensure_writable()
         return await super().create_encoded(group_resource, key, encoded)
 
-    async def update(
-        self, group_resource: GroupResource, key: str, updater: Updater, *, always: bool = False
-    ) -> Change:
+    async def update(self, group_resource: GroupResource, key: str, updater: Updater, *, force: bool = False) -> Change:
         self.journal.ensure_writable()
-        return await super().update(group_resource, key, updater, always=always)
+        return await super().update(group_resource, key, updater, force=force)
 
     async def delete(self, group_resource: GroupResource, key: str, check: Callable[[Any], None]) -> Change:
         self.journal.ensure_writable()

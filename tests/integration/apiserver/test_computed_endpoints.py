@@ -367,7 +367,7 @@ class Counting:
             monkeypatch.setattr(computed_endpoints, name, self._counted(name, getattr(computed_endpoints, name)))
         monkeypatch.setattr(
             computed_endpoints.ServiceState,
-            "handle_event",
+            "handle_pod_event",
             self._counted("hear", computed_endpoints.ServiceState.handle_pod_event),
         )
         cluster.store.subscribe(self._wrote, [("", "endpoints"), computed_endpoints.SLICES])

@@ -36,14 +36,14 @@ class Term:
     """Duties that only say that they are under way."""
 
     def __init__(self, under_way: dict[str, str], who: str) -> None:
-        self._under_way, self._who = under_way, who
+        self._in_flight, self._who = under_way, who
 
     async def start(self) -> None:
-        assert not self._under_way, "two lead at the same time"
-        self._under_way[self._who] = CURRENT_TERM.get()
+        assert not self._in_flight, "two lead at the same time"
+        self._in_flight[self._who] = CURRENT_TERM.get()
 
     async def stop(self) -> None:
-        self._under_way.pop(self._who, None)
+        self._in_flight.pop(self._who, None)
 
 
 class Cut:

@@ -190,7 +190,7 @@ def test_counts_that_fall_to_zero_are_taken_away():
 def test_a_refusal_is_told_as_a_condition_beside_the_rest():
     deployment = make_deployment(2)
     patch = next(one for one in reconcile_deployment(deployment, [], NOW).actions if isinstance(one, Patch))
-    known, failure = patch.if_refused["status"]["conditions"][:-1], patch.if_refused["status"]["conditions"][-1]
+    known, failure = patch.failure_patch["status"]["conditions"][:-1], patch.failure_patch["status"]["conditions"][-1]
     assert known == patch.patch["status"]["conditions"]
     assert failure == {
         "type": "ReplicaFailure",
@@ -200,8 +200,8 @@ def test_a_refusal_is_told_as_a_condition_beside_the_rest():
         "lastUpdateTime": rfc3339(NOW),
         "lastTransitionTime": rfc3339(NOW),
     }
-    deployment["status"] = patch.if_refused["status"]
-    deployment["metadata"]["annotations"] = patch.if_refused["metadata"]["annotations"]
+    deployment["status"] = patch.failure_patch["status"]
+    deployment["metadata"]["annotations"] = patch.failure_patch["metadata"]["annotations"]
     again = next(one for one in reconcile_deployment(deployment, [], NOW + 5).actions if isinstance(one, Patch))
-    assert again.if_refused == {}, "the same once more is no news"
+    assert again.failure_patch == {}, "the same once more is no news"
     assert again.patch == {"status": {"conditions": known}}

@@ -40,7 +40,7 @@ def test_content_is_deleted():
     *deletes, patch = reconcile_namespace(make_namespace(), content, NOW).actions
     assert all(isinstance(action, Delete) and action.continue_on_error for action in deletes)
     assert patch.patch == {}, "nothing is told where all of them are deleted"
-    told = {each["type"]: each for each in patch.if_refused["status"]["conditions"]}
+    told = {each["type"]: each for each in patch.failure_patch["status"]["conditions"]}
     failure = told["NamespaceDeletionContentFailure"]
     assert (failure["status"], failure["reason"]) == ("True", "ContentDeletionFailed")
     assert failure["message"] == "Failed to delete all resource types, 2 remaining: {error}"

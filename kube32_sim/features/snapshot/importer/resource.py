@@ -149,7 +149,7 @@ class SnapshotResource:
         self._max_bytes = max_bytes
         self._sessions: dict[str, _ImportSession] = {}
         self._real = RealClock()
-        self._under_way: set[asyncio.Task[JsonObject]] = set()
+        self._in_flight: set[asyncio.Task[JsonObject]] = set()
 
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         metadata, spec = obj.get("metadata") or {}, obj.get("spec") or {}
@@ -175,8 +175,8 @@ class SnapshotResource:
             raise _invalid([FieldError("FieldValueNotSupported", "spec.strict", note) for note in load.notes()])
         # A task of its own: it is done to the end, whether or not anybody waits for the answer.
         work = asyncio.get_running_loop().create_task(self._finish(request, spec, load, policy, time), name="load")
-        self._under_way.add(work)
-        work.add_done_callback(self._under_way.discard)
+        self._in_flight.add(work)
+        work.add_done_callback(self._in_flight.discard)
         return await asyncio.shield(work)
 
     def _get_session(self, name: str, spec: JsonObject) -> _ImportSession:

@@ -76,7 +76,7 @@ async def test_what_seemed_to_be_gone_is_there(cluster: Cluster, disk: Disk, req
     waiting = cluster.store.journal  # type: ignore[attr-defined]
 
     def waits() -> bool:
-        return sum(len(batch.waiting) for batch in (waiting._next, waiting._under_way) if batch is not None) >= 2
+        return sum(len(batch.waiting) for batch in (waiting._next, waiting._in_flight) if batch is not None) >= 2
 
     await eventually(waits, "both wait for the disk")
     disk.full = True

@@ -27,7 +27,7 @@ SLOW = head(f"POST {MAPS} HTTP/1.1", {"Host": "localhost", "Content-Length": "10
 
 
 async def test_requests_beyond_the_seats_wait_their_turn() -> None:
-    seats = ConcurrencyLimiter(2, patience=60.0, option="--x")
+    seats = ConcurrencyLimiter(2, wait_seconds=60.0, option="--x")
     seats.free -= 2
     order: list[int] = []
 
@@ -48,7 +48,7 @@ async def test_requests_beyond_the_seats_wait_their_turn() -> None:
 
 
 async def test_who_waits_too_long_or_behind_too_many_is_to_come_again() -> None:
-    seats = ConcurrencyLimiter(1, patience=0.01, option="--max-requests-inflight")
+    seats = ConcurrencyLimiter(1, wait_seconds=0.01, option="--max-requests-inflight")
     seats.free -= 1
     with pytest.raises(ApiError) as refusal:
         await seats.wait()
@@ -56,7 +56,7 @@ async def test_who_waits_too_long_or_behind_too_many_is_to_come_again() -> None:
     assert (status["code"], status["reason"], status["details"]) == (429, "TooManyRequests", {"retryAfterSeconds": 1})
     assert "1 are worked on (--max-requests-inflight)" in status["message"]
     assert refusal.value.headers == (("Retry-After", "1"),)
-    patient = ConcurrencyLimiter(1, patience=60.0, option="--x")
+    patient = ConcurrencyLimiter(1, wait_seconds=60.0, option="--x")
     patient.free -= 1
     waiting = [asyncio.create_task(patient.wait()) for _ in range(25)]
     await asyncio.sleep(0)
@@ -72,7 +72,7 @@ async def test_who_waits_too_long_or_behind_too_many_is_to_come_again() -> None:
 
 
 async def test_a_seat_that_is_given_back_in_the_moment_in_which_somebody_gives_up_is_there_for_the_next() -> None:
-    seats = ConcurrencyLimiter(1, patience=60.0, option="--x")
+    seats = ConcurrencyLimiter(1, wait_seconds=60.0, option="--x")
     seats.free -= 1
     first = asyncio.create_task(seats.wait())
     await asyncio.sleep(0)

@@ -78,7 +78,7 @@ async def test_a_list_that_would_tell_of_what_is_undone_is_made_anew(
     async with connected(cluster.port) as wire, connected(cluster.port) as other:
         asking = asyncio.create_task(wire("GET", PATH))
         exact = asyncio.create_task(other("GET", f"{PATH}?resourceVersion={undone}&resourceVersionMatch=Exact"))
-        await eventually(lambda: store.journal._under_way and len(store.journal._under_way.waiting) == 2, "both wait")
+        await eventually(lambda: store.journal._in_flight and len(store.journal._in_flight.waiting) == 2, "both wait")
         disk.go()
         found, ahead = await asking, await exact
         assert (found.status, found.json()["items"]) == (200, [])

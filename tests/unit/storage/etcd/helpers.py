@@ -23,10 +23,10 @@ class Deaf:
 
     def __init__(self, store) -> None:
         self._store = store
-        self._following = store._following
-        self._hear = self._following._hear
+        self._watcher = store._watcher
+        self._on_response = self._watcher._on_response
         self._missed: list = []
-        self._following._hear = self._missed.append
+        self._watcher._on_response = self._missed.append
 
     def waits(self) -> bool:
         """For something to be heard."""
@@ -34,8 +34,8 @@ class Deaf:
 
     def hears_again(self) -> None:
         for response in self._missed:
-            self._hear(response)
-        self._following._hear = self._hear
+            self._on_response(response)
+        self._watcher._on_response = self._on_response
 
 
 async def answered_late(deaf: Deaf, work):

@@ -164,7 +164,7 @@ async def test_who_was_refused_by_an_etcd_with_another_history_is_told(
     stores: Stores, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     store = await stores.open()
-    await store._following.stop()  # so nobody has noticed it before the write
+    await store._watcher.stop()  # so nobody has noticed it before the write
     await store._etcd.txn(Transaction().put(store.keys.origin, b"another").message)
 
     async def gone() -> None:

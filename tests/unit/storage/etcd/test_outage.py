@@ -64,10 +64,10 @@ async def test_while_etcd_is_away_writes_say_so_and_reads_go_on_and_then_all_is_
 
 async def test_what_is_written_while_a_store_hears_nothing_is_heard_afterwards(stores: Stores) -> None:
     one, other = await stores.open(), await stores.open()
-    await one._following.stop()
+    await one._watcher.stop()
     for number in range(10):
         await other.create(MAPS, f"a/{number}", config_map(str(number)))
-    one._following.start()
+    one._watcher.start()
     await stores.agree()
     assert [e.stored.key for e in one.events_since(MAPS, 0 + one.oldest(MAPS))] == [f"a/{n}" for n in range(10)]
 
@@ -89,7 +89,7 @@ async def test_what_is_known_not_to_answer_is_sent_nothing_that_it_would_store_l
         own_etcd.go_on()
     await waits
     assert [stored.name for stored in store.list(MAPS)] == ["waited"]
-    assert not store._following._waiting
+    assert not store._watcher._waiting
 
 
 async def test_of_a_write_without_an_answer_it_is_said_that_it_may_have_been_stored(
@@ -119,7 +119,7 @@ async def test_an_etcd_that_hangs_is_noticed_although_nobody_writes(
     store = await stores.open()
     store._etcd.timeout = NEVER  # Only the progress requests may detect the hang.
     answers: list = []
-    monkeypatch.setattr(store._following, "_hear", answers.append)
+    monkeypatch.setattr(store._watcher, "_on_response", answers.append)
     await eventually(lambda: len(answers) > 4 and not store.health_error, "etcd responds to progress requests")
     own_etcd.pause()
     try:
@@ -150,7 +150,7 @@ async def test_missed_history_that_etcd_has_forgotten_becomes_the_differences(st
     since = one.revision
     heard: list = []
     one.subscribe(lambda event: heard.append((event.type, event.stored.name, event.revision)))
-    await one._following.stop()
+    await one._watcher.stop()
     await other.update(MAPS, "a/changes", counted)
     await other.update(MAPS, "a/changes", counted)
     await other.delete(MAPS, "a/goes", lambda _: None)
@@ -158,7 +158,7 @@ async def test_missed_history_that_etcd_has_forgotten_becomes_the_differences(st
     await other.create(MAPS, "a/comes-again", config_map("comes-again", again="yes"))
     await other.create(MAPS, "a/new", config_map("new"))
     await other._etcd.compact(requests.compaction_request(other.revision))
-    one._following.start()
+    one._watcher.start()
     await eventually(lambda: one.get(MAPS, "a/new"), "it has caught up")
     one.check()
     assert [s.raw for s in one.list(MAPS)] == [s.raw for s in other.list(MAPS)]
@@ -231,7 +231,7 @@ async def test_what_has_lost_its_data_is_not_written_to(stores: Stores, own_etcd
     store = await stores.open()
     for number in range(5):
         await store.create(MAPS, f"a/{number}", config_map(str(number)))
-    await store._following.stop()  # so nobody has noticed it before the first write
+    await store._watcher.stop()  # so nobody has noticed it before the first write
     own_etcd.kill()
     shutil.rmtree(own_etcd.directory / "data")
     own_etcd.start()
@@ -248,7 +248,7 @@ async def test_what_has_lost_its_data_is_not_written_to(stores: Stores, own_etcd
     for number in range(store.revision):  # its revisions are beyond those of before
         await again.create(MAPS, f"b/{number}", config_map(str(number)))
     assert f"{where}; nothing was written" in await refused()
-    store._following.start()
+    store._watcher.start()
     await eventually(lambda: "what was seen here before has gone" in store.health_error, "it is noticed")
     assert (await refused()).endswith("so it has lost data; restart kube32-sim; nothing was written")
     assert {stored.namespace for stored in store.list(MAPS)} == {"a"}, "nor is it followed"

@@ -290,7 +290,7 @@ async def test_a_commit_that_fails_meanwhile_ends_what_is_written_together(rig: 
         broken.setattr(rig.store.journal._file, "commit", full)
         revision = await rig.create("lost")
         await asyncio.sleep(0)
-    assert rig.store.journal._under_way is not None
+    assert rig.store.journal._in_flight is not None
     with rig.store.atomic():
         with pytest.raises(StoreUnavailableError):
             await rig.store.wait_until_durable(revision)

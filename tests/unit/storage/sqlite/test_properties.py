@@ -64,7 +64,7 @@ class Life:
             assert [stored.copy() for stored in self.store.list(storage)] == self.model.listed(storage, "")
         self.store.check()
         self.store.journal._retry()
-        await asyncio.wrap_future(self.store.journal._under_way.commit)  # type: ignore[union-attr,arg-type]
+        await asyncio.wrap_future(self.store.journal._in_flight.commit)  # type: ignore[union-attr,arg-type]
         await self.store.journal.wait_for_commit()
         self.remember()
 
@@ -82,7 +82,7 @@ class Life:
         left, path = self.directory / "store", self.directory / f"left-{self.number}"
         for end in ("", "-wal"):
             shutil.copy(f"{left}{end}", f"{path}{end}")
-        journal._under_way = batch
+        journal._in_flight = batch
         journal._commit(batch, journal._file.commit)
         clock = VirtualClock()
         again = SqliteStore(path, builtin_table(), clock, **self.history)

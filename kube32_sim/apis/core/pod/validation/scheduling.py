@@ -184,7 +184,8 @@ def _validate_pod_term(term: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_merged_keys(keys: Sequence[str], selector: JsonObject | None, path: str) -> list[FieldError]:
-    """Keys that the selector of a pod has beside the requirement that was made of them (see `apis.core.pod.prepare`)."""
+    """Keys that the selector of a pod has beside the requirement that was made of them (see
+    `apis.core.pod.prepare`)."""
     if not keys or selector is None:
         return []
     found: list[FieldError] = []

@@ -9,13 +9,13 @@ QUIET = """
 import sys
 from kube32_sim.apis.builtin import builtin_table
 from kube32_sim.apiserver.admission.policy.evaluation import MatchConditions
-from kube32_sim.apis.admissionregistration.expressions import Scope
+from kube32_sim.apis.admissionregistration.expressions import ExpressionCompiler
 from kube32_sim.apiserver.registry import policies
 
 builtin_table()
 MatchConditions(())
 assert not [name for name in sys.modules if name.startswith(("google.protobuf", "cel_expr_python"))]
-Scope().compile("true")
+ExpressionCompiler().compile("true")
 assert "cel_expr_python" in sys.modules
 """
 
