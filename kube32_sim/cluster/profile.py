@@ -23,7 +23,7 @@ class ApiRules:
 
     Attributes:
         bind_on_create: Schedule a pod during its create request.
-        computed_endpoints: Compute Endpoints and EndpointSlices on read instead of storing them.
+        computed_endpoints: Compute Endpoints and EndpointSlices when they are read or watched.
         taint_new_nodes: Add the not-ready taint to a node on creation.
         quota_in_admission: Admission, rather than a controller, updates the usage in a ResourceQuota's status.
     """

@@ -16,11 +16,7 @@ from kube32_sim.kestrel.policies import KUBE32
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, PodInfo, Requirements, ResourceModel
 from kube32_sim.scheduler.framework import PluginSet
 from kube32_sim.scheduler.plugins.gpio import NAMED_BUS, filter_gpio, filter_peripherals
-from kube32_sim.scheduler.plugins.node_constraints import (
-    filter_node_name,
-    filter_node_selector,
-    filter_unschedulable,
-)
+from kube32_sim.scheduler.plugins.node_constraints import filter_node_name, filter_node_selector, filter_unschedulable
 from kube32_sim.scheduler.plugins.node_resources import NodeResourcesFit, score_least_allocated
 
 PSRAM = "esp32.io/psram"

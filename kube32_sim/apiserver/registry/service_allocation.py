@@ -16,8 +16,8 @@ from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.core.service.validation import CLUSTER_IP_NONE, is_headless, needs_health_check
 from kube32_sim.apis.ip_validation import Network, is_ipv6, parse_cidr_sloppy, parse_ip
 
-# Cluster addresses and node ports of Services: who has which, and the next free one. `ServiceAllocators` is told of every
-# Service that is stored, changed or gone (`observe`), and of what else keeps an address (`hold`).
+# `ServiceAllocators` tracks the cluster IPs and node ports in use: those of stored Services (`observe`), and
+# addresses reserved by other objects (`hold`).
 # Allocating takes nothing: only `observe` does, so a dry run leaves no trace and
 # a refused write nothing to give back.
 

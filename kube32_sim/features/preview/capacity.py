@@ -15,12 +15,7 @@ from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.placements import CandidatePod, ClusterState, PreviewError
 from kube32_sim.features.preview.profiles import create_simulation
-from kube32_sim.features.preview.simulation import (
-    BoundPod,
-    SchedulingSimulation,
-    count_shortages,
-    resource_totals,
-)
+from kube32_sim.features.preview.simulation import BoundPod, SchedulingSimulation, count_shortages, resource_totals
 from kube32_sim.scheduler.translation.resources import pod_limit
 
 MAX_PODS = 50_000
