@@ -1,7 +1,7 @@
 """Workloads: Deployment, ReplicaSet, DaemonSet, StatefulSet, ReplicationController, and what they are made of
 (PodTemplate, ControllerRevision).  Jobs are in `apis.batch.strategy`.
 
-Their validation is in `kube32_sim.apimachinery.validation.workloads_*`; pod templates are defaulted as pods are.
+Their validation is in `apis.apps.validation`; pod templates are defaulted as pods are.
 """
 
 from __future__ import annotations
