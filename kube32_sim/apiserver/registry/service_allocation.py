@@ -17,7 +17,7 @@ from kube32_sim.apis.core.service.validation import CLUSTER_IP_NONE, is_headless
 from kube32_sim.apis.ip_validation import Network, is_ipv6, parse_cidr_sloppy, parse_ip
 
 # `ServiceAllocators` tracks the cluster IPs and node ports in use: those of stored Services (`observe`), and
-# addresses reserved by other objects (`hold`).
+# addresses reserved by other objects (`set_allocated`).
 # Allocating takes nothing: only `observe` does, so a dry run leaves no trace and
 # a refused write nothing to give back.
 
