@@ -1,6 +1,6 @@
-"""What asking for permission looks like: who wants to do what, and the answer.
+"""Authorization interfaces and the simple authorizers.
 
-Who decides is a chain of the modes that `--authorization-mode` names; the decisions of RBAC are in `apis/rbac`.
+`--authorization-mode` selects the chain of authorizers. The RBAC authorizer is in `apis/rbac`.
 """
 
 from __future__ import annotations
@@ -12,17 +12,16 @@ from kube32_sim.apimachinery.errors import aggregate, go_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 
-MASTERS_GROUP = "system:masters"
-"""The group whose members may do everything, whatever the mode."""
+MASTERS_GROUP = "system:masters"  # members bypass authorization in every mode
 UNAUTHENTICATED_GROUP = "system:unauthenticated"
 PUBLIC_PATHS = frozenset(("/healthz", "/livez", "/readyz", "/version", "/version/"))
-"""What anybody may read, as upstream's system:public-info-viewer."""
+"""Paths that any user may read, as granted upstream by system:public-info-viewer."""
 
 
 class Attributes(NamedTuple):
-    """What is to be done.  Either to a resource (`resource` is its plural), or at a `path` of no resource.
+    """The action to authorize, either on a `resource` (its plural name) or on a non-resource `path`.
 
-    verb: Kubernetes' (`get`, `list`, `deletecollection`, …), or the HTTP method in small letters for a path.
+    `verb` is a Kubernetes verb such as `list`, or the lowercase HTTP method for a non-resource path.
     """
 
     verb: str
@@ -36,7 +35,7 @@ class Attributes(NamedTuple):
 
 
 class Decision(NamedTuple):
-    """reason: upstream's words for why it is allowed, or what went wrong while it was looked up; "" for nothing."""
+    """An authorization result, with an optional reason or evaluation error in upstream's wording."""
 
     allowed: bool
     reason: str = ""
@@ -46,7 +45,7 @@ NO_OPINION = Decision(False)
 
 
 class SubjectRules(NamedTuple):
-    """What somebody may do, as SelfSubjectRulesReview tells it.  incomplete: `error` says why."""
+    """A user's permissions as reported by SelfSubjectRulesReview. If `incomplete`, `error` gives the cause."""
 
     resource: Sequence[JsonObject]
     path: Sequence[JsonObject]
@@ -55,9 +54,12 @@ class SubjectRules(NamedTuple):
 
 
 class ResolvedRules(NamedTuple):
-    """Rules (PolicyRule objects) that somebody holds by one binding, or what went wrong with it.
+    """The PolicyRules that one binding grants to a user.
 
-    source: the binding, as reasons describe it.  role: kind, namespace and name.
+    Attributes:
+        source: Description of the binding, for use in decision reasons.
+        role: Kind, namespace and name of the bound role.
+        failure: Error message if the role could not be resolved.
     """
 
     source: str
@@ -67,21 +69,21 @@ class ResolvedRules(NamedTuple):
 
 
 class RuleResolver(Protocol):
-    """Who holds what by roles."""
+    """Interface for looking up the rules that RBAC roles and bindings grant."""
 
     def rules_for(self, user: User, namespace: str) -> Iterator[ResolvedRules]:
-        """By each binding that applies, in order: ClusterRoleBindings by name, then RoleBindings of the namespace."""
+        """Yield the rules of each binding of the user: ClusterRoleBindings by name, then RoleBindings."""
 
     def role_rules(self, kind: str, namespace: str, name: str) -> tuple[Sequence[JsonObject], str]:
-        """(the rules of the role that a binding in a namespace refers to, why there are none)."""
+        """Return the rules of a role referenced from `namespace`, and an error message if the lookup failed."""
 
 
 class Authorizer(Protocol):
-    """Decides, and can tell of everything that somebody may do."""
+    """Interface for authorizing requests and listing a user's permissions."""
 
     @property
     def rule_resolver(self) -> RuleResolver:
-        """By what it is decided who may hand out which permissions."""
+        """The resolver used for privilege escalation checks."""
 
     def decide(self, user: User, attributes: Attributes) -> Decision: ...
 
@@ -89,7 +91,7 @@ class Authorizer(Protocol):
 
 
 class EmptyRuleResolver:
-    """Where roles decide nothing."""
+    """Rule resolver for authorizers that do not use roles."""
 
     def rules_for(self, user: User, namespace: str) -> Iterator[ResolvedRules]:
         return iter(())
@@ -108,14 +110,14 @@ ALLOW_ALL_RULES = SubjectRules(
 
 
 class AlwaysAllowAuthorizer:
-    """Everybody who is known may do everything; who is anonymous may look at health and version."""
+    """Authorizer that grants authenticated users full access and anonymous users only `PUBLIC_PATHS`."""
 
     rule_resolver = EMPTY_RULE_RESOLVER
 
     def decide(self, user: User, attributes: Attributes) -> Decision:
         if user.anonymous or UNAUTHENTICATED_GROUP in user.groups:
             return Decision(attributes.path in PUBLIC_PATHS and attributes.verb in ("get", "head"))
-        return Decision(True, "kube32-sim: every known user is an administrator")
+        return Decision(True, "kube32-sim: every authenticated user is an administrator")
 
     def rules(self, user: User, namespace: str) -> SubjectRules:
         return ALLOW_ALL_RULES if self.decide(user, Attributes("*")).allowed else SubjectRules((), ())
@@ -125,9 +127,9 @@ ALWAYS_ALLOW = AlwaysAllowAuthorizer()
 
 
 class AdminAuthorizer:
-    """Some users may do everything; of the others nothing is said.
+    """Authorizer that grants full access to the users in `names` and has no opinion on others.
 
-    names: theirs.  certified: whether those may, too, who show certificates.
+    If `certified` is true, users with a client certificate also have full access.
     """
 
     rule_resolver = EMPTY_RULE_RESOLVER
@@ -138,8 +140,8 @@ class AdminAuthorizer:
 
     def decide(self, user: User, attributes: Attributes) -> Decision:
         if self._is_admin(user):
-            known_by = "certificate" if user.certified else "token of the token file"
-            return Decision(True, f"kube32-sim: every user with a {known_by} is an administrator")
+            credential = "certificate" if user.certified else "token from the token file"
+            return Decision(True, f"kube32-sim: every user with a {credential} is an administrator")
         return NO_OPINION
 
     def rules(self, user: User, namespace: str) -> SubjectRules:
@@ -150,7 +152,7 @@ class AdminAuthorizer:
 
 
 class AlwaysDenyAuthorizer:
-    """Nobody may do anything, but for the group system:masters (see `UnionAuthorizer`)."""
+    """Authorizer that denies every request. `UnionAuthorizer` still allows system:masters."""
 
     rule_resolver = EMPTY_RULE_RESOLVER
 
@@ -162,12 +164,12 @@ class AlwaysDenyAuthorizer:
 
 
 class UnionAuthorizer:
-    """Several authorizers, asked in order until one allows; before them all the group system:masters is let through."""
+    """Chain that allows a request if the user is in system:masters or any of its authorizers allows it."""
 
     def __init__(self, authorizers: Sequence[Authorizer]) -> None:
         self._authorizers = tuple(authorizers)
-        found = [each.rule_resolver for each in authorizers if each.rule_resolver is not EMPTY_RULE_RESOLVER]
-        self.rule_resolver: RuleResolver = found[0] if found else EMPTY_RULE_RESOLVER
+        resolvers = [member.rule_resolver for member in authorizers if member.rule_resolver is not EMPTY_RULE_RESOLVER]
+        self.rule_resolver: RuleResolver = resolvers[0] if resolvers else EMPTY_RULE_RESOLVER
 
     def decide(self, user: User, attributes: Attributes) -> Decision:
         if MASTERS_GROUP in user.groups:
@@ -182,27 +184,27 @@ class UnionAuthorizer:
         return Decision(False, "\n".join(reasons)) if reasons else NO_OPINION
 
     def rules(self, user: User, namespace: str) -> SubjectRules:
-        found = [authorizer.rules(user, namespace) for authorizer in self._authorizers]
+        results = [authorizer.rules(user, namespace) for authorizer in self._authorizers]
         return SubjectRules(
-            [rule for rules in found for rule in rules.resource],
-            [rule for rules in found for rule in rules.path],
-            any(rules.incomplete for rules in found),
-            aggregate([rules.error for rules in found if rules.error]),
+            [rule for rules in results for rule in rules.resource],
+            [rule for rules in results for rule in rules.path],
+            any(rules.incomplete for rules in results),
+            aggregate([rules.error for rules in results if rules.error]),
         )
 
 
 def forbidden_message(user: User, attributes: Attributes, reason: str = "") -> str:
-    """Why a request is refused, in upstream's words, without what goes before `is forbidden`."""
+    """Return upstream's explanation of a denied request: the text that follows `is forbidden:`."""
     if attributes.path:
         text = f"User {go_value(user.name)} cannot {attributes.verb} path {go_value(attributes.path)}"
     else:
         resource = attributes.resource
         if attributes.subresource:
             resource = f"{resource}/{attributes.subresource}"
-        where = f"in the namespace {go_value(attributes.namespace)}" if attributes.namespace else "at the cluster scope"
+        scope = f"in the namespace {go_value(attributes.namespace)}" if attributes.namespace else "at the cluster scope"
         text = (
             f"User {go_value(user.name)} cannot {attributes.verb} resource {go_value(resource)} "
-            f"in API group {go_value(attributes.group)} {where}"
+            f"in API group {go_value(attributes.group)} {scope}"
         )
     text = text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
     return f"{text}: {reason}" if reason else text

@@ -1,8 +1,7 @@
-"""API errors: the closed family of failures a request can have, and their `Status` form.
+"""API errors, field errors and their `Status` representation.
 
-The only module that knows HTTP codes and Kubernetes' reason strings.  Everything below the server raises
-`ApiError` through one of the constructors here; the server turns it into an answer at one place.
-Wording follows apimachinery's `pkg/api/errors` and `pkg/util/validation/field`.
+Raise `ApiError` through the constructors in this module, which choose the HTTP code and reason. The server converts it
+to a response. Messages follow apimachinery's `pkg/api/errors` and `pkg/util/validation/field`.
 """
 
 from __future__ import annotations
@@ -15,17 +14,15 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 
-MAX_FIELD_ERRORS = 1000
-"""Of one object: validation goes no further, or a body of empty items would hold the server and fill its memory."""
-MAX_ERROR_TEXT_LENGTH = 1 << 20
-"""Characters of all failures together, for those that show a whole list each."""
+MAX_FIELD_ERRORS = 1000  # per object, so that a body full of invalid items cannot exhaust CPU and memory
+MAX_ERROR_TEXT_LENGTH = 1 << 20  # total characters; a single error can quote an entire list
 
 
 @dataclass(frozen=True, slots=True)
 class FieldError:
-    """One validation failure: where, what kind, which value, why.
+    """A validation error for one field.
 
-    `reason` is one of the `FieldValue…` strings that `Status.details.causes[].reason` carries.
+    `reason` is one of the `FieldValue…` strings used in `Status.details.causes[].reason`.
     """
 
     reason: str
@@ -33,57 +30,57 @@ class FieldError:
     message: str
 
     def __post_init__(self) -> None:
-        noticed = _error_collector.get()
-        if noticed is not None:
-            noticed.add(self)
+        collector = _error_collector.get()
+        if collector is not None:
+            collector.add(self)
 
     def __str__(self) -> str:
         return f"{self.field}: {self.message}" if self.field else self.message
 
 
 class _TooManyCausesError(Exception):
-    """More failures than anybody reads."""
+    """Raised to abort a validation that has reached an error limit."""
 
 
 class _ErrorCollector:
-    """The failures that a validation has made so far."""
+    """Accumulator that enforces the limits on the number and size of field errors."""
 
     def __init__(self) -> None:
         self.errors: list[FieldError] = []
-        self.text = 0
+        self.text_length = 0
 
-    def add(self, failure: FieldError) -> None:
-        self.errors.append(failure)
-        self.text += len(failure.field) + len(failure.message)
-        if len(self.errors) >= MAX_FIELD_ERRORS or self.text >= MAX_ERROR_TEXT_LENGTH:
+    def add(self, error: FieldError) -> None:
+        self.errors.append(error)
+        self.text_length += len(error.field) + len(error.message)
+        if len(self.errors) >= MAX_FIELD_ERRORS or self.text_length >= MAX_ERROR_TEXT_LENGTH:
             raise _TooManyCausesError
 
 
-_error_collector: ContextVar[_ErrorCollector | None] = ContextVar("noticed", default=None)
+_error_collector: ContextVar[_ErrorCollector | None] = ContextVar("error_collector", default=None)
 
 
 def collect_field_errors(validate: Callable[[], list[FieldError]]) -> list[FieldError]:
-    """What a validation finds; where that is a great deal, what it found until it was stopped, and that it was."""
-    noticed = _ErrorCollector()
-    token = _error_collector.set(noticed)
+    """Run `validate` and return its errors. If it reaches an error limit, stop it and append a notice."""
+    collector = _ErrorCollector()
+    token = _error_collector.set(collector)
     try:
         return validate()
     except _TooManyCausesError:
         pass
     finally:
         _error_collector.reset(token)
-    return [*noticed.errors, FieldError("FieldValueTooMany", "", "Too many failures: the rest was not looked at")]
+    return [*collector.errors, FieldError("FieldValueTooMany", "", "Too many errors: validation stopped early")]
 
 
 def go_value(value: Any) -> str:
-    """A value as Go's field errors show it: strings quoted, everything else as compact JSON."""
+    """Format a value as Go's field errors do: strings quoted, other values as compact JSON."""
     if isinstance(value, str):
         return json.dumps(value, ensure_ascii=False)
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False)
 
 
 def go_list(values: Iterable[str]) -> str:
-    """Strings as Go's `%q` shows a slice of them."""
+    """Format strings as Go's `%q` formats a slice."""
     return f"[{' '.join(map(go_value, values))}]"
 
 
@@ -101,7 +98,7 @@ def invalid_value(field: str, value: Any, detail: str) -> FieldError:
 
 
 def not_supported(field: str, value: Any, supported: Iterable[str]) -> FieldError:
-    """`supported` is quoted and joined in the order given (upstream sorts it: pass it sorted)."""
+    """Return an "Unsupported value" error. Pass `supported` sorted to match upstream."""
     values = ", ".join(json.dumps(item, ensure_ascii=False) for item in supported)
     message = _format_message("Unsupported value", value, f"supported values: {values}")
     return FieldError("FieldValueNotSupported", field, message)
@@ -129,11 +126,15 @@ def too_long(field: str, maximum: int) -> FieldError:
 
 
 class ApiError(Exception):
-    """A failure with a `Status` form.
+    """An error that is returned to the client as a `Status` object.
 
-    code: the HTTP status.  reason: a Kubernetes StatusReason ("" for none).  details: Status.details or None
-    (None leaves the key out, `{}` keeps it).  headers: extra answer headers, such as Retry-After.  warnings: texts for
-    the client beside it.  limit: the option of the bound that was met, "" for what is none's.
+    Attributes:
+        code: HTTP status code.
+        reason: Kubernetes StatusReason, or "".
+        details: `Status.details`. None omits the key, but `{}` is serialized.
+        headers: Additional response headers, such as Retry-After.
+        warnings: Messages to send in Warning headers.
+        limit: Name of the server limit that was reached, usually a flag, or "".
     """
 
     warnings: Sequence[str] = ()
@@ -168,7 +169,7 @@ class ApiError(Exception):
 
 
 def qualified_resource(group: str, plural: str) -> str:
-    """Resource (or kind) with its group, as messages name it: `pods`, `deployments.apps`."""
+    """Qualify a resource or kind with its group, as in `pods` or `deployments.apps`."""
     return f"{plural}.{group}" if group else plural
 
 
@@ -209,13 +210,13 @@ NON_NEGATIVE_MSG = "must be greater than or equal to 0"
 
 
 def aggregate(errors: Iterable[object]) -> str:
-    """Several errors as one, as Kubernetes joins them: each once, in brackets where there are more than one."""
-    once = list(dict.fromkeys(map(str, errors)))
-    return once[0] if len(once) == 1 else f"[{', '.join(once)}]" if once else ""
+    """Join errors as Kubernetes does: deduplicated, and in brackets if there are several."""
+    unique = list(dict.fromkeys(map(str, errors)))
+    return unique[0] if len(unique) == 1 else f"[{', '.join(unique)}]" if unique else ""
 
 
 def invalid(group: str, kind: str, name: str, errors: Sequence[FieldError]) -> ApiError:
-    """422 Invalid.  `kind` is the Kind, not the plural; errors must not be empty."""
+    """Return a 422 for one or more field errors. `kind` is the object's kind, not its plural."""
     details = _status_details(group, kind, name)
     details["causes"] = [{"reason": e.reason, "message": e.message, "field": e.field} for e in errors]
     return ApiError(
@@ -232,7 +233,7 @@ def unauthorized() -> ApiError:
 
 
 def forbidden(group: str, plural: str, name: str, message: str) -> ApiError:
-    """403.  `message` is the whole text after `PLURAL "NAME" is forbidden: `."""
+    """Return a 403. `message` is the text after `PLURAL "NAME" is forbidden: `."""
     subject = f'{qualified_resource(group, plural)} "{name}"' if name else qualified_resource(group, plural)
     text = f"{subject} is forbidden: {message}" if plural else message
     return ApiError(403, "Forbidden", text, _status_details(group, plural, name))
@@ -251,12 +252,12 @@ def method_not_supported(group: str, plural: str, verb: str, reason: str = "") -
 
 
 def crd_terminating(group: str, plural: str, reason: str) -> ApiError:
-    """405 for a custom object that is to be created while its definition goes."""
+    """Return a 405 for creating a custom resource while its CRD is terminating."""
     return ApiError(405, "MethodNotAllowed", reason, _status_details(group, plural, ""))
 
 
 def scale_missing(group: str, plural: str, name: str, path: str) -> ApiError:
-    """404 for the Scale of a custom object that does not say how many replicas it wants.  (A 500 upstream.)"""
+    """Return a 404 for the Scale of a custom resource without a replicas field. Upstream returns a 500."""
     message = f'the spec replicas field "{path}" does not exist'
     return ApiError(404, "NotFound", message, _status_details(group, plural, name))
 
@@ -270,36 +271,36 @@ def unsupported_media_type(message: str) -> ApiError:
 
 
 def expired(message: str, continue_token: str = "") -> ApiError:
-    """410.  continue_token: how to go on with the rest of a list, inconsistently."""
+    """Return a 410. A `continue_token` lets the client fetch the rest of a list without consistency."""
     return ApiError(410, "Expired", message, metadata={"continue": continue_token} if continue_token else None)
 
 
 def resource_version_too_old(requested: int, oldest: int) -> ApiError:
-    """410 for a watch that wants to start before the kept history."""
+    """Return a 410 for a watch that starts before the retained history."""
     return expired(f"too old resource version: {requested} ({oldest})")
 
 
-def too_large(message: str, bound: str = "") -> ApiError:
+def too_large(message: str, limit: str = "") -> ApiError:
     error = ApiError(413, "RequestEntityTooLarge", message)
-    error.limit = bound
+    error.limit = limit
     return error
 
 
-def too_many_requests(message: str, retry_after: int = 1, bound: str = "") -> ApiError:
-    """429: of what there may be only so much there is that much now; retry_after: seconds.  bound: its option."""
+def too_many_requests(message: str, retry_after: int = 1, limit: str = "") -> ApiError:
+    """Return a 429 for reaching the named `limit`. `retry_after` is in seconds."""
     headers = [("Retry-After", str(retry_after))]
     error = ApiError(429, "TooManyRequests", message, {"retryAfterSeconds": retry_after}, headers)
-    error.limit = bound
+    error.limit = limit
     return error
 
 
 def timeout() -> ApiError:
-    """504 for a request that takes longer than it may."""
+    """Return a 504 for a request that exceeded its timeout."""
     return ApiError(504, "Timeout", "Timeout: request did not complete within the allotted timeout", {})
 
 
 def generate_name_conflict(group: str, plural: str, name: str) -> ApiError:
-    """409 where even the last of several generated names is taken."""
+    """Return a 409 for a create request whose generated names were all taken."""
     error = already_exists(group, plural, name)
     error.message += ", the server was not able to generate a unique name for the object"
     error.details = {**(error.details or {}), "retryAfterSeconds": 1}
@@ -308,12 +309,12 @@ def generate_name_conflict(group: str, plural: str, name: str) -> ApiError:
 
 
 def not_implemented(message: str) -> ApiError:
-    """501: something real Kubernetes has and this simulator refuses, by name."""
+    """Return a 501 for a Kubernetes feature that the simulator does not support."""
     return ApiError(501, "NotImplemented", message)
 
 
 def internal_error(reason: str) -> ApiError:
-    """500, where a webhook or policy outside failed that must not: upstream's answer (see `docs/differences.md`)."""
+    """Return a 500, as upstream does when a required webhook or policy fails (see `docs/reference/differences.md`)."""
     details: JsonObject = {"causes": [{"message": reason}]}
     return ApiError(500, "InternalError", f"Internal error occurred: {reason}", details)
 
@@ -324,7 +325,7 @@ def unavailable(message: str, retry_after: int | None = None) -> ApiError:
 
 
 def timeout_rv_too_large(requested: int, current: int) -> ApiError:
-    """504 for a read at a resourceVersion that the server has not reached yet."""
+    """Return a 504 for a read at a resourceVersion that the server has not reached yet."""
     causes = [{"reason": "ResourceVersionTooLarge", "message": "Too large resource version"}]
     return ApiError(
         504,

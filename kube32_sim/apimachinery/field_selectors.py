@@ -1,7 +1,6 @@
-"""Field selectors: parsed once, then one quick call per object.
+"""Parse field selectors and match them against field values.
 
-The grammar and the wording of errors are apimachinery's `pkg/fields`.  Which fields a type may be selected by is in its
-row (`ResourceType.fields`).  Nothing here looks at objects: it is handed field values.
+The grammar and error messages follow apimachinery's `pkg/fields`. `ResourceType.fields` lists the selectable fields.
 """
 
 from __future__ import annotations
@@ -17,14 +16,15 @@ from kube32_sim.apimachinery.selectors import all_of
 
 
 class FieldRequirement(NamedTuple):
+    """One term of a field selector."""
+
     path: str
-    op: str
-    """`=` or `!=`."""
+    op: str  # `=` or `!=`
     value: str
 
 
 class FieldSelector:
-    """matches(fields): fields maps each path to its value; an absent path counts as ""."""
+    """A compiled field selector. `matches` takes a mapping of paths to values; a missing path counts as ""."""
 
     __slots__ = ("matches", "matches_all", "requirements", "text")
 
@@ -37,13 +37,13 @@ class FieldSelector:
         self.matches = all_of([_field_predicate(requirement) for requirement in self.requirements])
 
     def exact(self, path: str) -> str | None:
-        """The value that `path` must have, if there is one."""
+        """Return the value that the selector requires `path` to equal, if any."""
         return next((r.value for r in self.requirements if r.path == path and r.op == "="), None)
 
     def without(self, path: str) -> FieldSelector:
-        """The same requirements but the one that `exact` answers (already met by an index)."""
-        met = (path, "=", self.exact(path))
-        return FieldSelector(requirement for requirement in self.requirements if requirement != met)
+        """Return a copy without the equality requirement on `path`, for use after an index lookup."""
+        satisfied = (path, "=", self.exact(path))
+        return FieldSelector(requirement for requirement in self.requirements if requirement != satisfied)
 
     def __repr__(self) -> str:
         return f"FieldSelector({self.text!r})"
@@ -64,28 +64,28 @@ _ESCAPED = frozenset("\\,=")
 
 
 def _split_terms(text: str) -> list[str]:
-    """Parted at commas, but for those behind a backslash."""
-    found, start, position = [], 0, 0
+    """Split a selector at unescaped commas."""
+    terms, start, position = [], 0, 0
     while position < len(text):
         if text[position] == "\\":
             position += 1
         elif text[position] == ",":
-            found.append(text[start:position])
+            terms.append(text[start:position])
             start = position + 1
         position += 1
-    return [*found, text[start:]]
+    return [*terms, text[start:]]
 
 
 def _unescape_value(value: str) -> str:
-    """A value with its escapes read; raises ApiError 400."""
+    """Resolve backslash escapes, raising a 400 `ApiError` if the value is malformed."""
     if not any(special in value for special in "\\,="):
         return value
-    found, characters = [], iter(value)
+    unescaped, characters = [], iter(value)
     for character in characters:
         if character in ",=":
             raise bad_request(f"invalid field selector: unescaped character in value: {ord(character)}")
-        found.append(_check_escape(next(characters, "")) if character == "\\" else character)
-    return "".join(found)
+        unescaped.append(_check_escape(next(characters, "")) if character == "\\" else character)
+    return "".join(unescaped)
 
 
 def _check_escape(character: str) -> str:
@@ -96,7 +96,7 @@ def _check_escape(character: str) -> str:
 
 @lru_cache(maxsize=1024)
 def parse_field_selector(text: str) -> FieldSelector:
-    """The string form, as in `?fieldSelector=`, whatever the type; raises ApiError 400."""
+    """Parse a `fieldSelector` query parameter, raising a 400 `ApiError` if it is malformed."""
     requirements = []
     for term in sorted(_split_terms(text)):
         if not term:
@@ -119,11 +119,11 @@ _ALIASES = {
         },
     },
 }
-"""Labels of one version -> the path that values are kept under."""
+"""Version-specific field labels, mapped to the paths under which their values are stored."""
 
 
 def field_selector_for(text: str, resource_type: ResourceType) -> FieldSelector:
-    """`parse_field_selector` for one type: paths as its objects' values are kept; a path it does not have is a 400."""
+    """Parse a field selector for a resource type and resolve aliases. Unsupported fields raise a 400."""
     selector = parse_field_selector(text)
     aliases = _ALIASES.get((resource_type.group, resource_type.version, resource_type.kind), {})
     for requirement in selector.requirements:
@@ -141,7 +141,7 @@ def field_selector_for(text: str, resource_type: ResourceType) -> FieldSelector:
 
 
 def _is_namespace_field(path: str, resource_type: ResourceType) -> bool:
-    """metadata.namespace is known to all but the cluster-scoped types that list their fields."""
+    """Check for metadata.namespace, which all types support except cluster-scoped ones with their own fields."""
     return path == "metadata.namespace" and (
         resource_type.namespaced or not (resource_type.fields or resource_type.names_in_list)
     )
@@ -156,5 +156,5 @@ def _unknown_field_error(path: str, resource_type: ResourceType) -> ApiError:
         )
     if resource_type.fields or resource_type.names_in_list:
         return bad_request(f"field label not supported: {path}")
-    known = '"metadata.name", "metadata.namespace"'
-    return bad_request(f"{go_value(path)} is not a known field selector: only {known}")
+    supported = '"metadata.name", "metadata.namespace"'
+    return bad_request(f"{go_value(path)} is not a known field selector: only {supported}")

@@ -1,8 +1,4 @@
-"""Times in JSON as metav1.Time and metav1.MicroTime read and write them: RFC 3339, rewritten in UTC.
-
-`canonicalize` and `canonicalize_micro` give the text Go writes back; a text Go refuses raises TimeError with the
-message of Go's `time.Parse`.
-"""
+"""Normalize RFC 3339 timestamps as metav1.Time and metav1.MicroTime do."""
 
 from __future__ import annotations
 
@@ -16,7 +12,7 @@ _CANONICAL_RE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}T(?:[01][0-9]|2[0-3]):[0-
 _CANONICAL_MICRO_RE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}T(?:[01][0-9]|2[0-3]):[0-9]{2}:[0-9]{2}\.[0-9]{6}Z")
 _ZERO = "0001-01-01T00:00:00Z"
 
-#: One step of the layout: what it is called in the layout, its digits, and (name, least, most) for Go's range errors.
+# Each entry is (layout element, regex, range). A range is (name in Go's error, minimum, maximum).
 _LAYOUT_ELEMENTS: tuple[tuple[str, str, tuple[str, int, int] | None], ...] = (
     ("2006", "[0-9]{4}", None),
     ("-", "-", None),
@@ -33,23 +29,23 @@ _LAYOUT_ELEMENTS: tuple[tuple[str, str, tuple[str, int, int] | None], ...] = (
 
 
 class TimeError(ValueError):
-    """A text that is no time; the message is Go's."""
+    """An invalid timestamp. The message matches Go's `time.Parse`."""
 
 
 def canonicalize(text: str) -> str | None:
-    """An RFC 3339 time as metav1.Time writes it: UTC, whole seconds.  None for Go's zero time."""
+    """Convert an RFC 3339 timestamp to UTC with whole seconds. Return None for Go's zero time."""
     if _CANONICAL_RE.fullmatch(text) and _is_valid_date(text[:-1]):
         return text if text != _ZERO else None
-    written = _to_utc(text, _LAYOUT, _parse(text, _LAYOUT)).strftime("%Y-%m-%dT%H:%M:%SZ").rjust(20, "0")
-    return written if written != _ZERO else None
+    formatted = _to_utc(text, _LAYOUT, _parse(text, _LAYOUT)).strftime("%Y-%m-%dT%H:%M:%SZ").rjust(20, "0")
+    return formatted if formatted != _ZERO else None
 
 
 def canonicalize_micro(text: str) -> str | None:
-    """An RFC 3339 time with exactly six decimals as metav1.MicroTime writes it.  None for Go's zero time."""
+    """Convert an RFC 3339 timestamp with exactly six fractional digits to UTC."""
     if _CANONICAL_MICRO_RE.fullmatch(text) and _is_valid_date(text[:-1]):
         return text
-    moment = _to_utc(text, _MICRO_LAYOUT, _parse(text, _MICRO_LAYOUT))
-    return moment.strftime("%Y-%m-%dT%H:%M:%S.%fZ").rjust(27, "0")
+    timestamp = _to_utc(text, _MICRO_LAYOUT, _parse(text, _MICRO_LAYOUT))
+    return timestamp.strftime("%Y-%m-%dT%H:%M:%S.%fZ").rjust(27, "0")
 
 
 def _is_valid_date(text: str) -> bool:
@@ -72,17 +68,17 @@ def _parse_error(text: str, layout: str, rest: str, element: str) -> TimeError:
 
 
 def _parse(text: str, layout: str) -> tuple[list[int], str]:
-    """The six numbers of a time and what follows the seconds, fraction first."""
+    """Return the six numbers from year to second, and the remaining text (fraction and zone)."""
     numbers: list[int] = []
     rest = text
     for element, pattern, limits in _LAYOUT_ELEMENTS:
-        found = re.match(pattern, rest)
-        if found is None:
+        match = re.match(pattern, rest)
+        if match is None:
             raise _parse_error(text, layout, rest, element)
-        rest = rest[found.end() :]
+        rest = rest[match.end() :]
         if element in "-T:":
             continue
-        numbers.append(int(found[0]))
+        numbers.append(int(match[0]))
         if limits is not None and not limits[1] <= numbers[-1] <= limits[2]:
             raise TimeError(f"parsing time {_quote(text)}: {limits[0]} out of range")
     return numbers, rest
@@ -95,32 +91,32 @@ def _to_utc(text: str, layout: str, parsed: tuple[list[int], str]) -> datetime:
     if rest:
         raise TimeError(f"parsing time {_quote(text)}: extra text: {_quote(rest)}")
     try:
-        moment = datetime(*numbers, micro, tzinfo=timezone(offset))  # type: ignore[arg-type,misc]
-        return moment.astimezone(UTC)
+        timestamp = datetime(*numbers, micro, tzinfo=timezone(offset))  # type: ignore[arg-type,misc]
+        return timestamp.astimezone(UTC)
     except (ValueError, OverflowError):
         raise TimeError(f"parsing time {_quote(text)}: day out of range") from None
 
 
 def _parse_fraction(text: str, layout: str, rest: str) -> tuple[int, str]:
     if layout == _MICRO_LAYOUT:
-        found = re.match(r"[.,]([0-9]{6})(?![0-9])", rest)
-        if found is None:
+        match = re.match(r"[.,]([0-9]{6})(?![0-9])", rest)
+        if match is None:
             raise _parse_error(text, layout, rest, ".000000")
-        return int(found[1]), rest[7:]
-    found = re.match(r"[.,][0-9]+", rest)
-    return (0, rest[found.end() :]) if found else (0, rest)
+        return int(match[1]), rest[7:]
+    match = re.match(r"[.,][0-9]+", rest)
+    return (0, rest[match.end() :]) if match else (0, rest)
 
 
 def _parse_zone(text: str, layout: str, rest: str) -> tuple[timedelta, str]:
     if rest.startswith("Z"):
         return timedelta(0), rest[1:]
-    found = re.match(r"([+-])([0-9]{2}):([0-9]{2})", rest)
-    if found is None:
+    match = re.match(r"([+-])([0-9]{2}):([0-9]{2})", rest)
+    if match is None:
         raise _parse_error(text, layout, rest, "Z07:00")
-    hours, minutes = int(found[2]), int(found[3])
+    hours, minutes = int(match[2]), int(match[3])
     if hours > 24:
         raise TimeError(f"parsing time {_quote(text)}: time zone offset hour out of range")
     if minutes > 60:
         raise TimeError(f"parsing time {_quote(text)}: time zone offset minute out of range")
     offset = timedelta(hours=hours, minutes=minutes)
-    return (-offset if found[1] == "-" else offset), rest[6:]
+    return (-offset if match[1] == "-" else offset), rest[6:]

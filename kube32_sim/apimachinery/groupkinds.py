@@ -1,17 +1,14 @@
-"""Which kinds a Kubernetes API server knows by name, and which of them are forms of the same thing.
-
-Only for messages about bodies whose apiVersion or kind is not the one the path asks for.
-"""
+"""Build upstream's error messages for a body whose apiVersion or kind does not match the request path."""
 
 from __future__ import annotations
 
 from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.errors import ApiError, bad_request
 
-#: Where a "no kind is registered" message says it looked.
+# The source location that upstream quotes in "no kind is registered" errors.
 _SCHEME = "pkg/api/legacyscheme/scheme.go:30"
 
-#: Versions that are known by name but no longer in the OpenAPI document: group/version -> kinds.
+# Kinds that are still registered upstream but absent from the OpenAPI document, by group/version.
 _REMOVED_KINDS = {
     "admissionregistration.k8s.io/v1beta1": "MutatingWebhookConfiguration ValidatingWebhookConfiguration",
     "apiextensions.k8s.io/v1beta1": "CustomResourceDefinition",
@@ -34,7 +31,7 @@ _REMOVED_KINDS = {
     "storage.k8s.io/v1beta1": "CSIDriver CSINode StorageClass VolumeAttachment",
 }
 
-#: Where upstream keeps the internal form of a kind that several groups have.
+# The Go package of the internal type, for kinds that exist in several groups.
 _INTERNAL_PACKAGES = {
     "DaemonSet": "apps",
     "Deployment": "apps",
@@ -48,24 +45,24 @@ _INTERNAL_PACKAGES = {
 
 
 def split_version(api_version: str) -> tuple[str, str]:
-    """`apps/v1` -> (`apps`, `v1`), `v1` -> (``, `v1`)."""
+    """Split an apiVersion into group and version. The core group is ""."""
     group, _, version = api_version.rpartition("/")
     return group, version
 
 
 def is_registered(group: str, version: str, kind: str) -> bool:
-    known = schema.is_registered(group, version, kind)
-    return known or kind in _REMOVED_KINDS.get(f"{group}/{version}", "").split()
+    in_schema = schema.is_registered(group, version, kind)
+    return in_schema or kind in _REMOVED_KINDS.get(f"{group}/{version}", "").split()
 
 
 def internal_name(group: str, kind: str) -> str:
-    """The Go type that every version of a kind is converted to: `core.ConfigMap`."""
-    home = _INTERNAL_PACKAGES.get(kind) or group.partition(".")[0] or "core"
-    return f"{home}.{kind}"
+    """Return the name of a kind's internal Go type, such as `core.ConfigMap`."""
+    package = _INTERNAL_PACKAGES.get(kind) or group.partition(".")[0] or "core"
+    return f"{package}.{kind}"
 
 
 def kind_mismatch_message(api_version: str, kind: str, group: str, expected_kind: str) -> str | None:
-    """Why a body of this kind cannot become the expected one; None where upstream would convert it."""
+    """Explain why `kind` cannot be converted to `expected_kind`. Return None if upstream can convert it."""
     body_group, version = split_version(api_version)
     if not is_registered(body_group, version, kind):
         return not_registered_message(api_version, kind)
@@ -80,7 +77,7 @@ def not_registered_message(api_version: str, kind: str) -> str:
 
 
 def version_mismatch_error(api_version: str, expected: str) -> ApiError:
-    """400 for a body in another version than the path's."""
+    """Return a 400 for a body whose apiVersion differs from the request path."""
     return bad_request(
         f"the API version in the data ({api_version}) does not match the expected API version ({expected})"
     )

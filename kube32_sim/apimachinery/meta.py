@@ -1,4 +1,4 @@
-"""Small helpers on objects: identity, values of selectable fields."""
+"""Accessors for object metadata, storage keys and selectable fields."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.types import JsonObject
 
 
 def object_key(resource_type: ResourceType, namespace: str, name: str) -> str:
-    """Where an object is kept: `namespace/name`, or the name alone for cluster-scoped types."""
+    """Return an object's storage key: `namespace/name`, or `name` for a cluster-scoped type."""
     return f"{namespace}/{name}" if resource_type.namespaced else name
 
 
@@ -23,7 +23,7 @@ def parse_revision(resource_version: str) -> int | None:
 
 
 def get_nested(obj: Any, path: str) -> Any:
-    """The value at a dotted path of field names, None where there is none."""
+    """Return the value at a dotted path, or None if it is missing."""
     for part in path.split("."):
         if not isinstance(obj, dict):
             return None
@@ -37,14 +37,13 @@ _ZERO_VALUES = {
     "status.replicas": "0",
     "status.successful": "0",
 }
-"""Selectable fields that are no strings in Go show their zero value where they are absent."""
+"""The Go zero values that selectors see when a non-string field is absent."""
 
-_FIELD_ALIASES = {"status.successful": "status.succeeded"}
-"""Selectable fields whose label is not their path."""
+_FIELD_ALIASES = {"status.successful": "status.succeeded"}  # selector label -> path in the object
 
 
 def format_field_value(value: Any) -> str:
-    """A value as field selectors compare it; lists and objects have none."""
+    """Format a value for field selector matching. Lists and objects become ""."""
     if isinstance(value, str):
         return value
     if isinstance(value, bool):
@@ -53,13 +52,13 @@ def format_field_value(value: Any) -> str:
 
 
 def field_reader(resource_type: ResourceType) -> Callable[[JsonObject], tuple[str, ...]]:
-    """How to read the values of a row's selectable fields, in their order, off an object in the stored form.
+    """Build a function that extracts the values of `resource_type.fields`, in order, from a stored object.
 
-    The kind's strategy has the first word (`Strategy.fields`); otherwise a value is at its path.
+    `Strategy.fields` takes precedence over looking up each field by its path.
     """
     if not resource_type.fields:
         return lambda _: ()
-    own = resource_type.strategy.fields
+    strategy_fields = resource_type.strategy.fields
     paths = [(_FIELD_ALIASES.get(path, path).split("."), _ZERO_VALUES.get(path, "")) for path in resource_type.fields]
     readers = [(parts[0], parts[1:], zero) for parts, zero in paths]
     source = (
@@ -69,9 +68,9 @@ def field_reader(resource_type: ResourceType) -> Callable[[JsonObject], tuple[st
     )
 
     def read(obj: JsonObject) -> tuple[str, ...]:
-        special = own(obj)
-        if special is not None:
-            return tuple(special.get(path, "") for path in resource_type.fields)
+        computed = strategy_fields(obj)
+        if computed is not None:
+            return tuple(computed.get(path, "") for path in resource_type.fields)
         values = []
         for first, inner, zero in readers:
             value = obj.get(first)

@@ -1,7 +1,7 @@
-"""The options of a request: read off its query parameters (or a DeleteOptions body) and checked.
+"""Parse and validate request options from query parameters or a DeleteOptions body.
 
-Wording follows apimachinery's `pkg/apis/meta/v1/validation` and `pkg/apis/meta/internalversion/validation`, and Go's
-strconv where a number does not parse (400).  What options mean is the registry's business.
+Messages follow apimachinery's `pkg/apis/meta/v1/validation` and `pkg/apis/meta/internalversion/validation`, and Go's
+strconv for malformed numbers.
 """
 
 from __future__ import annotations
@@ -43,10 +43,12 @@ _POLICIES = ("Foreground", "Background", "Orphan")
 
 @dataclass(frozen=True, slots=True)
 class ListOptions:
-    """For list, watch and deletecollection.
+    """Options for list, watch and deletecollection requests.
 
-    resource_version: None where not given (or given empty), else a number; 0 means any.  match: `Exact`, `NotOlderThan`
-    or "".  limit: 0 for no limit.  timeout_seconds: None where not given.
+    Attributes:
+        resource_version: None if absent or empty. 0 means any version.
+        match: The resourceVersionMatch: `Exact`, `NotOlderThan` or "".
+        limit: Page size, or 0 for no limit.
     """
 
     labels: LabelSelector
@@ -63,7 +65,7 @@ class ListOptions:
 
 @dataclass(frozen=True, slots=True)
 class WriteOptions:
-    """For create, update and patch.  field_validation is one of Ignore, Warn and Strict; force only for apply."""
+    """Options for create, update and patch requests. `force` is used only by server-side apply."""
 
     dry_run: bool = False
     field_manager: str = ""
@@ -73,9 +75,11 @@ class WriteOptions:
 
 @dataclass(frozen=True, slots=True)
 class DeleteOptions:
-    """grace: as asked for (it may be negative), None where not given.
+    """Options for delete and deletecollection requests.
 
-    propagation: Foreground, Background, Orphan or None, with the deprecated orphanDependents translated.
+    Attributes:
+        grace: The requested gracePeriodSeconds, which may be negative.
+        propagation: The propagationPolicy, or the equivalent of the deprecated orphanDependents.
     """
 
     dry_run: bool = False
@@ -87,7 +91,7 @@ class DeleteOptions:
 
 @dataclass(frozen=True, slots=True)
 class LogOptions:
-    """Of a pod's log.  Numbers are None where not given; since_time is in seconds since 1970."""
+    """Options for a pod log request. `since_time` is a Unix timestamp in seconds."""
 
     container: str = ""
     previous: bool = False
@@ -110,7 +114,7 @@ def _first_param(query: Query, key: str) -> str:
 
 
 def _int_param(query: Query, key: str) -> int | None:
-    """An int64 parameter, None where absent; raises 400 as Go's ParseInt words it."""
+    """Parse an optional int64 parameter, raising a 400 with Go's ParseInt message if it is invalid."""
     values = query.get(key)
     if not values:
         return None
@@ -128,7 +132,7 @@ def _bool_param(query: Query, key: str) -> bool | None:
 
 
 def parse_resource_version(text: str) -> int | None:
-    """None for "", else the number; raises ApiError 400."""
+    """Parse a resourceVersion parameter. Return None if it is empty, and raise a 400 if it is invalid."""
     if not text:
         return None
     if not _UINT(text):
@@ -151,14 +155,14 @@ def _raise_if_invalid(kind: str, errors: Sequence[FieldError]) -> None:
 
 
 def parse_get_options(query: Query) -> int | None:
-    """The resourceVersion a get asks for (at least that new; 0 means any)."""
+    """Return the minimum resourceVersion of a get request. 0 means any version."""
     return parse_resource_version(_first_param(query, "resourceVersion")) if query else None
 
 
 def parse_list_options(
     query: Query, resource_type: ResourceType, *, watch: bool = False, name: str = ""
 ) -> ListOptions:
-    """Options of a list, or with `watch` of a watch; `name` restricts to one object (the old watch paths)."""
+    """Parse list or watch options. `name` selects a single object, as in the legacy `/watch/` paths."""
     if not query and not name and not watch:
         return DEFAULT_LIST_OPTIONS
     limit, timeout = _int_param(query, "limit"), _int_param(query, "timeoutSeconds")
@@ -189,7 +193,7 @@ def parse_list_options(
 
 
 def _restrict_to_name(fields: FieldSelector, name: str) -> FieldSelector:
-    """The selection of the one object that a path names; raises ApiError 400 where the selector asks for another."""
+    """Return a selector for the named object, raising a 400 if `fields` does not select that name."""
     if not fields.matches_all and fields.exact("metadata.name") != name:
         raise bad_request("fieldSelector metadata.name doesn't match requested name")
     return fields if not fields.matches_all else FieldSelector([FieldRequirement("metadata.name", "=", name)])
@@ -240,7 +244,7 @@ def parse_update_options(query: Query) -> WriteOptions:
 
 
 def parse_patch_options(query: Query, *, apply: bool = False) -> WriteOptions:
-    """Options of a patch; `apply`: it is a server-side apply."""
+    """Parse the options of a patch request. Set `apply` for server-side apply."""
     if not query and not apply:
         return DEFAULT_WRITE_OPTIONS
     errors = []
@@ -266,15 +270,15 @@ def _parse_write_options(kind: str, query: Query, errors: list[FieldError]) -> W
 
 
 def _validate_printable(manager: str) -> list[FieldError]:
-    """What Go's unicode.IsPrint takes for no printable character; places are counted in bytes."""
+    """Report each character that Go's unicode.IsPrint rejects, with its byte offset."""
     if manager.isprintable():
         return []
-    errors, place = [], 0
+    errors, offset = [], 0
     for character in manager:
         if not character.isprintable():
-            reason = f"invalid character U+{ord(character):04X} (at position {place})"
+            reason = f"invalid character U+{ord(character):04X} (at position {offset})"
             errors.append(invalid_value("fieldManager", manager, reason))
-        place += len(character.encode("utf-8", "surrogatepass"))
+        offset += len(character.encode("utf-8", "surrogatepass"))
     return errors
 
 
@@ -285,9 +289,10 @@ def _validate_dry_run(values: Sequence[str]) -> list[FieldError]:
 
 
 def parse_delete_options(query: Query, body: JsonObject | None = None) -> DeleteOptions:
-    """Options of a delete or deletecollection: the decoded body where there is one, else the query parameters.
+    """Parse delete options from the decoded body, or from the query if there is no body.
 
-    `body` may be any JSON object; raises ApiError 400 for what is no DeleteOptions, 422 for bad values.
+    Raises:
+        ApiError: 400 if the body is not a DeleteOptions, or 422 if a value is invalid.
     """
     if body is not None:
         return _build_delete_options(*_parse_delete_body(body))
@@ -303,7 +308,7 @@ def parse_delete_options(query: Query, body: JsonObject | None = None) -> Delete
 
 
 def parse_log_options(query: Query, name: str) -> LogOptions:
-    """Options of the log of the pod `name`."""
+    """Parse and validate the options of a log request for the pod `name`."""
     tail, limit, since = (_int_param(query, key) for key in ("tailLines", "limitBytes", "sinceSeconds"))
     since_time = _time_param(_first_param(query, "sinceTime"))
     errors = []
@@ -322,12 +327,12 @@ def parse_log_options(query: Query, name: str) -> LogOptions:
 
 
 def _time_param(text: str) -> float | None:
-    """A time parameter in seconds since 1970; None where it is empty or Go's zero time."""
+    """Parse a time parameter as Unix seconds. Return None if it is empty or Go's zero time."""
     try:
-        moment = canonicalize(text) if text not in ("", "null") else None
+        timestamp = canonicalize(text) if text not in ("", "null") else None
     except TimeError as error:
         raise bad_request(str(error)) from None
-    return parse_time(moment) if moment is not None else None
+    return parse_time(timestamp) if timestamp is not None else None
 
 
 _BODY_TYPES: tuple[tuple[str, type, str], ...] = (
@@ -341,8 +346,8 @@ _BODY_TYPES: tuple[tuple[str, type, str], ...] = (
 
 def _parse_delete_body(body: JsonObject) -> tuple[list[str], int | None, str | None, bool | None, JsonObject]:
     _check_kind(body)
-    for field, wanted, shown in _BODY_TYPES:
-        _check_type(body, field, wanted, f"DeleteOptions.{field}", shown)
+    for field, expected, go_type in _BODY_TYPES:
+        _check_type(body, field, expected, f"DeleteOptions.{field}", go_type)
     grace = body.get("gracePeriodSeconds")
     if grace is not None and not -(2**63) <= grace < 2**63:
         raise _unmarshal_error(f"number {grace}", "DeleteOptions.gracePeriodSeconds", "int64")
@@ -366,10 +371,10 @@ def _check_kind(body: JsonObject) -> None:
         )
 
 
-def _check_type(holder: JsonObject, field: str, wanted: type, path: str, shown: str) -> None:
-    value = holder.get(field)
-    if value is not None and (not isinstance(value, wanted) or (wanted is int and isinstance(value, bool))):
-        raise _unmarshal_error(_json_kind(value), path, shown)
+def _check_type(parent: JsonObject, field: str, expected: type, path: str, go_type: str) -> None:
+    value = parent.get(field)
+    if value is not None and (not isinstance(value, expected) or (expected is int and isinstance(value, bool))):
+        raise _unmarshal_error(_json_kind(value), path, go_type)
 
 
 def _json_kind(value: Any) -> str:
@@ -380,8 +385,8 @@ def _json_kind(value: Any) -> str:
     return {str: "string", int: "number", list: "array", dict: "object"}.get(type(value), "null")
 
 
-def _unmarshal_error(found: str, path: str, wanted: str) -> ApiError:
-    return bad_request(f"json: cannot unmarshal {found} into Go struct field {path} of type {wanted}")
+def _unmarshal_error(json_type: str, path: str, go_type: str) -> ApiError:
+    return bad_request(f"json: cannot unmarshal {json_type} into Go struct field {path} of type {go_type}")
 
 
 def _build_delete_options(

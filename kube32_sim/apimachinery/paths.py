@@ -1,8 +1,7 @@
-"""What a request is about, read off its path and method without a router table; and the way back.
+"""Parse, resolve and build API request paths.
 
-A path alone says group, version, namespace, plural, name and subresource; `resolve` then looks whether the table has
-such a type and allows the verb.  So a custom resource is just one more row.  Query parameters are `options`' business,
-but for `watch`, which decides between list and watch.
+`parse` extracts the group, version, resource and verb without a routing table. `resolve` then looks up the resource
+type, so custom resources need no routes of their own.
 """
 
 from __future__ import annotations
@@ -22,8 +21,7 @@ from kube32_sim.apimachinery.errors import (
 )
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType, Subresource
 
-Query = Mapping[str, Sequence[str]]
-"""Decoded query parameters, each with all its values in order."""
+Query = Mapping[str, Sequence[str]]  # decoded query parameters, each with all of its values in order
 
 NO_QUERY: Query = {}
 
@@ -34,14 +32,15 @@ _INVALID_ESCAPE = re.compile("%(?![0-9a-fA-F]{2})").search
 
 
 class RequestInfo(NamedTuple):
-    """kind: resource, discovery, openapi, health, version, metrics, index (`/`) or other.
+    """The attributes of a request, derived from its method and URL.
 
-    verb: for resources create, get, list, watch, update, patch, delete, deletecollection; the method in small letters
-    for all else, and for methods that Kubernetes has no verb for.
-    group, version: of resources, and of discovery as far as given.  prefix: `api` or `apis` (resources and discovery).
-    namespace: "" for cluster-scoped resources, namespaces themselves included.
-    rest: what follows the subresource (proxy), or the kind's first segment (openapi, health).
-    old_watch: asked through the deprecated `/watch/` prefix.
+    Attributes:
+        kind: One of resource, discovery, openapi, health, version, metrics, index (`/`) or other.
+        verb: The Kubernetes verb if there is one, otherwise the lowercase HTTP method.
+        prefix: `api`, `apis`, or the name of a health endpoint.
+        namespace: Empty for cluster-scoped resources, including namespaces.
+        rest: The path after the subresource, or after the first segment for openapi and health.
+        old_watch: Whether the path uses the deprecated `/watch/` prefix.
     """
 
     kind: str
@@ -59,20 +58,17 @@ class RequestInfo(NamedTuple):
 
 
 class RequestTarget(NamedTuple):
-    """The row a request is about, and the subresource if it names one."""
+    """The resource type and optional subresource that a request addresses."""
 
     resource_type: ResourceType
     subresource: Subresource | None
 
 
 def parse_query(raw: str) -> Query:
-    """The part of the URL after `?`, decoded (`+` is a space); keys without a value have the value "".
-
-    As Go reads it: what holds a semicolon or is escaped wrongly is left out.
-    """
+    """Decode a query string. Like Go, skip pairs that contain a semicolon or an invalid escape."""
     if not raw:
         return NO_QUERY
-    found: dict[str, list[str]] = {}
+    params: dict[str, list[str]] = {}
     for pair in raw.split("&"):
         if pair and ";" not in pair:
             key, _, value = pair.partition("=")
@@ -80,17 +76,17 @@ def parse_query(raw: str) -> Query:
                 if _INVALID_ESCAPE(pair):
                     continue
                 key, value = unquote_plus(key), unquote_plus(value)
-            found.setdefault(key, []).append(value)
-    return found
+            params.setdefault(key, []).append(value)
+    return params
 
 
 def is_true(values: Sequence[str] | None) -> bool:
-    """How Kubernetes reads a boolean parameter: anything present but `false` and `0` is true."""
+    """Parse a boolean parameter as Kubernetes does: any value except `false` or `0` is true."""
     return bool(values) and values[0].lower() not in _FALSE  # type: ignore[index]
 
 
 def parse(method: str, path: str, query: Query = NO_QUERY) -> RequestInfo:
-    """`path` as it stands in the request line, still percent-encoded, without the query.  Never fails."""
+    """Classify a request by its method, percent-encoded path and query. This never raises."""
     if "%" in path:
         path = unquote(path)
     parts = path.split("/")
@@ -121,7 +117,7 @@ def _parse_non_resource(method: str, path: str, first: str, rest: list[str]) -> 
 
 
 def _parse_api_path(method: str, path: str, query: Query, group: str, parts: list[str], prefix: str) -> RequestInfo:
-    """`parts` starts with the version."""
+    """Parse the segments of an API path, starting at the version."""
     if len(parts) < 2:
         version = parts[0] if parts else ""
         return RequestInfo("discovery", method.lower(), path, prefix, group, version)
@@ -164,18 +160,18 @@ _OBJECT_VERBS = frozenset(("get", "update", "patch", "delete"))
 
 
 def resolve(table: ResourceTable, info: RequestInfo) -> RequestTarget:
-    """The row a resource request is about; raises ApiError 404 (no such path), 405, 400 (a bad name)."""
+    """Look up a request's resource type. Raise a 404, 405 or 400 for a bad path, verb or name respectively."""
     resource_type = table.by_path(info.group, info.version, info.plural)
     if resource_type is None or (info.namespace and not resource_type.namespaced):
         raise path_not_found()
-    everywhere = resource_type.namespaced and not info.namespace
-    if everywhere and info.name and "/namespaces//" in info.path:
+    all_namespaces = resource_type.namespaced and not info.namespace
+    if all_namespaces and info.name and "/namespaces//" in info.path:
         raise bad_request("Namespace parameter required.")
-    if not info.old_watch and not _is_served(resource_type, info, everywhere):
+    if not info.old_watch and not _is_served(resource_type, info, all_namespaces):
         raise path_not_found()
     if info.subresource:
         target = RequestTarget(resource_type, _resolve_subresource(resource_type, info))
-    elif not _is_verb_allowed(resource_type, info, everywhere):
+    elif not _is_verb_allowed(resource_type, info, all_namespaces):
         raise method_not_allowed()
     else:
         target = RequestTarget(resource_type, None)
@@ -184,7 +180,7 @@ def resolve(table: ResourceTable, info: RequestInfo) -> RequestTarget:
 
 
 def _check_name(info: RequestInfo) -> None:
-    """What no name of an object can be, as the storage of a real server refuses it (two slashes are an empty name)."""
+    """Reject object names that kube-apiserver's storage layer rejects, including an empty path segment."""
     reason = ""
     if info.subresource and not info.name:
         raise bad_request("name must be provided")
@@ -196,29 +192,29 @@ def _check_name(info: RequestInfo) -> None:
         raise bad_request(f"Name parameter invalid: {go_value(info.name)}: {reason}")
 
 
-def _is_served(resource_type: ResourceType, info: RequestInfo, everywhere: bool) -> bool:
-    """Whether the path exists at all: objects of namespaced types have a namespace, create-only types no objects."""
-    if everywhere:
+def _is_served(resource_type: ResourceType, info: RequestInfo, all_namespaces: bool) -> bool:
+    """Return whether the path exists. Namespaced objects need a namespace; create-only types have no objects."""
+    if all_namespaces:
         return not info.name and not info.subresource and "list" in resource_type.verbs
     return not info.name or bool(info.subresource) or "get" in resource_type.verbs
 
 
 def _resolve_subresource(resource_type: ResourceType, info: RequestInfo) -> Subresource:
-    found = resource_type.subresource(info.subresource)
-    if found is None and resource_type.custom is not None:
+    subresource = resource_type.subresource(info.subresource)
+    if subresource is None and resource_type.custom is not None:
         raise not_found(resource_type.group, resource_type.plural, info.name)
-    if found is None or info.old_watch or (info.rest and info.subresource != "proxy"):
+    if subresource is None or info.old_watch or (info.rest and info.subresource != "proxy"):
         raise path_not_found()
-    if info.verb not in found.verbs:
+    if info.verb not in subresource.verbs:
         raise (
             method_not_allowed()
             if resource_type.custom is None
             else method_not_supported(resource_type.group, resource_type.plural, info.verb)
         )
-    return found
+    return subresource
 
 
-def _is_verb_allowed(resource_type: ResourceType, info: RequestInfo, everywhere: bool) -> bool:
+def _is_verb_allowed(resource_type: ResourceType, info: RequestInfo, all_namespaces: bool) -> bool:
     verb = info.verb
     if verb not in resource_type.verbs:
         return False
@@ -226,11 +222,11 @@ def _is_verb_allowed(resource_type: ResourceType, info: RequestInfo, everywhere:
         return verb == "watch"
     if info.name:
         return verb in _OBJECT_VERBS
-    return verb in (_ALL_NAMESPACES_VERBS if everywhere else _COLLECTION_VERBS)
+    return verb in (_ALL_NAMESPACES_VERBS if all_namespaces else _COLLECTION_VERBS)
 
 
 def not_found_is_plain(table: ResourceTable, info: RequestInfo) -> bool:
-    """Whether an unknown path is answered with the text `404 page not found` instead of a Status, as upstream does.
+    """Return whether upstream responds with plain-text `404 page not found` instead of a Status.
 
     This applies outside the API, and outside the built-in groups if no CRD serves the version, plural and scope.
     """
@@ -254,7 +250,7 @@ PLAIN_NOT_FOUND_MSG = "404 page not found\n"
 
 
 def build_path(resource_type: ResourceType, namespace: str = "", name: str = "", subresource: str = "") -> str:
-    """The path of a collection, an object or its subresource; the inverse of `parse`.  Names need no escaping."""
+    """Return the URL path of a collection, object or subresource. Names are not escaped."""
     path = (
         f"/apis/{resource_type.group}/{resource_type.version}"
         if resource_type.group

@@ -1,7 +1,7 @@
-"""Kubernetes quantities: `100m`, `1.5Gi`, `2e3`, exact and with the canonical text Go writes.
+"""Parse and format Kubernetes quantities such as `100m`, `1.5Gi` and `2e3` with exact arithmetic.
 
-Everything is counted in whole billionths (`nanos`), the finest step Kubernetes knows: parsing rounds anything finer
-away from zero, as upstream does.  Rules and messages: apimachinery's `pkg/api/resource`.
+Values are integers in billionths (`nanos`), and finer precision is rounded away from zero. Rules and messages follow
+apimachinery's `pkg/api/resource`.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _DECIMAL_SUFFIX = {exponent: suffix for suffix, exponent in _DECIMAL.items()}
 _BINARY = {"Ki": 10, "Mi": 20, "Gi": 30, "Ti": 40, "Pi": 50, "Ei": 60}
 _BINARY_SUFFIX = ("", *_BINARY)
 
-#: Digits and decimal exponents past this are no resource anyone has; they would only cost time.
+# Limit the cost of parsing. No realistic quantity comes close to these values.
 _MAX_DIGITS = 1000
 _MAX_EXPONENT = 1000
 
@@ -34,12 +34,12 @@ DECIMAL_EXPONENT = "DecimalExponent"
 
 
 class QuantityError(ValueError):
-    """A text that is no quantity; the message is upstream's."""
+    """An invalid quantity. The message matches upstream."""
 
 
 @dataclass(frozen=True, slots=True)
 class Quantity:
-    """nanos: the value in billionths.  format: how it is written.  text: its canonical text."""
+    """A parsed quantity: its value in billionths, its suffix format and its canonical string."""
 
     nanos: int
     format: str
@@ -47,7 +47,7 @@ class Quantity:
 
     @property
     def value(self) -> int:
-        """Whole units, rounded away from zero."""
+        """The value in whole units, rounded away from zero."""
         return _round_up(self.nanos, NANO)
 
 
@@ -56,8 +56,8 @@ def _round_up(amount: int, unit: int) -> int:
 
 
 def parse(text: str) -> Quantity:
-    """The quantity a text stands for; raises QuantityError."""
-    # Long texts stay out of the cache, so that what it holds is bounded.
+    """Parse a quantity, raising `QuantityError` if it is invalid."""
+    # Do not cache long strings, so that the cache's memory use is bounded.
     return _parse_cached(text) if len(text) <= 40 else _parse(text)
 
 
@@ -70,42 +70,42 @@ def is_quantity(text: str) -> bool:
 
 
 def canonicalize(text: str) -> str:
-    """The text Go writes for a quantity read from `text`; raises QuantityError."""
+    """Return the canonical form of a quantity, raising `QuantityError` if it is invalid."""
     return parse(text).text
 
 
 def value(text: str) -> int:
-    """Whole units of a quantity's text, rounded up; raises QuantityError."""
+    """Parse a quantity into whole units, rounded away from zero. Raise `QuantityError` if it is invalid."""
     return parse(text).value
 
 
 def parse_resource_list(amounts: Mapping[str, str] | None) -> dict[str, Quantity]:
-    """Amounts by resource, sorted; raises QuantityError."""
+    """Parse a ResourceList, sorted by resource name. Raise `QuantityError` for an invalid amount."""
     return {name: parse(amounts[name]) for name in sorted(amounts)} if amounts else {}
 
 
 def from_nanos(nanos: int, form: str = DECIMAL_SI) -> Quantity:
-    """A quantity of a value, for sums and differences."""
+    """Create a quantity from a value in billionths."""
     return Quantity(nanos, form, _format_canonical(nanos, form))
 
 
 def add(left: Quantity, right: Quantity) -> Quantity:
-    """Their sum, written the way the left one is (the right one, where the left is zero)."""
+    """Return the sum in the format of `left`, or of `right` if `left` is zero."""
     return from_nanos(left.nanos + right.nanos, left.format if left.nanos else right.format)
 
 
 def sub(left: Quantity, right: Quantity) -> Quantity:
-    """Their difference, written the way the left one is (the right one, where the left is zero)."""
+    """Return the difference in the format of `left`, or of `right` if `left` is zero."""
     return from_nanos(left.nanos - right.nanos, left.format if left.nanos else right.format)
 
 
 def _parse(text: str) -> Quantity:
     if not text:
         raise QuantityError(INVALID_FORMAT_MSG)
-    found = _SYNTAX.fullmatch(text)
-    if found is None:
+    match = _SYNTAX.fullmatch(text)
+    if match is None:
         raise QuantityError(INVALID_FORMAT_MSG)
-    sign, whole, _, fraction, suffix = found.groups()
+    sign, whole, _, fraction, suffix = match.groups()
     whole, fraction = whole or "0", fraction or ""
     base, exponent, form = _parse_suffix(suffix)
     if len(whole) + len(fraction) > _MAX_DIGITS or abs(exponent) > _MAX_EXPONENT:
@@ -116,23 +116,23 @@ def _parse(text: str) -> Quantity:
         nanos = _MAX_INT64 * NANO
     if sign == "-":
         nanos = -nanos
-    written = text if _looks_canonical(whole, fraction, exponent, form) else _format_canonical(nanos, form)
-    return Quantity(nanos, form, written)
+    canonical = text if _looks_canonical(whole, fraction, exponent, form) else _format_canonical(nanos, form)
+    return Quantity(nanos, form, canonical)
 
 
 _parse_cached = lru_cache(maxsize=8192)(_parse)
 
 
 def _parse_suffix(suffix: str) -> tuple[int, int, str]:
-    """A suffix as (base, exponent, format)."""
+    """Return the (base, exponent, format) of a suffix."""
     if suffix in _DECIMAL:
         return 10, _DECIMAL[suffix], DECIMAL_SI
     if suffix in _BINARY:
         return 2, _BINARY[suffix], BINARY_SI
-    found = _EXPONENT.fullmatch(suffix)
-    if found is None or len(suffix) > 12:
+    match = _EXPONENT.fullmatch(suffix)
+    if match is None or len(suffix) > 12:
         raise QuantityError(INVALID_SUFFIX_MSG)
-    return 10, int(found[1]), DECIMAL_EXPONENT
+    return 10, int(match[1]), DECIMAL_EXPONENT
 
 
 def _to_nanos(mantissa: int, places: int, base: int, exponent: int) -> int:
@@ -143,7 +143,7 @@ def _to_nanos(mantissa: int, places: int, base: int, exponent: int) -> int:
 
 
 def _looks_canonical(whole: str, fraction: str, exponent: int, form: str) -> bool:
-    """Upstream's short cut: a text that looks canonical is written back unchanged, `1.500` and `+5` among them."""
+    """Return whether upstream's fast path keeps the input unchanged, as it does for `1.500` and `+5`."""
     if form == BINARY_SI:
         precision = 15 - len(whole) - exponent * 3 // 10 - 1
         return not fraction and precision >= 0 and int(whole) & 7 != 0

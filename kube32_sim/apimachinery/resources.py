@@ -1,8 +1,7 @@
-"""The table of resource types: one row a type, and everything else derives from the rows.
+"""Resource types and the table that holds them.
 
-Routes, discovery, OpenAPI, printing columns, validation and storage are computed from a `ResourceType`;
-adding a type is adding a row (built-in rows are in `apis/builtin.py`; a CustomResourceDefinition adds rows at run
-time).
+Routing, discovery, OpenAPI, printer columns, validation and storage all derive from `ResourceType`. Built-in types are
+defined in `apis/builtin.py`, and CRDs add types at runtime.
 """
 
 from __future__ import annotations
@@ -20,15 +19,14 @@ if TYPE_CHECKING:
     from kube32_sim.apimachinery.tables import Columns
 
 
-MAX_REMOVED_TYPES = 256
-"""Of how many types that have gone the names are remembered, for requests that began before."""
+MAX_REMOVED_TYPES = 256  # removed types that are remembered for in-flight requests
 ALL_VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "update", "watch")
 _VERSION = re.compile(r"v([0-9]+)(?:(alpha|beta)([0-9]+))?").fullmatch
 _STAGES = {None: 2, "beta": 1, "alpha": 0}
 
 
 def version_rank(version: str) -> tuple[int, int, int, str]:
-    """Sort key for API versions by priority: v2, v1, v1beta2, v1alpha1, then other names alphabetically."""
+    """Return a key that sorts API versions by priority: v2, v1, v1beta2, v1alpha1, then others by name."""
     match = _VERSION(version)
     if match is None:
         return (1, 0, 0, version)
@@ -37,7 +35,7 @@ def version_rank(version: str) -> tuple[int, int, int, str]:
 
 @dataclass(frozen=True, slots=True)
 class Subresource:
-    """`name` as in the path; `kind`, `group`, `version` of the object it takes or answers ("": the parent's)."""
+    """A subresource and the kind of object that it serves. An empty group or version means the parent's."""
 
     name: str
     verbs: tuple[str, ...]
@@ -86,14 +84,15 @@ class CustomSchema(Protocol):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class ResourceType:
-    """One served type: a resource in one version of one group.
+    """A resource in one version of one API group.
 
-    group_resource: (group, plural) under which objects are kept; two rows with the same storage are two views of the
-    same objects (events in core and events.k8s.io, autoscaling/v1 and v2); `view` converts then.  Empty for virtual
-    types that store nothing (SubjectAccessReview, …).
-    fields: selectable field paths besides metadata.name and metadata.namespace; `indexed`: those the store indexes.
-    schema: the definition's key in the OpenAPI document, such as `io.k8s.api.core.v1.Pod`; "" of custom types.
-    list_kind: the kind of its lists; left out, the kind and `List`.  custom: what a custom type's version knows.
+    Attributes:
+        schema: Name of the OpenAPI definition, such as `io.k8s.api.core.v1.Pod`. Empty for custom resources.
+        group_resource: The (group, plural) under which objects are stored, or empty for virtual resources. Types that
+            share it serve the same objects, as core and events.k8s.io Events do.
+        fields: Selectable fields other than metadata.name and metadata.namespace.
+        indexed: The selectable fields that the store indexes.
+        custom: The CRD version's schema, for custom resources.
     """
 
     group: str
@@ -132,7 +131,7 @@ class ResourceType:
 
 
 def _strip_schema(resource_type: ResourceType) -> ResourceType:
-    """What is remembered of a type that has gone: no schema, and nothing that is made of one."""
+    """Return a lightweight version of a removed type that does not reference its CRD's schema."""
     if resource_type.custom is None and resource_type.strategy is not None:
         return resource_type
     from kube32_sim.apimachinery.strategy import Strategy
@@ -141,36 +140,36 @@ def _strip_schema(resource_type: ResourceType) -> ResourceType:
 
 
 class ResourceTable:
-    """The rows, found by path or by kind.  Mutable: custom resources come and go; `changed` counts changes."""
+    """The current resource types, indexed by path and kind. `changed` counts additions and removals."""
 
-    def __init__(self, rows: Iterable[ResourceType] = ()) -> None:
+    def __init__(self, resource_types: Iterable[ResourceType] = ()) -> None:
         self._by_path: dict[tuple[str, str, str], ResourceType] = {}
         self._by_kind: dict[tuple[str, str, str], ResourceType] = {}
-        self._by_storage: dict[tuple[str, str], ResourceType] = {}
-        self._gone: dict[tuple[str, str], ResourceType] = {}
+        self._by_group_resource: dict[tuple[str, str], ResourceType] = {}
+        self._removed: dict[tuple[str, str], ResourceType] = {}
         self.changed = 0
-        for resource_type in rows:
+        for resource_type in resource_types:
             self.add(resource_type)
 
     def add(self, resource_type: ResourceType) -> None:
-        """A row without verbs is the form that objects are stored in, and not served."""
+        """Add a resource type. A type without verbs defines a storage version that is not served."""
         if resource_type.verbs:
             self._by_path[resource_type.group, resource_type.version, resource_type.plural] = resource_type
             self._by_kind[resource_type.group, resource_type.version, resource_type.kind] = resource_type
         if resource_type.stored:
-            self._by_storage.setdefault(resource_type.group_resource, resource_type)
+            self._by_group_resource.setdefault(resource_type.group_resource, resource_type)
         self.changed += 1
 
     def remove(self, resource_type: ResourceType) -> None:
         if resource_type.verbs:
             del self._by_path[resource_type.group, resource_type.version, resource_type.plural]
             del self._by_kind[resource_type.group, resource_type.version, resource_type.kind]
-        if self._by_storage.get(resource_type.group_resource) is resource_type:
-            del self._by_storage[resource_type.group_resource]
-            self._gone.pop(resource_type.group_resource, None)
-            self._gone[resource_type.group_resource] = _strip_schema(resource_type)
-            if len(self._gone) > MAX_REMOVED_TYPES:
-                del self._gone[next(iter(self._gone))]
+        if self._by_group_resource.get(resource_type.group_resource) is resource_type:
+            del self._by_group_resource[resource_type.group_resource]
+            self._removed.pop(resource_type.group_resource, None)
+            self._removed[resource_type.group_resource] = _strip_schema(resource_type)
+            if len(self._removed) > MAX_REMOVED_TYPES:
+                del self._removed[next(iter(self._removed))]
         self.changed += 1
 
     def by_path(self, group: str, version: str, plural: str) -> ResourceType | None:
@@ -180,26 +179,26 @@ class ResourceTable:
         return self._by_kind.get((group, version, kind))
 
     def by_group_resource(self, group_resource: tuple[str, str]) -> ResourceType:
-        """The row whose form objects are stored in (the first one added for that storage).
+        """Return the storage version of a resource, which is the first type that was added for it.
 
-        Of a type that has gone, the one it had: requests that began before may not be done.
+        Recently removed types are also found, because in-flight requests may still need them.
         """
-        resource_type = self._by_storage.get(group_resource)
-        return self._gone[group_resource] if resource_type is None else resource_type
+        resource_type = self._by_group_resource.get(group_resource)
+        return self._removed[group_resource] if resource_type is None else resource_type
 
     def serves(self, group_resource: tuple[str, str]) -> bool:
-        """Whether there is a row of that type now."""
-        return group_resource in self._by_storage
+        """Return whether the table currently has a type for `group_resource`."""
+        return group_resource in self._by_group_resource
 
     def group_resources(self) -> Sequence[tuple[str, str]]:
-        return tuple(self._by_storage)
+        return tuple(self._by_group_resource)
 
     def expect(self, group_resource: tuple[str, str]) -> bool:
-        """Whether there is a row of a type now; where there never was one, it is as if there had been.
+        """Return whether a type exists for `group_resource`, registering a placeholder if none is known.
 
-        Of a custom type something may be stored already while its definition is still to be read.
+        The store can receive a custom resource before its CRD has been processed.
         """
-        if group_resource not in self._by_storage and group_resource not in self._gone:
+        if group_resource not in self._by_group_resource and group_resource not in self._removed:
             resource_type = ResourceType(
                 group_resource[0],
                 "",
@@ -210,17 +209,17 @@ class ResourceTable:
                 schema="",
                 group_resource=group_resource,
             )
-            self._gone[group_resource] = _strip_schema(resource_type)
-        return group_resource in self._by_storage
+            self._removed[group_resource] = _strip_schema(resource_type)
+        return group_resource in self._by_group_resource
 
     def groups(self) -> dict[str, list[str]]:
-        """Group -> its versions, in the order rows were added."""
-        found: dict[str, list[str]] = {}
+        """Return the versions of each API group, in the order they were added."""
+        groups: dict[str, list[str]] = {}
         for group, version, _ in self._by_path:
-            versions = found.setdefault(group, [])
+            versions = groups.setdefault(group, [])
             if version not in versions:
                 versions.append(version)
-        return found
+        return groups
 
     def resource_types(self, group: str | None = None, version: str | None = None) -> list[ResourceType]:
         return [r for r in self if (group is None or r.group == group) and (version is None or r.version == version)]

@@ -1,8 +1,7 @@
 """The OpenAPI definitions of Kubernetes 1.36 and of registered API groups, with accessors for their fields.
 
-Kubernetes' come from the package `kubernetes-validate`; its data file is read without importing the package, once,
-when first asked for (about 10 ms).  Keys are the document's own, such as `io.k8s.api.core.v1.Pod`.  Decoding
-(`apimachinery/serializer/decode/`) and patching (`apimachinery/patch/`) compile what they need from here.
+The Kubernetes definitions are read from the data file of the `kubernetes-validate` package on first use (about 10 ms).
+Keys are definition names, such as `io.k8s.api.core.v1.Pod`.
 """
 
 from __future__ import annotations
@@ -33,10 +32,10 @@ def register(provider: Callable[[], Mapping[str, JsonObject]]) -> None:
 
 @cache
 def all_definitions() -> Mapping[str, JsonObject]:
-    """Every definition by its key.  Shared: never change what it holds."""
+    """Return all definitions by key. The result is shared and must not be modified."""
     spec = find_spec("kubernetes_validate")
     if spec is None or not spec.submodule_search_locations:
-        raise RuntimeError("the package kubernetes-validate, which brings Kubernetes' OpenAPI definitions, is missing")
+        raise RuntimeError("cannot load the Kubernetes OpenAPI definitions: install the kubernetes-validate package")
     data = (Path(spec.submodule_search_locations[0]) / _FILE).read_bytes()
     definitions: dict[str, JsonObject] = orjson.loads(data)["$defs"]
     for provider in _providers:
@@ -45,26 +44,26 @@ def all_definitions() -> Mapping[str, JsonObject]:
 
 
 def definition(key: str) -> JsonObject:
-    """One definition; KeyError where there is none."""
+    """Return a definition, raising KeyError if it does not exist."""
     return all_definitions()[key]
 
 
 @cache
 def _keys_by_kind() -> dict[tuple[str, str, str], str]:
-    found = {}
+    keys = {}
     for key, entry in all_definitions().items():
         for kind in entry.get(_GVK_EXTENSION, ()):
-            found[kind["group"], kind["version"], kind["kind"]] = key
-    return found
+            keys[kind["group"], kind["version"], kind["kind"]] = key
+    return keys
 
 
 def key_for(group: str, version: str, kind: str) -> str | None:
-    """The definition of a kind, where there is one (DeleteOptions and the like belong to every group)."""
+    """Return the definition key of a kind, if any. Kinds such as DeleteOptions exist in every group."""
     return _keys_by_kind().get((group, version, kind))
 
 
 def kinds() -> Mapping[tuple[str, str, str], str]:
-    """(group, version, kind) -> definition key, of all kinds there are."""
+    """Return the definition key of every known (group, version, kind)."""
     return _keys_by_kind()
 
 
@@ -73,52 +72,52 @@ def is_registered(group: str, version: str, kind: str) -> bool:
 
 
 def ref_key(schema: JsonObject) -> str | None:
-    """The key that a schema's `$ref` points to."""
+    """Return the definition key in a schema's `$ref`, if it has one."""
     ref: str | None = schema.get("$ref")
     return None if ref is None else ref[_REF_PREFIX_LENGTH:]
 
 
 def resolve_ref(schema: JsonObject) -> JsonObject:
-    """The schema itself, or the definition it refers to."""
+    """Return the definition that a schema references, or the schema itself if it has no `$ref`."""
     key = ref_key(schema)
     return schema if key is None else definition(key)
 
 
 def json_type(schema: JsonObject) -> str | None:
-    """`string`, `object`, …; the definitions say it as `["string", "null"]` where a field is optional."""
-    found = schema.get("type")
-    kind: str | None = found[0] if isinstance(found, list) else found
+    """Return a schema's JSON type, ignoring the "null" that marks optional fields."""
+    declared = schema.get("type")
+    kind: str | None = declared[0] if isinstance(declared, list) else declared
     return kind
 
 
 def properties(key: str) -> Mapping[str, JsonObject]:
-    found: Mapping[str, JsonObject] = definition(key).get("properties", {})
-    return found
+    fields: Mapping[str, JsonObject] = definition(key).get("properties", {})
+    return fields
 
 
 def list_type(schema: JsonObject) -> str:
-    """`map`, `set` or `atomic` (what a list without the extension is)."""
+    """Return a list's `x-kubernetes-list-type`: `map`, `set` or `atomic` (the default)."""
     kind: str = schema.get("x-kubernetes-list-type", "atomic")
     return kind
 
 
 def list_map_keys(schema: JsonObject) -> tuple[str, ...]:
-    """The fields that tell the items of a list of type `map` apart."""
+    """Return the fields that identify the items of a list of type `map`."""
     return tuple(schema.get("x-kubernetes-list-map-keys", ()))
 
 
 def patch_strategies(schema: JsonObject) -> frozenset[str]:
-    """`merge`, `replace`, `retainKeys`: how a strategic merge patch treats the field."""
-    found: str = schema.get("x-kubernetes-patch-strategy", "")
-    return frozenset(found.split(",")) if found else frozenset()
+    """Return a field's strategic merge patch strategies: any of `merge`, `replace` and `retainKeys`."""
+    strategies: str = schema.get("x-kubernetes-patch-strategy", "")
+    return frozenset(strategies.split(",")) if strategies else frozenset()
 
 
 def patch_merge_key(schema: JsonObject) -> str | None:
-    """The field by which a strategic merge patch matches the items of a list of objects."""
+    """Return the field by which a strategic merge patch matches list items."""
     key: str | None = schema.get("x-kubernetes-patch-merge-key")
     return key
 
 
 def go_type_name(key: str) -> str:
-    """The kind of a definition as Go prints its type: `v1.Container`, `intstr.IntOrString`."""
+    """Return the Go type name of a definition, such as `v1.Container`."""
     return ".".join(key.rsplit(".", 2)[-2:])

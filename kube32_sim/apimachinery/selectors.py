@@ -1,7 +1,6 @@
-"""Label selectors: parsed once, then one quick call per object.
+"""Parse label selectors and match them against labels.
 
-The grammar and the wording of errors are apimachinery's `pkg/labels`.  Nothing here looks at objects: it is handed
-labels.  What selects by fields is `field_selectors`.
+The grammar and error messages follow apimachinery's `pkg/labels`.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ _MAX_INT = 2**63
 
 
 class Requirement(NamedTuple):
-    """`operator` is one of = == != in notin exists ! > <; values are sorted and empty for exists and !."""
+    """One term of a label selector. `operator` is =, ==, !=, in, notin, exists, !, > or <."""
 
     key: str
     operator: str
@@ -42,18 +41,18 @@ class Requirement(NamedTuple):
 
 
 def _parse_int(text: str) -> int | None:
-    """What Go's ParseInt(text, 10, 64) reads."""
+    """Parse a decimal int64 like Go's ParseInt, returning None if it is invalid."""
     if not _INT(text):
         return None
     value = int(text)
     return value if -_MAX_INT <= value < _MAX_INT else None
 
 
-def _compare(key: str, operator: str, bound: int) -> Callable[[Labels], bool]:
+def _compare(key: str, operator: str, threshold: int) -> Callable[[Labels], bool]:
     def matches(labels: Labels) -> bool:
         text = labels.get(key)
         value = None if text is None else _parse_int(text)
-        return value is not None and (value > bound if operator == ">" else value < bound)
+        return value is not None and (value > threshold if operator == ">" else value < threshold)
 
     return matches
 
@@ -70,10 +69,10 @@ def _predicate(requirement: Requirement) -> Callable[[Labels], bool]:
         excluded = frozenset(values)
         return lambda labels: labels.get(key) not in excluded
     if len(values) == 1:
-        only = values[0]
-        return lambda labels: labels.get(key) == only
-    wanted = frozenset(values)
-    return lambda labels: labels.get(key) in wanted
+        expected = values[0]
+        return lambda labels: labels.get(key) == expected
+    allowed = frozenset(values)
+    return lambda labels: labels.get(key) in allowed
 
 
 def all_of(predicates: Sequence[Callable[[Any], bool]]) -> Callable[[Any], bool]:
@@ -88,7 +87,7 @@ def all_of(predicates: Sequence[Callable[[Any], bool]]) -> Callable[[Any], bool]
 
 
 class LabelSelector:
-    """matches(labels): whether labels meet all requirements.  everything: there are none.  text: canonical form."""
+    """A compiled label selector. `matches(labels)` tests all requirements; `text` is the canonical form."""
 
     __slots__ = ("matches", "matches_all", "requirements", "text")
 
@@ -116,23 +115,22 @@ class _NothingSelector(LabelSelector):
         self.matches = lambda _: False
 
 
-NOTHING: LabelSelector = _NothingSelector()
-"""What an absent LabelSelector object selects."""
+NOTHING: LabelSelector = _NothingSelector()  # the meaning of an absent LabelSelector
 
 
 class _ParseError(Exception):
-    """Why a requirement does not parse."""
+    """A requirement is malformed."""
 
 
 def _tokenize(text: str) -> list[str]:
-    found = []
+    tokens = []
     position = 0
     while True:
         match = _TOKEN.match(text, position)
         token = match.group(1) if match else ""
-        found.append(token)
+        tokens.append(token)
         if not token or match is None:
-            return found
+            return tokens
         position = match.end()
 
 
@@ -144,120 +142,120 @@ def _check_values(key: str, operator: str, values: Sequence[str], path: str = "v
                 detail = "for 'Gt', 'Lt' operators, the value must be an integer"
                 errors.append(FieldError("", f"{path}[{index}]", f"Invalid value: {go_value(value)}: {detail}"))
     for index, value in enumerate(values):
-        why = validate_label_value(value)
-        if why:
-            text = f"Invalid value: {go_value(value)}: {'; '.join(why)}"
+        problems = validate_label_value(value)
+        if problems:
+            text = f"Invalid value: {go_value(value)}: {'; '.join(problems)}"
             errors.append(FieldError("", f"{path}[{index}][{key}]", text))
     return errors
 
 
 class _Parser:
-    """Recursive descent over the tokens; a token "" is the end, and words `in` and `notin` may be keys or values."""
+    """Recursive descent parser. The token "" marks the end; `in` and `notin` are valid keys and values."""
 
     def __init__(self, text: str) -> None:
         self.tokens = _tokenize(text)
         self.position = 0
 
-    def look(self) -> str:
+    def peek(self) -> str:
         return self.tokens[min(self.position, len(self.tokens) - 1)]
 
-    def take(self) -> str:
-        token = self.look()
+    def consume(self) -> str:
+        token = self.peek()
         self.position += 1
         return token
 
     def parse(self) -> list[Requirement]:
-        found: list[Requirement] = []
-        while self.look():
-            if self.look() in _SPECIAL and self.look() != "!":
-                raise bad_request(f"found '{self.look()}', expected: !, identifier, or 'end of string'")
+        requirements: list[Requirement] = []
+        while self.peek():
+            if self.peek() in _SPECIAL and self.peek() != "!":
+                raise bad_request(f"found '{self.peek()}', expected: !, identifier, or 'end of string'")
             try:
-                found.append(self._requirement())
-            except _ParseError as refused:
-                raise bad_request(f"unable to parse requirement: {refused}") from None
-            self._separator()
-        return found
+                requirements.append(self._parse_requirement())
+            except _ParseError as error:
+                raise bad_request(f"unable to parse requirement: {error}") from None
+            self._parse_separator()
+        return requirements
 
-    def _separator(self) -> None:
-        token = self.take()
+    def _parse_separator(self) -> None:
+        token = self.consume()
         if token == ",":
-            following = self.look()
-            if following in _SPECIAL and following != "!":
-                raise bad_request(f"found '{following}', expected: identifier after ','")
+            next_token = self.peek()
+            if next_token in _SPECIAL and next_token != "!":
+                raise bad_request(f"found '{next_token}', expected: identifier after ','")
         elif token:
             raise bad_request(f"found '{token}', expected: ',' or 'end of string'")
 
-    def _requirement(self) -> Requirement:
-        key = self.take()
+    def _parse_requirement(self) -> Requirement:
+        key = self.consume()
         negated = key == "!"
         if negated:
-            key = self.take()
+            key = self.consume()
         if key in _SPECIAL:
             raise _ParseError(f"found '{key}', expected: identifier")
-        why = validate_qualified_name(key)
-        if why:
-            raise _ParseError(f"<nil>: Invalid value: {go_value(key)}: {'; '.join(why)}")
-        if negated:  # whatever follows is for the caller to refuse
+        problems = validate_qualified_name(key)
+        if problems:
+            raise _ParseError(f"<nil>: Invalid value: {go_value(key)}: {'; '.join(problems)}")
+        if negated:  # the caller rejects any trailing tokens
             return Requirement(key, "!")
-        if self.look() in ("", ","):
+        if self.peek() in ("", ","):
             return Requirement(key, "exists")
-        operator = self.take()
+        operator = self.consume()
         if operator not in ("in", "notin", "=", "==", "!=", ">", "<"):
             raise _ParseError(f"found '{operator}', expected: {_BINARY_OPERATORS}")
-        values = self._values() if operator in ("in", "notin") else self._exact_value()
+        values = self._parse_values() if operator in ("in", "notin") else self._parse_exact_value()
         errors = _check_values(key, operator, values)
         if errors:
             raise _ParseError(aggregate(errors))
         return Requirement(key, operator, tuple(values))
 
-    def _exact_value(self) -> list[str]:
-        if self.look() in ("", ","):
+    def _parse_exact_value(self) -> list[str]:
+        if self.peek() in ("", ","):
             return [""]
-        token = self.take()
+        token = self.consume()
         if token in _SPECIAL:
             raise _ParseError(f"found '{token}', expected: identifier")
         return [token]
 
-    def _values(self) -> list[str]:
-        token = self.take()
+    def _parse_values(self) -> list[str]:
+        token = self.consume()
         if token != "(":
             raise _ParseError(f"found '{token}' expected: '('")
-        token = self.look()
+        token = self.peek()
         if token == ")":
-            self.take()
+            self.consume()
             return [""]
         if token in _SPECIAL and token != ",":
             raise _ParseError(f"found '{token}', expected: ',', ')' or identifier")
-        values = self._identifiers()
-        self.take()
+        values = self._parse_identifiers()
+        self.consume()
         return sorted(values)
 
-    def _identifiers(self) -> set[str]:
-        """The list up to the closing parenthesis; empty places between commas are empty values."""
+    def _parse_identifiers(self) -> set[str]:
+        """Parse values up to the closing parenthesis. Consecutive commas produce an empty value."""
         values: set[str] = set()
         while True:
-            token = self.take()
+            token = self.consume()
             if token == ",":
                 if not values:
                     values.add("")
-                if self.look() == ")":
+                if self.peek() == ")":
                     return values | {""}
-                if self.look() == ",":
-                    self.take()
+                if self.peek() == ",":
+                    self.consume()
                     values.add("")
             elif token in _SPECIAL:
                 raise _ParseError(f"found '{token}', expected: ',', or identifier")
             else:
                 values.add(token)
-                if self.look() == ")":
+                if self.peek() == ")":
                     return values
-                if self.look() != ",":
-                    raise _ParseError(f"found '{self.look()}', expected: ',' or ')'")
+                if self.peek() != ",":
+                    raise _ParseError(f"found '{self.peek()}', expected: ',' or ')'")
 
 
 @lru_cache(maxsize=1024)
 def parse_label_selector(text: str) -> LabelSelector:
-    """The string form, as in `?labelSelector=`; raises ApiError 400 in upstream's words."""
+    """Parse a `labelSelector` query parameter, raising a 400 `ApiError` if it is malformed."""
     if not text:
         return EVERYTHING
     requirements = _Parser(text).parse()
@@ -268,9 +266,9 @@ _OPERATORS = {"In": "in", "NotIn": "notin", "Exists": "exists", "DoesNotExist": 
 
 
 def label_selector(selector: JsonObject | None) -> LabelSelector:
-    """The object form (matchLabels, matchExpressions): None selects nothing, {} everything.
+    """Compile a validated LabelSelector object (matchLabels and matchExpressions).
 
-    For objects that passed validation; an expression with an unknown operator selects nothing.
+    `{}` selects everything. None, or a selector with an unknown operator, selects nothing.
     """
     if selector is None:
         return NOTHING
@@ -285,5 +283,5 @@ def label_selector(selector: JsonObject | None) -> LabelSelector:
 
 
 def selector_from_set(labels: Labels | None) -> LabelSelector:
-    """The map form (Service, ReplicationController): all of these; none or empty selects everything, as upstream."""
+    """Compile a map selector, such as a Service's. As upstream, None or `{}` selects everything."""
     return LabelSelector(Requirement(key, "=", (value,)) for key, value in (labels or {}).items())

@@ -1,14 +1,12 @@
-"""What a kind adds to the generic write: defaults, preparation, validation, warnings.
+"""Per-kind hooks for writes: defaulting, preparation, validation and warnings.
 
-The registry calls these in one fixed order, written once there:
+The registry calls them in this order:
 
-    create   decode -> default -> mutating admission -> prepare_create -> validate(metadata), validate -> validating
-             admission -> store
+    create   decode -> default -> mutating admission -> prepare_create -> validate -> validating admission -> store
     update   decode -> default -> admission -> prepare_update -> validate_update -> store
 
-A strategy sees plain JSON objects (dicts), may change the object it is handed in place, never the old one, and does no
-I/O: what it needs of the cluster it reads through `WriteContext.cluster`.  A kind without a strategy of its own gets
-`Strategy()` itself, which treats metadata, spec and status the way most kinds do.
+A strategy may modify the new object in place, but never the old one. It performs no I/O, and reads other objects
+through `WriteContext.cluster`.
 """
 
 from __future__ import annotations
@@ -24,12 +22,12 @@ from kube32_sim.apimachinery.validation.names import validate_dns1123_subdomain
 
 
 class ObjectReader(Protocol):
-    """Read access to what is stored, for admission and strategies.  Answers are shared: never change them."""
+    """Read access to stored objects for admission and strategies. Results are shared; do not modify them."""
 
     def get(self, group_resource: GroupResource, namespace: str, name: str) -> JsonObject | None: ...
 
     def list(self, group_resource: GroupResource, namespace: str = "") -> Sequence[JsonObject]:
-        """All objects of a type, in one namespace or ("") everywhere, in name order."""
+        """Return the objects of a resource in name order. An empty `namespace` means all namespaces."""
 
 
 class ResourceInfo(Protocol):
@@ -53,10 +51,7 @@ class ResourceInfo(Protocol):
 
 
 class WriteContext(NamedTuple):
-    """The circumstances of one write.  now: RFC 3339 with seconds.  user: who asks.
-
-    authorizer: who decides what the user may do.
-    """
+    """Request details for strategies and admission plugins. `now` is an RFC 3339 time in whole seconds."""
 
     resource_type: ResourceInfo
     namespace: str
@@ -70,46 +65,46 @@ class WriteContext(NamedTuple):
 
 
 class Strategy:
-    """The generic behaviour; kinds override what differs."""
+    """The default create, update and delete behavior. Kinds subclass it to override individual hooks."""
 
-    #: PUT of a name that does not exist creates it (upstream: AllowCreateOnUpdate).
+    # A PUT to a missing object creates it (upstream: AllowCreateOnUpdate).
     create_on_update = False
     #: PUT without resourceVersion is accepted (upstream: AllowUnconditionalUpdate).
     unconditional_update = True
-    #: a write of the status is a report, which counts though it may say nothing new (see `Registry`).
+    # A status write counts as a report even if it changes nothing (see `Registry`).
     status_is_report = False
-    #: a DELETE that only marks the object makes a new generation of it, and tells of the time it has.
+    # A DELETE that only marks the object also increments its generation and sets its grace period.
     counts_deletion = True
-    #: DELETE answers the deleted object instead of a Status (upstream: ReturnDeletedObject).
+    # DELETE returns the deleted object instead of a Status (upstream: ReturnDeletedObject).
     returns_deleted = False
     #: DELETE without a propagationPolicy orphans dependents (upstream's old default of some kinds).
     orphans_by_default = False
-    #: what a DELETE is told that does so.
+    # The warning for a DELETE that orphans dependents by default.
     orphan_warning = ""
 
     def grace_period(self, obj: JsonObject, requested: int | None) -> int | None:
-        """Seconds of grace a delete grants; None: the kind knows no graceful deletion and goes at once."""
+        """Return the grace period in seconds, or None if the kind does not support graceful deletion."""
         return None
 
     def default(self, obj: JsonObject) -> None:
         """Fill in the defaults of the kind's schema version (idempotent; runs after every decode)."""
 
     def check_served(self, context: WriteContext) -> None:
-        """Whether there is still the type in the moment in which a new object is stored; raises ApiError."""
+        """Raise `ApiError` if the resource type is no longer served when a new object is about to be stored."""
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
-        """Clear what a client may not set.  Generic: no status where the row has a status subresource; generation 1."""
+        """Reset the fields that clients cannot set: the status, if it is a subresource, and the generation."""
         if context.resource_type.subresource("status") is not None:
             self.reset_status(obj)
         if context.resource_type.generation:
             obj["metadata"]["generation"] = 1
 
     def reset_status(self, obj: JsonObject) -> None:
-        """What status a new object gets: none, or the kind's initial one."""
+        """Set the initial status of a new object."""
         obj["status"] = {}
 
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
-        """Keep status and count the generation.  Generic: one up when anything outside metadata and status changed."""
+        """Preserve the old status if it is a subresource, and increment the generation if the spec changed."""
         if context.resource_type.subresource("status") is not None:
             if "status" in old:
                 obj["status"] = old["status"]
@@ -122,11 +117,11 @@ class Strategy:
                 metadata["generation"] += 1
 
     def spec_of(self, obj: JsonObject) -> JsonObject:
-        """The part whose change makes a new generation."""
+        """Return the fields whose changes increment the generation."""
         return {key: value for key, value in obj.items() if key not in ("metadata", "status", "apiVersion", "kind")}
 
     def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
-        """A write to the status subresource: everything but status and metadata stays."""
+        """Discard changes outside of status and metadata from a write to the status subresource."""
         for key in [key for key in obj if key not in ("status", "metadata") and key not in old]:
             del obj[key]
         for key, value in old.items():
@@ -134,26 +129,26 @@ class Strategy:
                 obj[key] = value
 
     def deletion_finalizers(self, obj: JsonObject) -> tuple[str, ...]:
-        """What a first DELETE adds to the finalizers: somebody has to clean up before the object may go."""
+        """Return the finalizers that the first DELETE adds to the object."""
         return ()
 
     def mark_deleting(self, obj: JsonObject) -> None:
-        """What else shows that a delete was accepted (obj is new, its metadata too; copy what is deeper)."""
+        """Mark the object as terminating. Only `obj` and its metadata are copies; copy other fields to change them."""
 
     def can_delete(self, obj: JsonObject) -> bool:
-        """Whether an object that is being deleted and has no finalizers left may go."""
+        """Return whether a terminating object without finalizers can be removed from storage."""
         return True
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
-        """Why `name` (or, with prefix, a generateName) is not valid; generic: a DNS-1123 subdomain."""
+        """Return errors for a name, or for a generateName if `prefix` is set. Defaults to DNS subdomain rules."""
         return validate_dns1123_subdomain(name, prefix=prefix)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        """Failures of a new object, apart from those of metadata."""
+        """Return the field errors of a new object, excluding its metadata."""
         return []
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        """Failures of a changed object: those of `validate`, and changes of immutable fields."""
+        """Return the field errors of an update. Subclasses add checks for immutable fields."""
         return self.validate(obj, context)
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
@@ -163,9 +158,9 @@ class Strategy:
         """Normalize a validated object before it is stored, as upstream does when it reads the object back."""
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        """Texts for `Warning` headers; old is None on create."""
+        """Return messages for `Warning` headers. `old` is None on create."""
         return []
 
     def fields(self, obj: JsonObject) -> dict[str, str] | None:
-        """Values of the row's selectable fields where they are not simply at their path; None: all are."""
+        """Compute the values of the selectable fields, or return None to look each one up by its path."""
         return None

@@ -1,8 +1,7 @@
-"""Tables: answers in the form that `kubectl get` prints, and metadata-only answers.
+"""Encode Table responses for `kubectl get`, and metadata-only responses.
 
-A kind's `Columns` (made in `apis/printers/`) turn an object into cells.  Printing a row is dear and ages move on every
-second, so a row is kept as a `RowTemplate`: the encoded row with holes where ages belong.  The caller keeps one
-template per stored revision; answering then is joining bytes.  Nothing here knows the store or HTTP.
+Computing a row is expensive and its ages change every second, so callers cache a `RowTemplate` per revision: the
+encoded row with placeholders for ages. The columns of each kind are defined in `apis/printers/`.
 """
 
 from __future__ import annotations
@@ -20,16 +19,12 @@ from kube32_sim.apimachinery.util.clock import parse_time
 IncludePolicy = Literal["None", "Metadata", "Object"]
 
 RowTemplate = tuple[Any, ...]
-"""Encoded pieces (bytes) of a row up to and including `"object":`; at odd places a time (float, seconds since 1970)
-whose age goes there.  Opaque to callers."""
+"""An opaque encoded row up to `"object":`, alternating between bytes and the Unix times to render as ages."""
 
 
 @dataclass(frozen=True, slots=True)
 class Age:
-    """A cell that tells how long ago something was: `before`, the age at the time of the answer, `after`.
-
-    since: RFC 3339, or empty where unknown.
-    """
+    """A cell that shows the time elapsed `since` an RFC 3339 timestamp, between `before` and `after`."""
 
     since: str
     before: str = ""
@@ -41,7 +36,7 @@ Cell = Age | str | float | bool | None
 
 @dataclass(frozen=True, slots=True)
 class ColumnDefinition:
-    """One column.  priority 0 is always shown, 1 only with `-o wide`.  format "name" marks the object's name."""
+    """A table column. Priority 1 is shown only with `-o wide`. The format "name" marks the name column."""
 
     name: str
     description: str = ""
@@ -65,10 +60,7 @@ def _no_conditions(_: JsonObject) -> Sequence[JsonObject]:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Columns:
-    """How objects of a kind are printed: the columns, and the cells of one object (as many as there are columns).
-
-    conditions: what the row says about the object as a whole (`Completed` of a pod that has ended).
-    """
+    """A kind's column definitions, with functions that compute an object's cells and row conditions."""
 
     definitions: tuple[ColumnDefinition, ...]
     cells: Callable[[JsonObject], Sequence[Cell]]
@@ -80,15 +72,15 @@ class Columns:
 
 
 def human_duration(seconds: float) -> str:
-    """A span of time in at most two units, coarser as it grows (apimachinery's `duration.HumanDuration`)."""
-    whole = int(seconds)  # towards zero: up to two seconds ahead of us still counts as now
-    if whole < -1:
+    """Format a duration in at most two units, like apimachinery's `duration.HumanDuration`."""
+    whole_seconds = int(seconds)  # truncation tolerates up to two seconds of clock skew
+    if whole_seconds < -1:
         return "<invalid>"
-    if whole < 120:
-        return f"{max(whole, 0)}s"
-    minutes, hours, days = whole // 60, whole // 3600, whole // 86400
+    if whole_seconds < 120:
+        return f"{max(whole_seconds, 0)}s"
+    minutes, hours, days = whole_seconds // 60, whole_seconds // 3600, whole_seconds // 86400
     if minutes < 10:
-        return _format_two_units(minutes, "m", whole % 60, "s")
+        return _format_two_units(minutes, "m", whole_seconds % 60, "s")
     if minutes < 180:
         return f"{minutes}m"
     if hours < 8:
@@ -108,23 +100,22 @@ def _format_two_units(large: int, large_unit: str, small: int, small_unit: str) 
     return f"{large}{large_unit}{small}{small_unit}" if small else f"{large}{large_unit}"
 
 
-_age_cache: dict[int, bytes] = {}
-"""Encoded durations by whole seconds: the objects of a list share few ages."""
+_age_cache: dict[int, bytes] = {}  # by whole seconds; the objects in a list have few distinct ages
 _AGE_CACHE_SIZE = 50_000
 
 
 def _format_age(seconds: float) -> bytes:
-    whole = int(seconds)
-    text = _age_cache.get(whole)
+    whole_seconds = int(seconds)
+    text = _age_cache.get(whole_seconds)
     if text is None:
         if len(_age_cache) >= _AGE_CACHE_SIZE:
             _age_cache.clear()
-        text = _age_cache[whole] = human_duration(whole).encode()
+        text = _age_cache[whole_seconds] = human_duration(whole_seconds).encode()
     return text
 
 
 def epoch_seconds(time: str) -> float | None:
-    """Seconds since 1970; None for no time, for what is no time, and for Go's zero time."""
+    """Convert a timestamp to Unix seconds. Return None if it is empty, invalid or Go's zero time."""
     try:
         seconds = parse_time(time)
     except (ValueError, OverflowError):
@@ -133,7 +124,7 @@ def epoch_seconds(time: str) -> float | None:
 
 
 def row_template(columns: Columns, obj: JsonObject) -> RowTemplate:
-    """The row of an object, to be kept with the object's revision and handed to the functions below."""
+    """Build an object's row template, which can be cached for as long as the object is unchanged."""
     pieces: list[Any] = []
     text = b'{"cells":['
     for index, cell in enumerate(columns.cells(obj)):
@@ -154,7 +145,7 @@ def row_template(columns: Columns, obj: JsonObject) -> RowTemplate:
 
 
 def render(template: RowTemplate, now: float) -> bytes:
-    """A row up to and including `"object":`, with ages as of `now`."""
+    """Encode a row up to and including `"object":`, with ages relative to `now`."""
     pieces = list(template)
     for index in range(1, len(pieces), 2):
         pieces[index] = _format_age(now - pieces[index])
@@ -162,7 +153,7 @@ def render(template: RowTemplate, now: float) -> bytes:
 
 
 def parse_include(value: str) -> IncludePolicy:
-    """The query parameter includeObject; empty means Metadata."""
+    """Parse the `includeObject` query parameter, which defaults to Metadata."""
     if value == "" or value == "Metadata":
         return "Metadata"
     if value == "None":
@@ -173,15 +164,15 @@ def parse_include(value: str) -> IncludePolicy:
 
 
 def invalid_include_error(value: str) -> ApiError:
-    shown = orjson.dumps(value).decode()
+    quoted = orjson.dumps(value).decode()
     return bad_request(
-        f"Unable to convert to Table as requested: includeObject: Invalid value: {shown}: "
+        f"Unable to convert to Table as requested: includeObject: Invalid value: {quoted}: "
         "must be 'Metadata', 'Object', 'None', or empty"
     )
 
 
 def partial_object(metadata: bytes, version: str = "v1") -> bytes:
-    """PartialObjectMetadata around an object's encoded metadata."""
+    """Wrap encoded metadata in a PartialObjectMetadata."""
     return b'{"kind":"PartialObjectMetadata","apiVersion":"meta.k8s.io/%b","metadata":%b}' % (
         version.encode(),
         metadata,
@@ -189,7 +180,7 @@ def partial_object(metadata: bytes, version: str = "v1") -> bytes:
 
 
 def list_meta(resource_version: str, continue_: str = "", remaining: int | None = None) -> bytes:
-    """Encoded ListMeta.  remaining: items left after this page, None where that is not told."""
+    """Encode a ListMeta. `remaining` is the optional remainingItemCount."""
     meta: JsonObject = {"resourceVersion": resource_version}
     if continue_:
         meta["continue"] = continue_
@@ -205,7 +196,7 @@ def partial_list(
     remaining: int | None = None,
     version: str = "v1",
 ) -> bytes:
-    """PartialObjectMetadataList of encoded metadatas."""
+    """Build a PartialObjectMetadataList from the encoded metadata of its items."""
     head = b'{"kind":"PartialObjectMetadataList","apiVersion":"meta.k8s.io/%b","metadata":%b,"items":[' % (
         version.encode(),
         list_meta(resource_version, continue_, remaining),
@@ -232,10 +223,10 @@ def table_list(
     remaining: int | None = None,
     version: str = "v1",
 ) -> bytes:
-    """A Table of many objects.
+    """Encode a Table of objects in the given `version` of meta.k8s.io.
 
-    rows: each object's template and its encoded part: the metadata for include "Metadata", the whole object with
-    apiVersion and kind for "Object", anything for "None".  version: of the group meta.k8s.io.
+    Each row is a template and its encoded payload: the metadata if `include` is "Metadata", or the full object if it is
+    "Object". The payload is ignored for "None".
     """
     before, after = _row_affixes(include, version)
     pieces: list[bytes] = [_encode_header(columns.encoded, list_meta(resource_version, continue_, remaining), version)]
@@ -247,10 +238,10 @@ def table_list(
             add(between)
             add(comma)
     else:
-        for template, part in rows:
+        for template, payload in rows:
             add(render(template, now))
             add(between)
-            add(part)
+            add(payload)
             add(comma)
     if len(pieces) > 1:
         pieces[-1] = after
@@ -259,7 +250,7 @@ def table_list(
 
 
 def _row_affixes(include: IncludePolicy, version: str) -> tuple[bytes, bytes]:
-    """What stands before and after the encoded part in a row."""
+    """Return the bytes that precede and follow a row's payload."""
     if include == "None":
         return b"null", b"}"
     if include == "Object":
@@ -267,27 +258,27 @@ def _row_affixes(include: IncludePolicy, version: str) -> tuple[bytes, bytes]:
     return b'{"kind":"PartialObjectMetadata","apiVersion":"meta.k8s.io/%b","metadata":' % version.encode(), b"}}"
 
 
-def table_row(template: RowTemplate, part: bytes, include: IncludePolicy, now: float, version: str = "v1") -> bytes:
-    """One encoded TableRow; `part` as in `table_list`."""
+def table_row(template: RowTemplate, payload: bytes, include: IncludePolicy, now: float, version: str = "v1") -> bytes:
+    """Encode one TableRow. See `table_list` for `payload`."""
     before, after = _row_affixes(include, version)
-    return render(template, now) + before + (part if include != "None" else b"") + after
+    return render(template, now) + before + (payload if include != "None" else b"") + after
 
 
 def table_object(
     template: RowTemplate,
-    part: bytes,
+    payload: bytes,
     columns: Columns | None,
     resource_version: str,
     include: IncludePolicy,
     now: float,
     version: str = "v1",
 ) -> bytes:
-    """The Table of one object, as get, create and the like answer, and as watch events carry it.
+    """Encode a single-row Table for a response or watch event.
 
-    columns: None leaves the definitions out, as in all but the first event of a watch.  resource_version: "" for an
-    object that is not stored.
+    Pass `columns=None` to omit the definitions, as in all watch events after the first. `resource_version` is empty for
+    an object that is not stored.
     """
     encoded = columns.encoded if columns is not None else b"null"
     meta = b'{"resourceVersion":"%b"}' % resource_version.encode() if resource_version else b"{}"
     head = _encode_header(encoded, meta, version)
-    return head + table_row(template, part, include, now, version) + b"]}"
+    return head + table_row(template, payload, include, now, version) + b"]}"

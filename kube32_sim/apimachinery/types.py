@@ -4,6 +4,5 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 JsonObject = dict[str, Any]
-GroupResource = tuple[str, str]
-"""(group, plural) of a type, such as ("", "pods")."""
+GroupResource = tuple[str, str]  # (group, plural), such as ("", "pods")
 Work = Callable[[], Coroutine[Any, Any, None]]

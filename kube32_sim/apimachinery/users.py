@@ -1,4 +1,4 @@
-"""Who asks: what authentication finds out, and authorization, admission and reviews go by."""
+"""User identities, as produced by authentication and used by authorization and admission."""
 
 from __future__ import annotations
 
@@ -10,35 +10,35 @@ from kube32_sim.apimachinery.types import JsonObject
 
 @dataclass(frozen=True, slots=True)
 class User:
+    """The identity of an API client."""
+
     name: str
     uid: str = ""
     groups: tuple[str, ...] = ()
     extra: Mapping[str, Sequence[str]] = field(default_factory=dict)
-    certified: bool = False
-    """Whether it is the caller's own certificate that says all this."""
+    certified: bool = False  # authenticated by a client certificate
 
     @property
     def anonymous(self) -> bool:
         return self.name == "system:anonymous"
 
     def info(self) -> JsonObject:
-        """As a UserInfo of authentication.k8s.io."""
-        made: JsonObject = {"username": self.name}
+        """Return the user as an authentication.k8s.io UserInfo."""
+        user_info: JsonObject = {"username": self.name}
         if self.uid:
-            made["uid"] = self.uid
+            user_info["uid"] = self.uid
         if self.groups:
-            made["groups"] = list(self.groups)
+            user_info["groups"] = list(self.groups)
         if self.extra:
-            made["extra"] = {key: list(values) for key, values in self.extra.items()}
-        return made
+            user_info["extra"] = {key: list(values) for key, values in self.extra.items()}
+        return user_info
 
 
 SERVICE_ACCOUNT_PREFIX = "system:serviceaccount:"
-"""Of the names that ServiceAccounts have as users."""
 
 
 def service_account_groups(namespace: str) -> tuple[str, ...]:
-    """Of its ServiceAccounts, besides system:authenticated."""
+    """Return the groups of a namespace's service accounts, excluding system:authenticated."""
     return ("system:serviceaccounts", f"system:serviceaccounts:{namespace}")
 
 
@@ -50,7 +50,7 @@ def service_account_user(
 
 
 def node_user(name: str) -> User:
-    """As which a kubelet calls."""
+    """Return the identity of a node's kubelet."""
     return User(f"system:node:{name}", "", ("system:nodes", "system:authenticated"))
 
 

@@ -1,7 +1,7 @@
 """Server-side apply: merge a configuration into an object, detect conflicts and prune released fields.
 
-What the manager applied before and no longer does goes, unless somebody else owns it too; what it applies anew and
-others own is a conflict, unless it is the same or forced.
+A field that the manager no longer applies is removed unless another manager also owns it. Changing a field that another
+manager owns is a conflict unless the request is forced.
 """
 
 from __future__ import annotations
@@ -43,9 +43,9 @@ from kube32_sim.apimachinery.types import JsonObject
 
 
 def merge_values(shape: Shape, live: Any, config: Any) -> Any:
-    """`live` with what `config` says: maps and lists with keys item by item, everything else as a whole.
+    """Merge `config` into `live`, recursing into granular maps and lists and replacing atomic values.
 
-    Null says nothing of a map or list whose fields or items are managed by themselves, and is a value elsewhere.
+    Null leaves a non-empty granular map or list unchanged, and replaces any other value.
     """
     if config is None:
         return live if live and effective_kind(shape, live) != LEAF else None
@@ -58,48 +58,48 @@ def merge_values(shape: Shape, live: Any, config: Any) -> Any:
 
 
 def _merge_maps(shape: Shape, live: JsonObject, config: JsonObject) -> JsonObject:
-    made = dict(live)
+    merged = dict(live)
     for name, value in config.items():
-        made[name] = merge_values(child_shape(shape, name), live[name], value) if name in live else value
-    return made
+        merged[name] = merge_values(child_shape(shape, name), live[name], value) if name in live else value
+    return merged
 
 
 def _merge_lists(shape: Shape, live: Sequence[Any], config: Sequence[Any]) -> list[Any]:
-    """In the order of `config`; items that only the live object has stay behind the one they follow there.
+    """Merge two associative lists in `config` order, keeping live-only items after their predecessors.
 
-    An item that the live list repeats counts for nothing: what is applied takes the place of all.
+    If the live list has duplicates of an applied item, the applied item replaces all of them.
     """
-    there = index_items(shape, live)
-    ours, theirs = ([path_element(shape, one) for one in values] for values in (config, live))
-    wanted, done = set(ours), set[str | None]()
-    shared = [element for element in reversed(ours) if element in there]
-    made: list[Any] = []
-    left = right = 0
-    while left < len(theirs) or right < len(ours):
-        element = theirs[left] if left < len(theirs) else None
-        turn = ours[right] if right < len(ours) else None
-        if left < len(theirs) and element not in wanted:
-            made.append(live[left])
-            left += 1
+    live_items = index_items(shape, live)
+    config_keys, live_keys = ([path_element(shape, item) for item in values] for values in (config, live))
+    applied, done = set(config_keys), set[str | None]()
+    shared = [live_key for live_key in reversed(config_keys) if live_key in live_items]
+    merged: list[Any] = []
+    live_index = config_index = 0
+    while live_index < len(live_keys) or config_index < len(config_keys):
+        live_key = live_keys[live_index] if live_index < len(live_keys) else None
+        config_key = config_keys[config_index] if config_index < len(config_keys) else None
+        if live_index < len(live_keys) and live_key not in applied:
+            merged.append(live[live_index])
+            live_index += 1
             continue
-        if element != turn and None not in (element, turn) and shared and shared[-1] != element:
-            left += 1  # an item of both, whose turn comes later
+        if live_key != config_key and None not in (live_key, config_key) and shared and shared[-1] != live_key:
+            live_index += 1  # a shared item that comes later in `config`
             continue
-        if element is not None and (element == turn or element in done):
-            left += 1
-        if turn is not None:
-            found = there.get(turn, ())
-            value = config[right]
-            made.append(merge_values(shape.item or FREE_SHAPE, found[0], value) if len(found) == 1 else value)
-            done.add(turn)
-            right += 1
-            if shared and shared[-1] == turn:
+        if live_key is not None and (live_key == config_key or live_key in done):
+            live_index += 1
+        if config_key is not None:
+            matches = live_items.get(config_key, ())
+            value = config[config_index]
+            merged.append(merge_values(shape.item or FREE_SHAPE, matches[0], value) if len(matches) == 1 else value)
+            done.add(config_key)
+            config_index += 1
+            if shared and shared[-1] == config_key:
                 shared.pop()
-    return made
+    return merged
 
 
 def remove_fields(shape: Shape, value: Any, fields: FieldSet) -> Any:
-    """A map or list without the fields of a set; None where nothing is left of it."""
+    """Return a copy of a map or list without `fields`, or None if that removes all of its contents."""
     kind = effective_kind(shape, value)
     if not value:
         return value
@@ -115,33 +115,33 @@ def _is_member(node: FieldSet) -> bool:
 
 
 def _remove_from_map(shape: Shape, value: JsonObject, fields: FieldSet) -> JsonObject:
-    made = {}
+    result = {}
     for name, item in value.items():
         node = fields.get(field(name))
         if node is None:
-            made[name] = item
+            result[name] = item
         elif not _is_member(node):
-            made[name] = remove_fields(child_shape(shape, name), item, node)
-    return made
+            result[name] = remove_fields(child_shape(shape, name), item, node)
+    return result
 
 
 def _remove_from_list(shape: Shape, value: Sequence[Any], fields: FieldSet) -> list[Any]:
-    made = []
+    result = []
     for item in value:
         node = fields.get(path_element(shape, item) or "")
         if node is None:
-            made.append(item)
+            result.append(item)
         elif not _is_member(node):
-            made.append(remove_fields(shape.item or FREE_SHAPE, item, node))
-    return made
+            result.append(remove_fields(shape.item or FREE_SHAPE, item, node))
+    return result
 
 
 _NAME = from_path((field("metadata"), field("name")))
-"""Every configuration says it, and nobody owns it: what it is in is not given up with the last thing else in it."""
+"""Treated as owned while pruning, so that releasing the last metadata field does not remove `metadata`."""
 
 
 class ApplyConflictError(Exception):
-    """Others own fields that are applied with other values."""
+    """An apply would change fields that other managers own."""
 
     def __init__(self, conflicts: Conflicts) -> None:
         super().__init__("conflict")
@@ -151,89 +151,96 @@ class ApplyConflictError(Exception):
 def apply_config(
     write: ManagedWrite, owners: ManagedFields, live: JsonObject, config: JsonObject, *, force: bool
 ) -> tuple[JsonObject | None, ManagedFields]:
-    """(the object wanted, None where it is the live one; its owners).  Raises ApplyConflictError.
+    """Apply a validated configuration to a live object.
 
-    All objects are without managedFields and in the version of the request; config has been checked (see `validation`).
+    Both objects must be in the request's API version and have no managedFields.
+
+    Returns:
+        The merged object (None if unchanged) and the updated field ownership.
+
+    Raises:
+        ApplyConflictError: Another manager owns a changed field and `force` is false.
     """
     manager = Manager(write.manager, APPLY, "", write.subresource)
     last = owners.get(manager)
     fields = write.field_filter.apply(to_field_set(write.shape, config))
-    own = VersionedSet(fields, write.version, last.time if last is not None else "")
-    made = merge_values(write.shape, live, config)
+    owned = VersionedSet(fields, write.version, last.time if last is not None else "")
+    merged = merge_values(write.shape, live, config)
     if last is not None and (last.version != write.version or difference(last.fields, fields)):
-        said = own._replace(fields=union(fields, _NAME))
-        made = _prune(write, made, {**owners, manager: said}, last)
-    wanted = {**owners, manager: own}
-    found = diff_versions(write, wanted, live, made)
-    left, conflicts = revoke_ownership(wanted, found, manager)
+        with_name = owned._replace(fields=union(fields, _NAME))
+        merged = _prune(write, merged, {**owners, manager: with_name}, last)
+    new_owners = {**owners, manager: owned}
+    diffs = diff_versions(write, new_owners, live, merged)
+    remaining, conflicts = revoke_ownership(new_owners, diffs, manager)
     if conflicts and not force:
         raise ApplyConflictError(conflicts)
-    if made == live:
-        return None, left
-    if manager in left:
-        left[manager] = left[manager]._replace(time=write.now)
-    return made, left
+    if merged == live:
+        return None, remaining
+    if manager in remaining:
+        remaining[manager] = remaining[manager]._replace(time=write.now)
+    return merged, remaining
 
 
-def _prune(write: ManagedWrite, made: JsonObject, owners: ManagedFields, last: VersionedSet) -> JsonObject:
-    """Without what only this manager had applied, and does no longer."""
+def _prune(write: ManagedWrite, merged: JsonObject, owners: ManagedFields, last: VersionedSet) -> JsonObject:
+    """Remove the fields that the manager has stopped applying and that no other manager owns."""
     shape = write.versions.shape(last.version)
     if shape is None:
-        return made
-    made = write.versions.convert(made, write.version, last.version)
+        return merged
+    merged = write.versions.convert(merged, write.version, last.version)
     before = include_struct_members(shape, last.fields)
-    pruned = remove_fields(shape, made, before) or {}
-    pruned = _add_back_owned(write.versions, last.version, made, pruned, owners)
-    everything, left = (include_struct_members(shape, to_field_set(shape, one)) for one in (made, pruned))
-    pruned = remove_fields(shape, made, intersection(difference(everything, left), before)) or {}
+    pruned = remove_fields(shape, merged, before) or {}
+    pruned = _add_back_owned(write.versions, last.version, merged, pruned, owners)
+    all_fields, remaining = (include_struct_members(shape, to_field_set(shape, obj)) for obj in (merged, pruned))
+    pruned = remove_fields(shape, merged, intersection(difference(all_fields, remaining), before)) or {}
     return write.versions.convert(pruned, last.version, write.version)
 
 
 def _add_back_owned(
-    versions: VersionConverter, version: str, made: JsonObject, pruned: JsonObject, owners: ManagedFields
+    versions: VersionConverter, version: str, merged: JsonObject, pruned: JsonObject, owners: ManagedFields
 ) -> JsonObject:
-    """With what was taken out put back where somebody owns it, this manager's new configuration included."""
+    """Restore pruned fields that still have an owner, including the manager that is applying."""
     by_version: dict[str, FieldSet] = {}
     for entry in owners.values():
         by_version[entry.version] = union(by_version.get(entry.version, {}), entry.fields)
-    for other in sorted(by_version, key=lambda one: one != version):
+    for other in sorted(by_version, key=lambda candidate: candidate != version):
         shape = versions.shape(other)
         if shape is not None:
-            there, left = (versions.convert(obj, version, other) for obj in (made, pruned))
-            pruned = versions.convert(_add_back_fields(shape, there, left, by_version[other]), other, version)
+            converted, remaining = (versions.convert(obj, version, other) for obj in (merged, pruned))
+            pruned = versions.convert(_add_back_fields(shape, converted, remaining, by_version[other]), other, version)
     return pruned
 
 
-def _add_back_fields(shape: Shape, made: JsonObject, pruned: JsonObject, fields: FieldSet) -> JsonObject:
-    everything, left = (include_struct_members(shape, to_field_set(shape, one)) for one in (made, pruned))
-    kept = union(left, include_struct_members(shape, fields))
-    return remove_fields(shape, made, difference(everything, kept)) or {}
+def _add_back_fields(shape: Shape, merged: JsonObject, pruned: JsonObject, fields: FieldSet) -> JsonObject:
+    all_fields, remaining = (include_struct_members(shape, to_field_set(shape, obj)) for obj in (merged, pruned))
+    retained = union(remaining, include_struct_members(shape, fields))
+    return remove_fields(shape, merged, difference(all_fields, retained)) or {}
 
 
 def conflict_error(conflicts: Conflicts) -> ApiError:
-    """409, with a cause for each field, or for as many as anybody reads."""
+    """Return a 409 with one cause per conflicting field, up to `MAX_FIELD_ERRORS`."""
     managers = sorted(conflicts, key=Manager.identifier)
     fields = ((manager, path) for manager in managers for path in iter_paths(conflicts[manager]))
-    told = [(manager.describe(), format_path(path)) for manager, path in islice(fields, MAX_FIELD_ERRORS)]
+    entries = [(manager.describe(), format_path(path)) for manager, path in islice(fields, MAX_FIELD_ERRORS)]
     causes = [
-        {"reason": "FieldManagerConflict", "message": f"conflict with {who}", "field": path} for who, path in told
+        {"reason": "FieldManagerConflict", "message": f"conflict with {owner}", "field": path}
+        for owner, path in entries
     ]
-    return ApiError(409, "Conflict", _format_conflicts(told), {"causes": causes})
+    return ApiError(409, "Conflict", _format_conflicts(entries), {"causes": causes})
 
 
-def _format_conflicts(told: list[tuple[str, str]]) -> str:
-    if len(told) == 1:
-        who, path = told[0]
-        return f"Apply failed with 1 conflict: conflict with {who}: {path}"
+def _format_conflicts(entries: list[tuple[str, str]]) -> str:
+    if len(entries) == 1:
+        owner, path = entries[0]
+        return f"Apply failed with 1 conflict: conflict with {owner}: {path}"
     lines: list[str] = []
-    count = f"at least {len(told)}" if len(told) == MAX_FIELD_ERRORS else str(len(told))
-    for who in dict.fromkeys(who for who, _ in told):
-        lines.append(f"conflicts with {who}:")
-        lines += [f"- {path}" for other, path in told if other == who]
+    count = f"at least {len(entries)}" if len(entries) == MAX_FIELD_ERRORS else str(len(entries))
+    for owner in dict.fromkeys(owner for owner, _ in entries):
+        lines.append(f"conflicts with {owner}:")
+        lines += [f"- {path}" for other, path in entries if other == owner]
     return f"Apply failed with {count} conflicts: " + "\n".join(lines)
 
 
 def exclude_allowed(conflicts: Conflicts, allowed: FieldSet) -> Conflicts:
-    """The conflicts about other fields than those allowed."""
-    left = {manager: difference(fields, allowed) for manager, fields in conflicts.items()}
-    return {manager: fields for manager, fields in left.items() if fields}
+    """Return the conflicts on fields that are not in `allowed`."""
+    remaining = {manager: difference(fields, allowed) for manager, fields in conflicts.items()}
+    return {manager: fields for manager, fields in remaining.items() if fields}

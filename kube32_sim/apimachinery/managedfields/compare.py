@@ -1,7 +1,7 @@
-"""Which fields an object has, and in which two objects differ, by their shape.
+"""Compute the field set of an object and the differences between two objects.
 
-Absent is not null: a field that comes or goes counts with everything in it, a list or map that merely fills or empties
-only with what comes or goes in it.
+An absent field differs from a null one. Adding or removing a field affects the field and all of its children. Filling
+or emptying an existing list or map affects only the children.
 """
 
 from __future__ import annotations
@@ -20,32 +20,30 @@ from kube32_sim.apimachinery.managedfields.shapes import FREE, FREE_SHAPE, KEYED
 from kube32_sim.apimachinery.types import JsonObject
 
 ItemIndex = dict[str, list[Any]]
-_SCALAR_TYPES = frozenset((str, int))
-"""Classes of key values by which elements are remembered: of others, one equals another that is written otherwise."""
-ELEMENT_CACHE_SIZE = 1024
-"""How many elements a list's shape remembers."""
+_SCALAR_TYPES = frozenset((str, int))  # safe as cache keys, unlike bool and float: True == 1 == 1.0
+ELEMENT_CACHE_SIZE = 1024  # path elements cached per list shape
 _ABSENT = object()
 _NO_FIELDS: dict[str, tuple[str, Shape]] = {}
 
 
 def path_element(shape: Shape, item: Any) -> str | None:
-    """The path element of a list's item; None where it has nothing that tells it from others."""
+    """Return the path element that identifies a list item, or None if the item has no keys."""
     if shape.kind == SET:
         return value_element(item)
     if not isinstance(item, dict):
         return None
     names = shape.keys
-    known: Any = item.get(names[0]) if len(names) == 1 else tuple(map(item.get, names))
-    if known.__class__ is str or (known.__class__ is tuple and _SCALAR_TYPES.issuperset(map(type, known))):
-        found = shape.elements.get(known)
-        if found is not None:
-            return found
-        made = _compute_element(shape, item)
-        if made is not None:
+    key: Any = item.get(names[0]) if len(names) == 1 else tuple(map(item.get, names))
+    if key.__class__ is str or (key.__class__ is tuple and _SCALAR_TYPES.issuperset(map(type, key))):
+        cached = shape.elements.get(key)
+        if cached is not None:
+            return cached
+        element = _compute_element(shape, item)
+        if element is not None:
             if len(shape.elements) >= ELEMENT_CACHE_SIZE:
                 shape.elements.clear()
-            shape.elements[known] = made
-        return made
+            shape.elements[key] = element
+        return element
     return _compute_element(shape, item)
 
 
@@ -57,28 +55,28 @@ def _compute_element(shape: Shape, item: JsonObject) -> str | None:
 
 
 def index_items(shape: Shape, values: Any) -> ItemIndex:
-    """Path element -> the items of a list that it stands for: more than one where the list repeats itself."""
-    found: ItemIndex = {}
+    """Group the items of a list by path element. Duplicates share an entry."""
+    index: ItemIndex = {}
     for item in values or ():
         element = path_element(shape, item)
         if element is not None:
-            found.setdefault(element, []).append(item)
-    return found
+            index.setdefault(element, []).append(item)
+    return index
 
 
 def _index_unique_items(shape: Shape, values: Any) -> dict[str, Any] | None:
-    """Path element -> item; None where the list repeats itself."""
-    found: dict[str, Any] = {}
+    """Index the items of a list by path element, or return None if a key is missing or duplicated."""
+    index: dict[str, Any] = {}
     for item in values or ():
         element = path_element(shape, item)
-        if element is None or element in found:
+        if element is None or element in index:
             return None
-        found[element] = item
-    return found
+        index[element] = item
+    return index
 
 
 def effective_kind(shape: Shape, value: Any) -> int:
-    """The kind by which a value is walked: that of its shape, where it is what its shape says."""
+    """Return the shape kind to use when traversing `value`. A value of the wrong type is a LEAF."""
     kind = shape.kind
     if kind == FREE:
         return MAP if isinstance(value, dict) else LEAF
@@ -90,38 +88,38 @@ def effective_kind(shape: Shape, value: Any) -> int:
 
 
 def child_shape(shape: Shape, name: str) -> Shape:
-    """What is under a name in a map; what nobody foresaw is free."""
+    """Return the shape of a map entry, or `FREE_SHAPE` if the schema does not declare it."""
     return (shape.child(name) if shape.kind == MAP else None) or FREE_SHAPE
 
 
 def collect_fields(shape: Shape, value: Any) -> FieldSet:
-    """Everything in a value that came or went as a whole, as what is below its path element; `{}`: it alone."""
+    """Return the field set node for an added or removed value, including all of its children."""
     if not value:
         return EMPTY_SET
     kind = effective_kind(shape, value)
     if kind == LEAF:
         return EMPTY_SET
-    made: FieldSet = {MEMBER: EMPTY_SET}
+    result: FieldSet = {MEMBER: EMPTY_SET}
     if kind == MAP:
         fields = shape.fields if shape.kind == MAP else {}
         if not fields and shape.item is not None and shape.item.kind == LEAF:
-            return made | {"f:" + name: EMPTY_SET for name in value}
+            return result | {"f:" + name: EMPTY_SET for name in value}
         for name, item in value.items():
             entry = fields.get(name)
             if entry is None:
-                made[field(name)] = collect_fields(shape.item or FREE_SHAPE, item)
+                result[field(name)] = collect_fields(shape.item or FREE_SHAPE, item)
             elif entry[1].kind == LEAF:
-                made[entry[0]] = EMPTY_SET
+                result[entry[0]] = EMPTY_SET
             else:
-                made[entry[0]] = collect_fields(entry[1], item)
-        return made
+                result[entry[0]] = collect_fields(entry[1], item)
+        return result
     for element, items in index_items(shape, value).items():
-        made[element] = collect_fields(shape.item or FREE_SHAPE, items[0]) if len(items) == 1 else EMPTY_SET
-    return made if len(made) > 1 else EMPTY_SET
+        result[element] = collect_fields(shape.item or FREE_SHAPE, items[0]) if len(items) == 1 else EMPTY_SET
+    return result if len(result) > 1 else EMPTY_SET
 
 
 def compare_values(shape: Shape, old: Any, new: Any) -> tuple[FieldSet, FieldSet]:
-    """(what is new or another in the second of two lists or maps, what only the first has), below their path."""
+    """Compare two lists or maps and return (added or changed fields, removed fields)."""
     changed: FieldSet = {}
     removed: FieldSet = {}
     if isinstance(new, dict) or isinstance(old, dict):
@@ -156,30 +154,30 @@ def _compare_lists(shape: Shape, old: Any, new: Any, changed: FieldSet, removed:
         return
     item = shape.item or FREE_SHAPE
     for element, value in after.items():
-        there = before.get(element, _ABSENT)
-        if there is _ABSENT:
+        previous = before.get(element, _ABSENT)
+        if previous is _ABSENT:
             changed[element] = collect_fields(item, value)
-        elif there is not value and there != value:
-            _compare(item, element, there, value, changed, removed)
+        elif previous is not value and previous != value:
+            _compare(item, element, previous, value, changed, removed)
     for element, value in before.items():
         if element not in after:
             removed[element] = collect_fields(item, value)
 
 
 def _compare_repeated(shape: Shape, old: ItemIndex, new: ItemIndex, changed: FieldSet, removed: FieldSet) -> None:
-    """Lists of which one repeats itself: items of the same element are one, which changes as a whole."""
+    """Compare lists that contain duplicates, treating items with the same key as one atomic value."""
     item = shape.item or FREE_SHAPE
-    for element, there in new.items():
+    for element, after in new.items():
         before = old.get(element, [])
-        if len(before) <= 1 and len(there) == 1:
+        if len(before) <= 1 and len(after) == 1:
             if not before:
-                changed[element] = collect_fields(item, there[0])
-            elif before[0] != there[0]:
-                _compare(item, element, before[0], there[0], changed, removed)
-        elif len(there) == 1:
-            changed[element] = collect_fields(item, there[0])
+                changed[element] = collect_fields(item, after[0])
+            elif before[0] != after[0]:
+                _compare(item, element, before[0], after[0], changed, removed)
+        elif len(after) == 1:
+            changed[element] = collect_fields(item, after[0])
             removed[element] = EMPTY_SET
-        elif before != there:
+        elif before != after:
             changed[element] = EMPTY_SET
             if len(before) == 1:
                 removed[element] = collect_fields(item, before[0])
@@ -189,22 +187,22 @@ def _compare_repeated(shape: Shape, old: ItemIndex, new: ItemIndex, changed: Fie
 
 
 def _compare(shape: Shape, element: str, old: Any, new: Any, changed: FieldSet, removed: FieldSet) -> None:
-    """Two values that are not the same."""
+    """Record the differences between two unequal values in `changed` and `removed`."""
     kinds = {effective_kind(shape, value) for value in (old, new) if value is not None}
     if len(kinds) != 1 or LEAF in kinds or not (old or new):
         changed[element] = EMPTY_SET
         if len(kinds) == 2:
             _compare_type_change(shape, element, old, new, changed, removed)
         return
-    more, less = compare_values(shape, old, new)
-    if more:
-        changed[element] = more
-    if less:
-        removed[element] = less
+    changed_children, removed_children = compare_values(shape, old, new)
+    if changed_children:
+        changed[element] = changed_children
+    if removed_children:
+        removed[element] = removed_children
 
 
 def _compare_type_change(shape: Shape, element: str, old: Any, new: Any, changed: FieldSet, removed: FieldSet) -> None:
-    """What was in a map that became something else is gone, what is in one that came of something else is new."""
+    """Record a map's children as added or removed when a value changes type to or from a map."""
     if effective_kind(shape, new) == MAP:
         changed[element] = collect_fields(shape, new)
     elif effective_kind(shape, old) == MAP and old:
@@ -212,19 +210,19 @@ def _compare_type_change(shape: Shape, element: str, old: Any, new: Any, changed
 
 
 def to_field_set(shape: Shape, value: Any) -> FieldSet:
-    """The fields that an applied list or map says something about, below its path."""
-    made: FieldSet = {}
+    """Return the set of fields that an applied list or map specifies."""
+    result: FieldSet = {}
     if isinstance(value, dict):
         for name, item in value.items():
             named = shape.kind == MAP and name in shape.fields
             node = _child_field_set(child_shape(shape, name), item, member=item is None or item == {} or not named)
             if node is not None:
-                made[field(name)] = node
-        return made
+                result[field(name)] = node
+        return result
     for element, items in index_items(shape, value).items():
         node = _child_field_set(shape.item or FREE_SHAPE, items[0], member=True) if len(items) == 1 else None
-        made[element] = EMPTY_SET if node is None else node
-    return made
+        result[element] = EMPTY_SET if node is None else node
+    return result
 
 
 def _child_field_set(shape: Shape, value: Any, *, member: bool) -> FieldSet | None:
@@ -237,11 +235,11 @@ def _child_field_set(shape: Shape, value: Any, *, member: bool) -> FieldSet | No
 
 
 def include_struct_members(shape: Shape, fields: FieldSet) -> FieldSet:
-    """The set, and of what it holds something of, the fields of structs themselves."""
-    made: FieldSet = {}
+    """Return a copy of `fields` in which every struct field that has children is itself a member."""
+    result: FieldSet = {}
     for element, node in fields.items():
         if not node:
-            made[element] = node
+            result[element] = node
             continue
         inner, named = FREE_SHAPE, False
         if element[:2] == "f:":
@@ -249,6 +247,6 @@ def include_struct_members(shape: Shape, fields: FieldSet) -> FieldSet:
             inner, named = child_shape(shape, name), shape.kind == MAP and name in shape.fields
         elif shape.kind == KEYED and shape.item is not None:
             inner = shape.item
-        made[element] = {MEMBER: EMPTY_SET} if named else {}
-        made[element] |= include_struct_members(inner, node)
-    return made
+        result[element] = {MEMBER: EMPTY_SET} if named else {}
+        result[element] |= include_struct_members(inner, node)
+    return result

@@ -1,6 +1,6 @@
-"""`metadata.managedFields`, read into who owns what and written again.
+"""Decode and encode `metadata.managedFields`.
 
-An applier is one whatever version it applies; who updates is told apart by version too (as upstream).
+As upstream, the API version is part of a manager's identity for Update operations but not for Apply.
 """
 
 from __future__ import annotations
@@ -15,14 +15,13 @@ from kube32_sim.apimachinery.types import JsonObject
 
 APPLY, UPDATE = "Apply", "Update"
 MAX_MANAGER_LENGTH = 128
-MAX_UPDATE_MANAGERS = 10
-"""Further ones are put together, oldest first, as `ancient-changes`."""
+MAX_UPDATE_MANAGERS = 10  # beyond this, the oldest are merged into `ancient-changes`
 ANCIENT_CHANGES = "ancient-changes"
 BEFORE_FIRST_APPLY = "before-first-apply"
 
 
 class Manager(NamedTuple):
-    """Whose an entry is.  version: the apiVersion, "" for an applier."""
+    """The identity of a managedFields entry. `version` is the apiVersion, or "" for Apply."""
 
     name: str
     operation: str
@@ -30,12 +29,12 @@ class Manager(NamedTuple):
     subresource: str = ""
 
     def identifier(self) -> str:
-        """As upstream knows it, which is also how it orders managers."""
-        given = zip(("manager", "operation", "apiVersion", "subresource"), self, strict=True)
-        return json.dumps({name: value for name, value in given if value}, ensure_ascii=False, separators=(",", ":"))
+        """Return upstream's JSON identifier for the manager, which is also its sort key."""
+        parts = zip(("manager", "operation", "apiVersion", "subresource"), self, strict=True)
+        return json.dumps({name: value for name, value in parts if value}, ensure_ascii=False, separators=(",", ":"))
 
     def describe(self) -> str:
-        """As conflicts name it."""
+        """Format the manager for a conflict message."""
         text = quote(self.name)
         if self.subresource:
             text += f" with subresource {quote(self.subresource)}"
@@ -43,7 +42,7 @@ class Manager(NamedTuple):
 
 
 class VersionedSet(NamedTuple):
-    """What a manager owns of the object in a version; time: RFC 3339, "" where it never changed anything."""
+    """The fields that a manager owns in one API version, and the RFC 3339 time of its last change, if any."""
 
     fields: FieldSet
     version: str
@@ -53,42 +52,45 @@ class VersionedSet(NamedTuple):
 ManagedFields = dict[Manager, VersionedSet]
 
 
-def manager_name(given: str, user_agent: str) -> str:
-    """The field manager of a request: the one it names, else the program that sends it."""
-    if given:
-        return given
+def manager_name(field_manager: str, user_agent: str) -> str:
+    """Return `field_manager` if it is set, or else the program name from the User-Agent header."""
+    if field_manager:
+        return field_manager
     name = "".join(filter(str.isprintable, user_agent.partition("/")[0]))
     return name.encode("utf-8", "ignore")[:MAX_MANAGER_LENGTH].decode("utf-8", "ignore")
 
 
 def is_reset(entries: Any) -> bool:
-    """Whether managedFields are what a client has them forgotten by: one empty entry, or none at all."""
+    """Return whether the client is resetting managedFields by sending `[]` or `[{}]`."""
     return isinstance(entries, list) and (not entries or (len(entries) == 1 and not any((entries[0] or {}).values())))
 
 
 def decode_managed_fields(entries: Any, *, trusted: bool = False) -> ManagedFields:
-    """Nobody where there are none, or one that cannot be read.  trusted: they are what was once encoded here."""
+    """Decode managedFields entries, returning no owners if any entry is invalid.
+
+    Set `trusted` to skip parsing field sets that this server encoded.
+    """
     owners: ManagedFields = {}
     for entry in entries or ():
-        given = entry.get("fieldsV1") or EMPTY_SET
-        fields = given if trusted else parse_fields_v1(given)
+        raw = entry.get("fieldsV1") or EMPTY_SET
+        fields = raw if trusted else parse_fields_v1(raw)
         operation, version = entry.get("operation", ""), entry.get("apiVersion", "")
-        known = version and operation in (APPLY, UPDATE) and entry.get("fieldsType") == "FieldsV1"
-        if fields is None or not known:
+        valid = version and operation in (APPLY, UPDATE) and entry.get("fieldsType") == "FieldsV1"
+        if fields is None or not valid:
             return {}
-        kept = "" if operation == APPLY else version
-        manager = Manager(entry.get("manager", ""), operation, kept, entry.get("subresource", ""))
+        manager_version = "" if operation == APPLY else version
+        manager = Manager(entry.get("manager", ""), operation, manager_version, entry.get("subresource", ""))
         owners[manager] = VersionedSet(fields, version, entry.get("time", ""))
     return owners
 
 
 def encode_managed_fields(owners: ManagedFields) -> list[JsonObject]:
-    """The entries, appliers first, then by time."""
+    """Encode ownership as managedFields entries, sorted by operation (Apply first) and then by time."""
     if len(owners) == 1:
         return [_encode_entry(manager, owned) for manager, owned in owners.items()]
     return [
         _encode_entry(manager, owners[manager])
-        for manager in sorted(owners, key=lambda one: _sort_key(one, owners[one]))
+        for manager in sorted(owners, key=lambda owner: _sort_key(owner, owners[owner]))
     ]
 
 
@@ -112,29 +114,31 @@ def sort_fields(owners: ManagedFields) -> ManagedFields:
 
 
 def cap_managers(owners: ManagedFields) -> ManagedFields:
-    """The owners, with the oldest of too many updaters put together, those of each version by themselves."""
+    """Enforce `MAX_UPDATE_MANAGERS` by merging the oldest Update entries of each API version."""
     updaters = [manager for manager in owners if manager.operation == UPDATE]
     if len(updaters) <= MAX_UPDATE_MANAGERS:
         return owners
     updaters.sort(key=lambda manager: (owners[manager].time, manager.identifier()))
-    left = dict(owners)
+    capped = dict(owners)
     first: dict[str, Manager] = {}
     count = len(updaters)
     for manager in updaters:
         if count <= MAX_UPDATE_MANAGERS:
             break
-        owned = left[manager]
+        owned = capped[manager]
         bucket = Manager(ANCIENT_CHANGES, UPDATE, owned.version)
         if owned.version not in first:
             first[owned.version] = manager
             continue
-        if bucket not in left:
-            left[bucket] = left.pop(first[owned.version])
+        if bucket not in capped:
+            capped[bucket] = capped.pop(first[owned.version])
         if manager != bucket:
-            del left[manager]
-            left[bucket] = VersionedSet(sort_set(union(owned.fields, left[bucket].fields)), owned.version, owned.time)
+            del capped[manager]
+            capped[bucket] = VersionedSet(
+                sort_set(union(owned.fields, capped[bucket].fields)), owned.version, owned.time
+            )
         count -= 1
-    return left
+    return capped
 
 
 def drop_empty(owners: Mapping[Manager, VersionedSet]) -> ManagedFields:

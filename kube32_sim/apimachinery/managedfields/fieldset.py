@@ -1,12 +1,12 @@
-"""Sets of fields of an object, in the form that FieldsV1 has as JSON.
+r"""Set operations on field paths, represented directly as FieldsV1 JSON.
 
-A set is a dict from path elements to what is in the set below them: `f:NAME` is a field, `k:{…}` the item of a list
-with those keys, `v:…` the item of a set, `i:N` the item of that index.  An element with nothing below it is a member;
-one with something below is a member only if that has an entry `.`:
+A set maps path elements to child sets. `f:NAME` is a field, `k:{…}` a list item by key, `v:…` a list item by value, and
+`i:N` a list item by index. An element is a member if it has no children or has a `.` child. This set contains a list
+item and its port, but neither the list nor the spec:
 
     {"f:spec": {"f:ports": {"k:{\"port\":80}": {".": {}, "f:port": {}}}}}
 
-holds the item and its port, and neither the list nor the spec.  Sets are never changed: what they share stays shared.
+Sets share subtrees and must not be modified.
 """
 
 from __future__ import annotations
@@ -30,7 +30,6 @@ Path = tuple[str, ...]
 _INDEX = re.compile("[+-]?[0-9]{1,18}", re.ASCII)
 _HTML = re.compile("[<>&\u2028\u2029]")
 SORT_CACHE_SIZE = 4096
-"""How many elements' places among others are remembered."""
 
 
 def field(name: str) -> str:
@@ -44,26 +43,26 @@ def value_element(value: Any) -> str:
 def key_element(keys: dict[str, Any]) -> str:
     for value in keys.values():
         if value.__class__ is float:
-            return "k:" + _encode_json({name: _normalize_number(given) for name, given in keys.items()})
+            return "k:" + _encode_json({name: _normalize_number(key_value) for name, key_value in keys.items()})
     return "k:" + _encode_json(keys)
 
 
 def _normalize_number(value: Any) -> Any:
-    """2.0 is the item that 2 is."""
+    """Convert a whole float to an int, so that 2.0 and 2 identify the same item."""
     return int(value) if isinstance(value, float) and value.is_integer() and abs(value) < 1e21 else value
 
 
 def _encode_json(value: Any) -> str:
-    """As upstream writes it into an element: what HTML would take for its own is escaped."""
+    """Encode JSON for a path element, escaping HTML characters as Go does."""
     try:
         text = orjson.dumps(value, option=orjson.OPT_SORT_KEYS).decode()
-    except TypeError:  # a number, or a text, that orjson does not know how to write
+    except TypeError:  # orjson rejects very large integers and lone surrogates
         text = json.dumps(value, sort_keys=True, separators=(",", ":"))
-    return _HTML.sub(lambda found: f"\\u{ord(found[0]):04x}", text) if _HTML.search(text) else text
+    return _HTML.sub(lambda match: f"\\u{ord(match[0]):04x}", text) if _HTML.search(text) else text
 
 
 def expand_node(node: FieldSet) -> FieldSet:
-    """What an element stands for: itself where nothing is below it."""
+    """Return a node with its membership made explicit: a leaf becomes `{".": {}}`."""
     return node or {MEMBER: EMPTY_SET}
 
 
@@ -71,135 +70,134 @@ def _collapse_node(node: FieldSet) -> FieldSet:
     return EMPTY_SET if len(node) == 1 and MEMBER in node else node
 
 
-def union(one: FieldSet, other: FieldSet) -> FieldSet:
-    """The first itself where the other adds nothing."""
-    if not one or not other or one is other:
-        return one or other
-    made: FieldSet | None = None
+def union(fields: FieldSet, other: FieldSet) -> FieldSet:
+    """Return the union of two sets, reusing `fields` if `other` adds nothing."""
+    if not fields or not other or fields is other:
+        return fields or other
+    result: FieldSet | None = None
     for element, node in other.items():
-        mine = one.get(element)
-        both = node if mine is None else _union_nodes(mine, node)
-        if both is not mine:
-            if made is None:
-                made = dict(one)
-            made[element] = both
-    return one if made is None else made
+        existing = fields.get(element)
+        merged = node if existing is None else _union_nodes(existing, node)
+        if merged is not existing:
+            if result is None:
+                result = dict(fields)
+            result[element] = merged
+    return fields if result is None else result
 
 
-def _union_nodes(one: FieldSet, other: FieldSet) -> FieldSet:
-    if one and other:
-        return union(one, other)
+def _union_nodes(fields: FieldSet, other: FieldSet) -> FieldSet:
+    if fields and other:
+        return union(fields, other)
     if not other:
-        return one if not one or MEMBER in one else {MEMBER: EMPTY_SET, **one}
+        return fields if not fields or MEMBER in fields else {MEMBER: EMPTY_SET, **fields}
     return other if MEMBER in other else {MEMBER: EMPTY_SET, **other}
 
 
-def difference(one: FieldSet, other: FieldSet) -> FieldSet:
-    """What is in the first and not in the second; an element does not take along what is below it.
+def difference(fields: FieldSet, other: FieldSet) -> FieldSet:
+    """Return the members of `fields` that are not in `other`, reusing `fields` if the sets are disjoint.
 
-    The first itself where nothing of it is in the second.
+    Removing a member does not remove its children.
     """
-    if not one or not other:
-        return one
-    made: FieldSet | None = None
-    for element, away in other.items():
-        node = one.get(element)
+    if not fields or not other:
+        return fields
+    result: FieldSet | None = None
+    for element, excluded in other.items():
+        node = fields.get(element)
         if node is None:
             continue
-        left = None if element == MEMBER else _subtract_node(node, away)
-        if left is node:
+        remaining = None if element == MEMBER else _subtract_node(node, excluded)
+        if remaining is node:
             continue
-        if made is None:
-            made = dict(one)
-        if left is None:
-            del made[element]
+        if result is None:
+            result = dict(fields)
+        if remaining is None:
+            del result[element]
         else:
-            made[element] = left
-    return one if made is None else made
+            result[element] = remaining
+    return fields if result is None else result
 
 
-def _subtract_node(node: FieldSet, away: FieldSet) -> FieldSet | None:
-    """None where nothing is left."""
+def _subtract_node(node: FieldSet, excluded: FieldSet) -> FieldSet | None:
     if not node:
-        return node if away and MEMBER not in away else None
-    left = difference(node, away or _MEMBER_ONLY)
-    return left if left is node else _collapse_node(left) if left else None
+        return node if excluded and MEMBER not in excluded else None
+    remaining = difference(node, excluded or _MEMBER_ONLY)
+    return remaining if remaining is node else _collapse_node(remaining) if remaining else None
 
 
-def recursive_difference(one: FieldSet, other: FieldSet) -> FieldSet:
-    """The first without the members of the second and everything below these."""
-    if not other or not one:
-        return one
-    made = {}
-    for element, node in one.items():
-        away = other.get(element)
-        if away is None:
-            made[element] = node
-        elif away and MEMBER not in away:
-            left = recursive_difference(expand_node(node), away)
-            if left:
-                made[element] = _collapse_node(left)
-    return made
+def recursive_difference(fields: FieldSet, other: FieldSet) -> FieldSet:
+    """Return `fields` without the members of `other` and all of their children."""
+    if not other or not fields:
+        return fields
+    result = {}
+    for element, node in fields.items():
+        excluded = other.get(element)
+        if excluded is None:
+            result[element] = node
+        elif excluded and MEMBER not in excluded:
+            remaining = recursive_difference(expand_node(node), excluded)
+            if remaining:
+                result[element] = _collapse_node(remaining)
+    return result
 
 
-def filter_by_pattern(one: FieldSet, pattern: FieldSet) -> FieldSet:
-    """What a pattern leaves of a set: the elements that it names, all where it says `*`, everything below its ends."""
+def filter_by_pattern(fields: FieldSet, pattern: FieldSet) -> FieldSet:
+    """Return the members that match `pattern`, in which `*` matches any element and a leaf any subtree."""
     if not pattern:
-        return one
-    made: FieldSet = {}
-    for element, node in one.items():
-        there = {} if element == MEMBER else pattern.get(element, pattern.get("*"))
-        left = filter_by_pattern(expand_node(node), there) if there is not None else EMPTY_SET
-        if left:
-            made[element] = _collapse_node(left)
-    return made
+        return fields
+    result: FieldSet = {}
+    for element, node in fields.items():
+        subpattern = {} if element == MEMBER else pattern.get(element, pattern.get("*"))
+        remaining = filter_by_pattern(expand_node(node), subpattern) if subpattern is not None else EMPTY_SET
+        if remaining:
+            result[element] = _collapse_node(remaining)
+    return result
 
 
-def intersection(one: FieldSet, other: FieldSet) -> FieldSet:
-    made: FieldSet = {}
-    fewer, more = (one, other) if len(one) < len(other) else (other, one)
-    for element, node in fewer.items():
-        there = more.get(element)
-        if there is None:
+def intersection(fields: FieldSet, other: FieldSet) -> FieldSet:
+    result: FieldSet = {}
+    smaller, larger = (fields, other) if len(fields) < len(other) else (other, fields)
+    for element, node in smaller.items():
+        other_node = larger.get(element)
+        if other_node is None:
             continue
-        if element == MEMBER or not (node or there):
-            made[element] = EMPTY_SET
+        if element == MEMBER or not (node or other_node):
+            result[element] = EMPTY_SET
             continue
-        both = intersection(node or _MEMBER_ONLY, there or _MEMBER_ONLY)
-        if both:
-            made[element] = _collapse_node(both)
-    return made
+        common = intersection(node or _MEMBER_ONLY, other_node or _MEMBER_ONLY)
+        if common:
+            result[element] = _collapse_node(common)
+    return result
 
 
-def has(one: FieldSet, path: Path) -> bool:
-    node = one
+def has(fields: FieldSet, path: Path) -> bool:
+    node = fields
     for element in path:
-        found = node.get(element)
-        if found is None:
+        child = node.get(element)
+        if child is None:
             return False
-        node = found
+        node = child
     return not node or MEMBER in node
 
 
 def from_path(path: Path) -> FieldSet:
-    made: FieldSet = EMPTY_SET
+    result: FieldSet = EMPTY_SET
     for element in reversed(path):
-        made = {element: made}
-    return made
+        result = {element: result}
+    return result
 
 
-def sort_set(one: FieldSet) -> FieldSet:
-    """The same set with its elements in the order in which FieldsV1 is written."""
-    made = {}
-    for element in _sort_elements(one):
-        node = one[element]
-        made[element] = sort_set(node) if node else node
-    return made
+def sort_set(fields: FieldSet) -> FieldSet:
+    """Return a copy of the set in FieldsV1 serialization order."""
+    result = {}
+    for element in _sort_elements(fields):
+        node = fields[element]
+        result[element] = sort_set(node) if node else node
+    return result
 
 
-def _sort_elements(one: FieldSet) -> list[str]:
-    """`.`, fields, items by keys, items by value, items by index; numbers as such, and before texts."""
-    elements = sorted(one)
+def _sort_elements(fields: FieldSet) -> list[str]:
+    """Sort path elements: `.` first, then fields, then list items by key, by value and by index."""
+    elements = sorted(fields)
     if len(elements) > 1 and elements[-1][0] != "f":
         elements.sort(key=_element_sort_key)
     return elements
@@ -211,9 +209,9 @@ def _element_sort_key(element: str) -> tuple[Any, ...]:
     if kind == "k":
         keys = _loads(value)
         if len(keys) == 1:
-            ((name, given),) = keys.items()
-            return (2, ((name, _value_sort_key(given)),))
-        return (2, tuple((name, _value_sort_key(given)) for name, given in sorted(keys.items())))
+            ((name, key_value),) = keys.items()
+            return (2, ((name, _value_sort_key(key_value)),))
+        return (2, tuple((name, _value_sort_key(key_value)) for name, key_value in sorted(keys.items())))
     if kind == "v":
         return (3, _value_sort_key(json.loads(value)))
     if kind == "i":
@@ -224,12 +222,12 @@ def _element_sort_key(element: str) -> tuple[Any, ...]:
 def _loads(text: str) -> Any:
     try:
         return orjson.loads(text)
-    except orjson.JSONDecodeError:  # which takes less than Go does
+    except orjson.JSONDecodeError:  # orjson is stricter than Go
         return json.loads(text)
 
 
 def _value_sort_key(value: Any) -> tuple[int, Any]:
-    """The place of a value among all values: numbers, texts, true and false, lists, maps, null."""
+    """Return a key that orders JSON values by type: number, string, boolean, list, map, null."""
     if isinstance(value, bool):
         return (2, value)
     if isinstance(value, int | float):
@@ -239,18 +237,18 @@ def _value_sort_key(value: Any) -> tuple[int, Any]:
     return (3 if isinstance(value, list) else 4 if value is not None else 5, _encode_json(value))
 
 
-def iter_paths(one: FieldSet, prefix: Path = ()) -> Iterator[Path]:
-    """The members: those of a level before those below it."""
-    elements = [element for element in _sort_elements(one) if element != MEMBER]
+def iter_paths(fields: FieldSet, prefix: Path = ()) -> Iterator[Path]:
+    """Yield the path of each member, listing siblings before their children."""
+    elements = [element for element in _sort_elements(fields) if element != MEMBER]
     for element in elements:
-        if not one[element] or MEMBER in one[element]:
+        if not fields[element] or MEMBER in fields[element]:
             yield (*prefix, element)
     for element in elements:
-        yield from iter_paths(one[element], (*prefix, element))
+        yield from iter_paths(fields[element], (*prefix, element))
 
 
 def format_path(path: Path) -> str:
-    """A path as messages show it: `.spec.ports[port=80,protocol="TCP"].name`, `.metadata.finalizers[="x"]`."""
+    """Format a path for a message, as in `.spec.ports[port=80,protocol="TCP"].name`."""
     return "".join(map(_format_element, path))
 
 
@@ -260,10 +258,10 @@ def _format_element(element: str) -> str:
         return "." + value
     if kind == "i":
         return f"[{value}]"
-    given = json.loads(value)
+    decoded = json.loads(value)
     if kind == "v":
-        return f"[={_format_value(given)}]"
-    return "[" + ",".join(f"{name}={_format_value(item)}" for name, item in sorted(given.items())) + "]"
+        return f"[={_format_value(decoded)}]"
+    return "[" + ",".join(f"{name}={_format_value(item)}" for name, item in sorted(decoded.items())) + "]"
 
 
 def _format_value(value: Any) -> str:
@@ -277,39 +275,39 @@ def _format_value(value: Any) -> str:
 
 
 def parse_fields_v1(value: Any) -> FieldSet | None:
-    """A FieldsV1 from outside as a set, its elements as they are written here; None where it is none.
+    """Parse and normalize a FieldsV1 value from a client. Return None if it is invalid.
 
-    Elements of kinds that nobody knows are left out (as upstream: a later version may know them).
+    As upstream, unknown element types are dropped for forward compatibility.
     """
     try:
-        made = _parse_node(value)
+        result = _parse_node(value)
     except ValueError:
         return None
-    made.pop(MEMBER, None)
-    return made
+    result.pop(MEMBER, None)
+    return result
 
 
 def _parse_node(value: Any) -> FieldSet:
     if value is None:
         return {}
     if not isinstance(value, dict):
-        raise ValueError("no map")
-    made: FieldSet = {}
+        raise ValueError("a FieldsV1 node must be an object")
+    result: FieldSet = {}
     for element, node in value.items():
         if element == MEMBER:
-            made[MEMBER] = EMPTY_SET
+            result[MEMBER] = EMPTY_SET
             continue
-        known = _normalize_element(element)
-        if known is not None:
-            made[known] = _collapse_node(_parse_node(node))
-    return made
+        normalized = _normalize_element(element)
+        if normalized is not None:
+            result[normalized] = _collapse_node(_parse_node(node))
+    return result
 
 
 def _normalize_element(text: str) -> str | None:
-    """A path element as it is written here; None where it is of no known kind.  Raises ValueError."""
+    """Return the canonical form of a path element, or None for an unknown type. Raise ValueError if malformed."""
     kind, value = text[:2], text[2:]
     if kind[1:] != ":":
-        raise ValueError("no kind")
+        raise ValueError("a path element must have a type prefix")
     if kind == "f:":
         return text
     if kind == "v:":
@@ -317,10 +315,10 @@ def _normalize_element(text: str) -> str | None:
     if kind == "k:":
         keys = orjson.loads(value)
         if not isinstance(keys, dict):
-            raise ValueError("no keys")
+            raise ValueError("a k: element must contain a JSON object")
         return key_element(keys)
     if kind == "i:":
         if not _INDEX.fullmatch(value):
-            raise ValueError("no index")
+            raise ValueError("an i: element must contain an integer")
         return f"i:{int(value)}"
     return None

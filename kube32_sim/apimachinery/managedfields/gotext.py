@@ -1,4 +1,4 @@
-"""Values as Go's fmt shows them: `%v`, `%#v`, `%T`, and strings quoted (`%q`)."""
+"""Format values like the `%v`, `%#v`, `%T` and `%q` verbs of Go's fmt package."""
 
 from __future__ import annotations
 
@@ -35,12 +35,12 @@ def _escape(char: str) -> str:
 
 
 def format_number(value: float) -> str:
-    """A float64 (or an int64): whole numbers without a fraction, in full below 1e21."""
+    """Format a number, printing whole numbers below 1e21 without a fraction or exponent."""
     return str(int(value)) if value == value // 1 and abs(value) < 1e21 else repr(value)
 
 
 def format_value(value: Any) -> str:
-    """`%v`."""
+    """Format a JSON value like Go's `%v`."""
     if isinstance(value, bool):
         return "true" if value else "false"
     if isinstance(value, int | float):
@@ -53,7 +53,7 @@ def format_value(value: Any) -> str:
 
 
 def format_go_syntax(value: Any) -> str:
-    """`%#v`."""
+    """Format a JSON value like Go's `%#v`."""
     if isinstance(value, str):
         return quote(value)
     if isinstance(value, list):
@@ -64,5 +64,5 @@ def format_go_syntax(value: Any) -> str:
 
 
 def type_name(value: Any) -> str:
-    """`%T` of a value that is not null."""
+    """Return the Go type (`%T`) of a non-null JSON value."""
     return _TYPES.get(type(value), _MAP)

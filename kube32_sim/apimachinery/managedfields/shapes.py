@@ -1,16 +1,15 @@
-"""What of an object is managed by itself, and what only as a whole: compiled from OpenAPI schemas.
+"""Compile OpenAPI schemas into shapes, which define the granularity of field ownership.
 
-A shape is of one of five kinds:
+There are five kinds of shape:
 
-    LEAF   a scalar, or a list or map that is managed as a whole (`x-kubernetes-list-type: atomic`, which is what a list
-           is that says nothing; `x-kubernetes-map-type: atomic`)
+    LEAF   a scalar, or an atomic list or map (lists are atomic by default)
     MAP    a struct (`fields`), a map (`item`), or both
-    KEYED  a list of objects told apart by `keys`
-    SET    a list of scalars told apart by their values
-    FREE   no schema: maps are MAPs of FREE, everything else is a LEAF
+    KEYED  a list of objects identified by `keys`
+    SET    a list of scalars identified by value
+    FREE   no schema: a map is a MAP of FREE values, and any other value is a LEAF
 
-What a list or map that is managed as a whole may consist of is told too (`item`, `fields`): it is checked all the same.
-The definitions' shapes are made when first asked for and kept; a struct may contain itself.
+Atomic lists and maps also describe their contents, for validation. Shapes are compiled lazily because schemas can be
+recursive.
 """
 
 from __future__ import annotations
@@ -35,12 +34,15 @@ _KEY_DEFAULTS = {
     ("io.k8s.api.core.v1.ServicePort", "protocol"): "TCP",
     ("io.k8s.api.core.v1.LocalObjectReference", "name"): "",
 }
-"""What a key is that an item leaves out: the definitions that we have do not tell."""
+"""Default values of list keys, which the bundled OpenAPI definitions omit."""
 
 
 class Shape:
-    """kind: see the module.  expects: what a LEAF must be: `string`, `number`, `boolean`, `scalar`, `list`, `map`, or
-    "" for anything.  elements: room for the path elements of items, by their keys' values.
+    """The merge and ownership structure of a value.
+
+    Attributes:
+        expects: Required type of a LEAF: `string`, `number`, `boolean`, `scalar`, `list`, `map`, or "" for any.
+        elements: Cache of the path elements of list items, by key value.
     """
 
     __slots__ = ("_fields", "_properties", "defaults", "elements", "expects", "item", "keys", "kind")
@@ -66,15 +68,15 @@ class Shape:
 
     @property
     def fields(self) -> dict[str, tuple[str, Shape]]:
-        """name -> (path element, shape) of the fields of a struct."""
-        found = self._fields
-        if found is None:
-            found = {name: (field(name), shape_of(schema)) for name, schema in self._properties.items()}
-            self._fields = found
-        return found
+        """The path element and shape of each struct field, by name."""
+        fields = self._fields
+        if fields is None:
+            fields = {name: (field(name), shape_of(schema)) for name, schema in self._properties.items()}
+            self._fields = fields
+        return fields
 
     def child(self, name: str) -> Shape | None:
-        """The shape of what is under a name in a MAP; None: nothing may be there."""
+        """Return the shape of the named entry of a MAP, or None if the schema does not allow it."""
         entry = self.fields.get(name)
         return self.item if entry is None else entry[1]
 
@@ -85,14 +87,14 @@ _LEAVES = {name: Shape(LEAF, expects=name) for name in ("string", "number", "boo
 _LEAF_TYPES = {"string": "string", "integer": "number", "number": "number", "boolean": "boolean"}
 
 
-def shape_of(found: JsonObject) -> Shape:
-    """The shape of a field by its OpenAPI schema, which may refer to a definition."""
-    key = schema.ref_key(found)
-    for part in found.get("allOf", ()):
+def shape_of(field_schema: JsonObject) -> Shape:
+    """Compile the shape of an OpenAPI schema, resolving references."""
+    key = schema.ref_key(field_schema)
+    for part in field_schema.get("allOf", ()):
         key = key or schema.ref_key(part)
-    map_type = found.get("x-kubernetes-map-type")
+    map_type = field_schema.get("x-kubernetes-map-type")
     if key is None:
-        return _inline_shape(found, map_type)
+        return _inline_shape(field_schema, map_type)
     if map_type is None:
         return shape_of_definition(key)
     return _inline_shape(schema.definition(key), map_type)
@@ -100,7 +102,7 @@ def shape_of(found: JsonObject) -> Shape:
 
 @cache
 def shape_of_definition(key: str) -> Shape:
-    """The shape of a definition such as `io.k8s.api.core.v1.Pod`; KeyError where there is none."""
+    """Return the shape of a definition such as `io.k8s.api.core.v1.Pod`. Raise KeyError if it is unknown."""
     if key in _SCALARS:
         return _LEAVES["scalar"]
     definition = schema.definition(key)
@@ -109,44 +111,44 @@ def shape_of_definition(key: str) -> Shape:
     return _inline_shape(definition, definition.get("x-kubernetes-map-type"))
 
 
-def _inline_shape(found: JsonObject, map_type: str | None) -> Shape:
-    if found.get("x-kubernetes-int-or-string"):
+def _inline_shape(field_schema: JsonObject, map_type: str | None) -> Shape:
+    if field_schema.get("x-kubernetes-int-or-string"):
         return _LEAVES["scalar"]
-    kind = schema.json_type(found)
+    kind = schema.json_type(field_schema)
     if kind in _LEAF_TYPES:
         return _LEAVES[_LEAF_TYPES[kind]]
     if kind == "array":
-        return _list_shape(found)
+        return _list_shape(field_schema)
     if kind not in ("object", None):
         return ANY_LEAF
-    made = _map_shape(found)
+    shape = _map_shape(field_schema)
     if map_type == "atomic":
         return Shape(
             LEAF,
             expects="map",
-            properties=found.get("properties"),
-            item=FREE_SHAPE if made is FREE_SHAPE else made.item,
+            properties=field_schema.get("properties"),
+            item=FREE_SHAPE if shape is FREE_SHAPE else shape.item,
         )
-    return made
+    return shape
 
 
-def _map_shape(found: JsonObject) -> Shape:
-    properties, more = found.get("properties"), found.get("additionalProperties")
-    item = shape_of(more) if isinstance(more, dict) and more else None
-    if item is None and (more is not None or found.get("x-kubernetes-preserve-unknown-fields")):
+def _map_shape(field_schema: JsonObject) -> Shape:
+    properties, additional = field_schema.get("properties"), field_schema.get("additionalProperties")
+    item = shape_of(additional) if isinstance(additional, dict) and additional else None
+    if item is None and (additional is not None or field_schema.get("x-kubernetes-preserve-unknown-fields")):
         item = FREE_SHAPE
-    if not properties and (item is None or (item is FREE_SHAPE and schema.json_type(found) is None)):
+    if not properties and (item is None or (item is FREE_SHAPE and schema.json_type(field_schema) is None)):
         return FREE_SHAPE
     return Shape(MAP, properties=properties, item=item)
 
 
-def _list_shape(found: JsonObject) -> Shape:
-    kind, item = schema.list_type(found), found.get("items") or {}
+def _list_shape(field_schema: JsonObject) -> Shape:
+    kind, item = schema.list_type(field_schema), field_schema.get("items") or {}
     if kind == "set":
         return Shape(SET, item=shape_of(item))
     if kind != "map":
         return Shape(LEAF, expects="list", item=shape_of(item))
-    keys, properties = schema.list_map_keys(found), schema.resolve_ref(item).get("properties", {})
+    keys, properties = schema.list_map_keys(field_schema), schema.resolve_ref(item).get("properties", {})
     defaults = {}
     for name in keys:
         if "default" in properties.get(name, {}):
@@ -158,7 +160,7 @@ def _list_shape(found: JsonObject) -> Shape:
 
 @cache
 def custom_shape() -> Shape:
-    """A custom resource whose schema nobody told: its metadata is typed, the rest is as it is."""
+    """Return the shape of a schemaless custom resource: typed metadata and free-form content."""
     meta = {"$ref": f"#/$defs/{_PREFIX}apis.meta.v1.ObjectMeta"}
     text = {"type": "string"}
     return Shape(MAP, properties={"apiVersion": text, "kind": text, "metadata": meta}, item=FREE_SHAPE)

@@ -29,9 +29,8 @@ from kube32_sim.apimachinery.managedfields.shapes import FREE, FREE_SHAPE, KEYED
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 
-# Fields that nobody comes to own by a write, because the server sets them itself or the endpoint leaves them alone.
-# Upstream calls the latter a strategy's reset fields: the status at the object's own address, the spec at that of its
-# status. Two endpoints of pods say the other way round what alone they change.
+# A write never takes ownership of fields that the server sets or that the endpoint ignores. Upstream calls the latter
+# "reset fields": usually the status on the main resource, and the spec on the status subresource.
 
 _SERVER_SET_METADATA = (
     "name",
@@ -80,18 +79,18 @@ _RESET_FIELDS: dict[tuple[tuple[str, str], str], FieldSet] = {
     (("networking.k8s.io", "servicecidrs"), ""): {},
     (("networking.k8s.io", "servicecidrs"), "status"): {},
 }
-"""(storage, subresource) -> what is left alone there, where it is not just the status or the spec."""
+"""Reset fields by (group-resource, subresource), for endpoints that differ from the default."""
 
 _RESIZE_FIELDS: FieldSet = {"*": {field("resources"): {}, field("resizePolicy"): {}}}
 _INCLUDED_FIELDS: dict[str, FieldSet] = {
     "ephemeralcontainers": {field("spec"): {field("ephemeralContainers"): {}}},
     "resize": {field("spec"): {field("containers"): _RESIZE_FIELDS, field("initContainers"): _RESIZE_FIELDS}},
 }
-"""Subresources by which nothing else than these fields comes to be owned."""
+"""Pod subresources whose writes can own only the listed fields."""
 
 
 class FieldFilter(NamedTuple):
-    """What of a set of fields a write counts for: nothing of `exclude`, and of `include` where that is not empty."""
+    """The fields that a write can own: those outside `exclude` and, if it is set, matching `include`."""
 
     exclude: FieldSet
     include: FieldSet = EMPTY_SET
@@ -99,19 +98,19 @@ class FieldFilter(NamedTuple):
     def apply(self, fields: FieldSet) -> FieldSet:
         if not fields:
             return fields
-        left = recursive_difference(fields, self.exclude)
-        return filter_by_pattern(left, self.include) if self.include else left
+        remaining = recursive_difference(fields, self.exclude)
+        return filter_by_pattern(remaining, self.include) if self.include else remaining
 
 
 def field_filter_for(resource_type: ResourceType, subresource: str) -> FieldFilter:
-    """What counts of a write through an endpoint."""
+    """Return the filter for writes to a resource or one of its subresources."""
     endpoint = (resource_type.group_resource, subresource)
     return _build_filter(
         subresource, endpoint if endpoint in _RESET_FIELDS else None, resource_type.subresource("status") is not None
     )
 
 
-@cache  # not by rows: those of custom types come and go
+@cache  # not keyed by ResourceType, which would leak the types of deleted CRDs
 def _build_filter(subresource: str, endpoint: tuple[tuple[str, str], str] | None, has_status: bool) -> FieldFilter:
     if subresource in _INCLUDED_FIELDS:
         return FieldFilter(STRIPPED_FIELDS, _INCLUDED_FIELDS[subresource])
@@ -121,20 +120,19 @@ def _build_filter(subresource: str, endpoint: tuple[tuple[str, str], str] | None
     return FieldFilter(union(STRIPPED_FIELDS, reset))
 
 
-# Sets of fields that were written under another schema, or by hand, brought in line with the schema there is. What used
-# to be managed field by field and is now managed as a whole belongs to whoever had any of it; the other way round
-# nothing is done (as upstream): it counts as if it had always been managed field by field.
-
-
 def reconcile_with_schema(shape: Shape, fields: FieldSet) -> FieldSet:
-    """The set itself where there is nothing to do."""
+    """Adapt a field set to the current schema, returning the same object if nothing changes.
+
+    If a granular field became atomic, a manager that owned any part of it now owns all of it. As upstream, the reverse
+    change needs no adjustment.
+    """
     if shape.kind == FREE or (shape.kind == MAP and shape.item is FREE_SHAPE and not shape.fields):
         return fields
-    made: FieldSet = {}
+    result: FieldSet = {}
     for element, node in fields.items():
         inner = _element_shape(shape, element)
-        made[element] = node if inner is None or not node else _reconcile_node(inner, node)
-    return fields if all(made[element] is node for element, node in fields.items()) else made
+        result[element] = node if inner is None or not node else _reconcile_node(inner, node)
+    return fields if all(result[element] is node for element, node in fields.items()) else result
 
 
 def _element_shape(shape: Shape, element: str) -> Shape | None:
@@ -150,16 +148,16 @@ def _reconcile_node(shape: Shape, node: FieldSet) -> FieldSet:
 
 
 class VersionConverter(Protocol):
-    """The versions that objects of a type are served in; objects are without apiVersion and kind."""
+    """Converter between the served versions of a resource. Objects have no apiVersion or kind."""
 
     def shape(self, version: str) -> Shape | None:
-        """None: they are not served in that version."""
+        """Return the shape for an API version, or None if the version is not served."""
 
     def convert(self, obj: JsonObject, source: str, target: str) -> JsonObject: ...
 
 
 class ManagedWrite(NamedTuple):
-    """A write as managedFields tell of it.  version: of the request.  field_filter: what counts of it."""
+    """The context needed to record a write in managedFields. `version` is the request's apiVersion."""
 
     manager: str
     subresource: str
@@ -170,7 +168,7 @@ class ManagedWrite(NamedTuple):
     versions: VersionConverter
 
     def compare(self, old: JsonObject, new: JsonObject, version: str) -> tuple[FieldSet, FieldSet] | None:
-        """(changed, removed) in a version; None where it is not served."""
+        """Return the (changed, removed) fields in an API version, or None if the version is not served."""
         shape = self.shape if version == self.version else self.versions.shape(version)
         if shape is None:
             return None
@@ -185,54 +183,58 @@ Conflicts = dict[Manager, FieldSet]
 
 
 def diff_versions(write: ManagedWrite, owners: ManagedFields, old: JsonObject, new: JsonObject) -> VersionDiffs:
-    """version -> what changed, for the version of the request and those of all owners."""
-    found: VersionDiffs = {write.version: write.compare(old, new, write.version)}
+    """Diff two objects in the request's API version and in the version of every manager."""
+    diffs: VersionDiffs = {write.version: write.compare(old, new, write.version)}
     for owned in owners.values():
-        if owned.version not in found:
-            found[owned.version] = write.compare(old, new, owned.version)
-    return found
+        if owned.version not in diffs:
+            diffs[owned.version] = write.compare(old, new, owned.version)
+    return diffs
 
 
 def revoke_ownership(
-    owners: ManagedFields, found: VersionDiffs, but: Manager | None
+    owners: ManagedFields, diffs: VersionDiffs, writer: Manager | None
 ) -> tuple[ManagedFields, Conflicts]:
-    """(what is left to all, with `but` untouched; what the others lose because it is changed)."""
-    left: ManagedFields = {}
+    """Remove changed and deleted fields from every manager except `writer`.
+
+    Returns:
+        The remaining ownership, and the changed fields that each manager lost.
+    """
+    remaining: ManagedFields = {}
     conflicts: Conflicts = {}
     for manager, owned in owners.items():
-        differs = found[owned.version]
-        if manager == but:
-            left[manager] = owned
-        elif differs is not None:
-            changed, gone = differs
+        diff = diffs[owned.version]
+        if manager == writer:
+            remaining[manager] = owned
+        elif diff is not None:
+            changed, removed = diff
             lost = intersection(owned.fields, changed)
             if lost:
                 conflicts[manager] = lost
-            fields = difference(difference(owned.fields, lost), gone)
-            left[manager] = owned if fields is owned.fields else VersionedSet(fields, owned.version, owned.time)
-    return drop_empty(left), conflicts
+            fields = difference(difference(owned.fields, lost), removed)
+            remaining[manager] = owned if fields is owned.fields else VersionedSet(fields, owned.version, owned.time)
+    return drop_empty(remaining), conflicts
 
 
-def track_create(write: ManagedWrite, said: FieldSet) -> ManagedFields:
-    """The owner of a new object: who made it."""
-    fields = write.field_filter.apply(said)
-    own = Manager(write.manager, UPDATE, write.version, write.subresource)
-    return {own: VersionedSet(fields, write.version, write.now)} if fields else {}
+def track_create(write: ManagedWrite, specified: FieldSet) -> ManagedFields:
+    """Return the ownership of a new object, whose creator owns the fields that it specified."""
+    fields = write.field_filter.apply(specified)
+    writer = Manager(write.manager, UPDATE, write.version, write.subresource)
+    return {writer: VersionedSet(fields, write.version, write.now)} if fields else {}
 
 
 def track_update(write: ManagedWrite, owners: ManagedFields, old: JsonObject, new: JsonObject) -> ManagedFields:
-    """The owners after a write that made `new` of `old` (both without managedFields, in the version of the request)."""
-    found = diff_versions(write, owners, old, new)
-    changed, gone = found[write.version] or ({}, {})
-    if not (changed or gone) and all(differs is not None and not any(differs) for differs in found.values()):
+    """Return the ownership after an update. Both objects are in the request's version, without managedFields."""
+    diffs = diff_versions(write, owners, old, new)
+    changed, removed = diffs[write.version] or ({}, {})
+    if not (changed or removed) and all(diff is not None and not any(diff) for diff in diffs.values()):
         return owners
-    own = Manager(write.manager, UPDATE, write.version, write.subresource)
-    left, _ = revoke_ownership(owners, found, own)
-    before = left.get(own)
-    if before is not None and gone:
-        left[own] = before = VersionedSet(difference(before.fields, gone), before.version, before.time)
+    writer = Manager(write.manager, UPDATE, write.version, write.subresource)
+    remaining, _ = revoke_ownership(owners, diffs, writer)
+    before = remaining.get(writer)
+    if before is not None and removed:
+        remaining[writer] = before = VersionedSet(difference(before.fields, removed), before.version, before.time)
     if changed:
-        had = before.fields if before is not None else {}
-        fields = union(had, changed)
-        left[own] = VersionedSet(fields if fields is had else sort_set(fields), write.version, write.now)
-    return cap_managers(drop_empty(left) if gone else left)
+        previous = before.fields if before is not None else {}
+        fields = union(previous, changed)
+        remaining[writer] = VersionedSet(fields if fields is previous else sort_set(fields), write.version, write.now)
+    return cap_managers(drop_empty(remaining) if removed else remaining)

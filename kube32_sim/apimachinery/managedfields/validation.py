@@ -1,4 +1,4 @@
-"""Checking a configuration against the shape of what it is to be applied to."""
+"""Validate a server-side apply configuration against the shape of its target."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ _SCALARS: dict[str, tuple[type, ...]] = {
 
 
 def validate_value(shape: Shape, value: Any, path: str = "") -> list[str]:
-    """Why a value cannot be applied: fields that the schema has not, values of another type, items that repeat.
+    """Return error messages for undeclared fields, wrong types and duplicate list items.
 
-    As upstream tells it: of a map up to the first field that is unknown, of a list up to the first item without keys.
+    As upstream, validation of a map stops at its first unknown field, and of a list at its first item without keys.
     """
     if value is None:
         return []
@@ -39,13 +39,13 @@ def _prefix_path(path: str, reason: str) -> str:
 def _validate_map(shape: Shape, value: Any, path: str) -> list[str]:
     if not isinstance(value, dict):
         return [_prefix_path(path, f"expected map, got &{{{gotext.format_value(value)}}}")]
-    found: list[str] = []
+    errors: list[str] = []
     for name, item in value.items():
-        child, inside = shape.child(name), f"{path}.{name}"
+        child, child_path = shape.child(name), f"{path}.{name}"
         if child is None:
-            return [*found, _prefix_path(inside, "field not declared in schema")]
-        found += validate_value(child, item, inside)
-    return found
+            return [*errors, _prefix_path(child_path, "field not declared in schema")]
+        errors += validate_value(child, item, child_path)
+    return errors
 
 
 def _validate_scalar(expects: str, value: Any, path: str) -> list[str]:
@@ -59,8 +59,8 @@ def _validate_scalar(expects: str, value: Any, path: str) -> list[str]:
                 path, f"expected string, got &value.valueUnstructured{{Value:{gotext.format_go_syntax(value)}}}"
             )
         ]
-    what = "any scalar" if expects == "scalar" else expects
-    return [_prefix_path(path, f"expected {what}, got &{{{gotext.format_value(value)}}}")]
+    expected = "any scalar" if expects == "scalar" else expects
+    return [_prefix_path(path, f"expected {expected}, got &{{{gotext.format_value(value)}}}")]
 
 
 def _validate_list(shape: Shape, values: Any, path: str) -> list[str]:
@@ -68,24 +68,24 @@ def _validate_list(shape: Shape, values: Any, path: str) -> list[str]:
         return [_prefix_path(path, f"expected list, got &{{{gotext.format_value(values)}}}")]
     if shape.kind not in (KEYED, SET):
         return _validate_items(shape, values, path)
-    found: list[str] = []
+    errors: list[str] = []
     seen: set[str] = set()
     for index, value in enumerate(values):
         reason = _item_error(shape, value)
         element = path_element(shape, value) if reason is None else None
         if element is None:
-            return [*found, _prefix_path(path, f"element {index}: {reason or _missing_keys_message(shape)}")]
-        shown = format_path((element,))
+            return [*errors, _prefix_path(path, f"element {index}: {reason or _missing_keys_message(shape)}")]
+        key = format_path((element,))
         if element in seen:
-            found.append(_prefix_path(path, f"duplicate entries for key {shown}"))
+            errors.append(_prefix_path(path, f"duplicate entries for key {key}"))
         seen.add(element)
-        found += validate_value(shape.item or FREE_SHAPE, value, path + shown)
-    return found
+        errors += validate_value(shape.item or FREE_SHAPE, value, path + key)
+    return errors
 
 
 def _validate_items(shape: Shape, values: Sequence[Any], path: str) -> list[str]:
     item = shape.item or FREE_SHAPE
-    return [fault for index, value in enumerate(values) for fault in validate_value(item, value, f"{path}[{index}]")]
+    return [error for index, value in enumerate(values) for error in validate_value(item, value, f"{path}[{index}]")]
 
 
 def _item_error(shape: Shape, value: Any) -> str | None:
@@ -101,6 +101,6 @@ def _item_error(shape: Shape, value: Any) -> str | None:
 
 
 def _missing_keys_message(shape: Shape) -> str:
-    named = " ".join(f'"{name}"' for name in shape.keys)
-    what = f"an element that omits all key fields [{named}]"
-    return f"associative list with keys has {what} (and doesn't have default values for any key fields)"
+    keys = " ".join(f'"{name}"' for name in shape.keys)
+    element = f"an element that omits all key fields [{keys}]"
+    return f"associative list with keys has {element} (and doesn't have default values for any key fields)"

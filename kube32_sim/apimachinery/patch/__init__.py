@@ -1,7 +1,6 @@
-"""The three kinds of patch as pure functions: JSON Patch, JSON Merge Patch, strategic merge patch.
+"""JSON Patch, JSON Merge Patch and strategic merge patch as pure functions.
 
-Each gives a new object, shares with the old one what it leaves alone, and changes neither object nor patch.
-Reading a PATCH request and decoding its result is `patching`'s business.
+The inputs are never modified, and the result shares unchanged subtrees with the original object.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""JSON values as Go's `%v` prints them: `map[data:map[a:5]]`."""
+"""Format JSON values like Go's `%v`, as in `map[data:map[a:5]]`."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def format_go_value(value: Any) -> str:
 
 
 def _go_float(value: float) -> str:
-    """`%v` of a float64: the shortest form, with an exponent from 1e+21 on."""
+    """Format a float in its shortest form, using an exponent for whole numbers of 1e+21 and above."""
     if value.is_integer() and abs(value) < 1e21:
         return str(int(value))
     mantissa, exponent, power = repr(value).partition("e")

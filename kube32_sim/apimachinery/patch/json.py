@@ -1,7 +1,7 @@
-"""JSON Patch (RFC 6902), as lenient and as strict as the library upstream uses.
+"""JSON Patch (RFC 6902), with the quirks of the library that upstream uses.
 
-It replaces members that do not exist, counts negative indexes from the end, takes a missing value for null, and reads
-a path without a leading slash as if its first segment were not there.
+`replace` accepts a missing member, negative indexes count from the end, a missing value means null, and a path without
+a leading slash loses its first segment.
 """
 
 from __future__ import annotations
@@ -16,39 +16,39 @@ from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
 
 MAX_OPERATIONS = 10000
 _MEMBERS = frozenset(("op", "path", "from", "value"))
-#: Bytes that the copies of one patch may add up to; copies of copies grow fast.
+# Total size of one patch's copy operations, which could otherwise grow an object exponentially.
 MAX_COPY_BYTES = 3 * 2**20
 
 
 class PatchNotApplicableError(ApiError):
-    """422 for a patch that cannot be applied.  why: the operation's fault, which upstream does not tell who patches."""
+    """A 422 for a patch that cannot be applied. As upstream, `detail` is not sent to the client."""
 
     def __init__(self, reason: str = "") -> None:
         super().__init__(422, "Invalid", "the server rejected our request due to an error in our request", {})
-        self.why = reason
+        self.detail = reason
 
 
 class _OperationError(Exception):
-    """An operation that does not apply.  The text: why."""
+    """A patch operation failed."""
 
 
 class _PathNotFoundError(_OperationError):
-    """The text: the path."""
+    """An operation's path does not exist. The message is the path."""
 
 
 class _MissingPathError(_OperationError):
-    """The text: the member that has none."""
+    """An operation lacks `path` or `from`. The message is the name of the missing member."""
 
 
 class _CopyOnWriteDocument:
-    """A document that is changed without touching the original: containers are copied when first written to."""
+    """A JSON document that copies each container on first write, leaving the original unchanged."""
 
     def __init__(self, root: Any) -> None:
         self.root = root
-        self._owned: dict[int, Any] = {}  # id -> the container itself, so that no id is used again
+        self._owned: dict[int, Any] = {}  # by id(); holding a reference prevents ID reuse
         self.copied = 0
 
-    def own(self, container: Any) -> Any:
+    def make_writable(self, container: Any) -> Any:
         if id(container) in self._owned:
             return container
         copied = container.copy()
@@ -56,29 +56,29 @@ class _CopyOnWriteDocument:
         return copied
 
     def parent(self, path: str, *, write: bool) -> tuple[Any, str]:
-        """The container that a path's last segment is in, made our own where it is to be written to."""
+        """Return the parent container and last segment of `path`. With `write`, the container is safe to modify."""
         segments = path.split("/")
         if len(segments) < 2:
             raise _PathNotFoundError(path)
         if write:
-            self.root = self.own(self.root)
-        at = self.root
+            self.root = self.make_writable(self.root)
+        node = self.root
         try:
             for segment in segments[1:-1]:
-                at = self._step(at, _unescape(segment), write)
+                node = self._step(node, _unescape(segment), write)
         except _OperationError:
             raise _PathNotFoundError(path) from None
-        if not isinstance(at, dict | list):
+        if not isinstance(node, dict | list):
             raise _PathNotFoundError(path)
-        return at, _unescape(segments[-1])
+        return node, _unescape(segments[-1])
 
-    def _step(self, at: Any, name: str, write: bool) -> Any:
-        inner = get(at, name)
+    def _step(self, node: Any, name: str, write: bool) -> Any:
+        inner = get(node, name)
         if not isinstance(inner, dict | list):
             raise _OperationError
         if write:
-            inner = self.own(inner)
-            at[name if isinstance(at, dict) else _parse_index(name, len(at))] = inner
+            inner = self.make_writable(inner)
+            node[name if isinstance(node, dict) else _parse_index(name, len(node))] = inner
         return inner
 
 
@@ -87,20 +87,20 @@ def _unescape(segment: str) -> str:
 
 
 def _parse_index(name: str, length: int) -> int:
-    no_number = f"strconv.Atoi: parsing {orjson.dumps(name).decode()}: invalid syntax"
+    syntax_error = f"strconv.Atoi: parsing {orjson.dumps(name).decode()}: invalid syntax"
     if not name.lstrip("-+").isdecimal() or not name.isascii() or len(name) > 9:
-        raise _OperationError(no_number)
+        raise _OperationError(syntax_error)
     try:
         index = int(name)
     except ValueError:
-        raise _OperationError(no_number) from None
+        raise _OperationError(syntax_error) from None
     if not -length <= index < length:
         raise _OperationError(f"Unable to access invalid index: {index}: invalid index referenced")
     return index
 
 
 def get(container: Any, name: str) -> Any:
-    """What is there; None where a member is missing."""
+    """Return a list item or an object member. A missing member yields None."""
     if isinstance(container, dict):
         return container.get(name)
     return container[_parse_index(name, len(container))]
@@ -146,7 +146,7 @@ def _replace(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
     path, value = _pointer(operation, "path"), operation.get("value")
     if path == "":
         if not isinstance(value, dict | list):
-            raise _OperationError("replace operation hit doc which is no object")
+            raise _OperationError("replace operation on the root requires an object or array")
         draft.root = value
         return
     container, name = draft.parent(path, write=True)
@@ -161,7 +161,7 @@ def _move(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
 
 def _copy(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
     source, key = draft.parent(_pointer(operation, "from"), write=False)
-    # A true copy: a later operation may write into one of the two.
+    # Make a deep copy, because a later operation may modify either value.
     try:
         encoded = orjson.dumps(get(source, key))
     except orjson.JSONEncodeError as error:
@@ -180,16 +180,16 @@ def _copy(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
 def _test(draft: _CopyOnWriteDocument, operation: Mapping[str, Any]) -> None:
     path = _pointer(operation, "path")
     if path == "":
-        found = draft.root
+        actual = draft.root
     else:
         container, name = draft.parent(path, write=False)
-        found = get(container, name)
-    if not _json_equal(found, operation.get("value")):
+        actual = get(container, name)
+    if not _json_equal(actual, operation.get("value")):
         raise _OperationError("test failed")
 
 
 def _json_equal(left: Any, right: Any) -> bool:
-    """Equal as JSON texts: `true` is not `1`, and neither is `1.0`."""
+    """Compare JSON values strictly, so that `true`, `1` and `1.0` are all different."""
     if isinstance(left, bool) or isinstance(right, bool):
         return left is right
     if isinstance(left, dict) and isinstance(right, dict):
@@ -210,7 +210,11 @@ _OPERATIONS: dict[str, Callable[[_CopyOnWriteDocument, Mapping[str, Any]], None]
 
 
 def apply_json_patch(obj: dict[str, Any], operations: Any) -> Any:
-    """`obj` with the operations applied; neither is changed.  ApiError 400: no JSON Patch; PatchNotApplicableError."""
+    """Return a copy of `obj` with the JSON Patch operations applied.
+
+    Raises:
+        ApiError: The patch is malformed (400), has too many operations (413) or cannot be applied (422).
+    """
     check_operations(operations)
     draft = _CopyOnWriteDocument(obj)
     for operation in operations or ():
@@ -220,31 +224,31 @@ def apply_json_patch(obj: dict[str, Any], operations: Any) -> Any:
             raise PatchNotApplicableError(f"Unexpected kind: {name if isinstance(name, str) else 'unknown'}")
         try:
             apply(draft, operation)
-        except (_OperationError, RecursionError) as fault:
-            raise PatchNotApplicableError(_format_error(operation, fault)) from None
+        except (_OperationError, RecursionError) as error:
+            raise PatchNotApplicableError(_format_error(operation, error)) from None
     return draft.root
 
 
-def _format_error(operation: Mapping[str, Any], fault: Exception) -> str:
-    """In the words of the library that upstream uses."""
+def _format_error(operation: Mapping[str, Any], error: Exception) -> str:
+    """Describe a failed operation in the wording of upstream's JSON Patch library."""
     name, path = operation["op"], operation.get("path")
-    if isinstance(fault, _MissingPathError):
-        return f"{name} operation failed to decode {fault}: missing value"
-    if not isinstance(fault, _PathNotFoundError):
+    if isinstance(error, _MissingPathError):
+        return f"{name} operation failed to decode {error}: missing value"
+    if not isinstance(error, _PathNotFoundError):
         if name == "test":
-            return f"testing path {path} failed: {fault}"
-        return f"error in {name} for path: '{operation.get('from', path)}': {fault}"
+            return f"testing path {path} failed: {error}"
+        return f"error in {name} for path: '{operation.get('from', path)}': {error}"
     if name == "test":
         return f"test operation does not apply: is missing path: {path}: missing value"
     if name in ("move", "copy"):
-        end = "from" if str(fault) == operation.get("from") else "destination"
-        return f"{name} operation does not apply: doc is missing {end} path: {fault}: missing value"
-    shown = path if name == "replace" else f'"{path}"'
-    return f"{name} operation does not apply: doc is missing path: {shown}: missing value"
+        end = "from" if str(error) == operation.get("from") else "destination"
+        return f"{name} operation does not apply: doc is missing {end} path: {error}: missing value"
+    formatted = path if name == "replace" else f'"{path}"'
+    return f"{name} operation does not apply: doc is missing path: {formatted}: missing value"
 
 
 def check_operations(operations: Any) -> None:
-    """Raises ApiError 400 or 413; null is a patch without operations."""
+    """Raise a 400 if the patch is malformed, or a 413 if it is too long. Null is an empty patch."""
     if operations is None:
         return
     if not isinstance(operations, list):
@@ -260,28 +264,28 @@ def check_operations(operations: Any) -> None:
         )
     for operation in operations:
         if operation is not None and not isinstance(operation, dict):
-            what = f"{_unmarshal_message(operation)} into Go value of type handlers.jsonPatchOp"
-            raise bad_request(f"error decoding patch: {what}")
+            detail = f"{_unmarshal_message(operation)} into Go value of type handlers.jsonPatchOp"
+            raise bad_request(f"error decoding patch: {detail}")
 
 
 def has_copy_or_move(operations: Any) -> bool:
-    """Whether any of them puts what the object has elsewhere.  Of no list of operations, as they come."""
-    found = operations if isinstance(operations, list) else ()
-    return any(isinstance(one, dict) and one.get("op") in ("copy", "move") for one in found)
+    """Return whether an unvalidated patch contains a `copy` or `move` operation."""
+    items = operations if isinstance(operations, list) else ()
+    return any(isinstance(item, dict) and item.get("op") in ("copy", "move") for item in items)
 
 
 def unknown_members(operations: Any) -> list[str]:
-    """Paths of the members of operations that mean nothing; raises ApiError 400 where one that does is no string."""
+    """Return the paths of unknown operation members. Raise a 400 if `op`, `path` or `from` is not a string."""
     check_operations(operations)
-    found = []
+    paths = []
     for index, operation in enumerate(operations or ()):
         for name, value in (operation or {}).items():
             if name not in _MEMBERS:
-                found.append(f"[{index}].{name}")
+                paths.append(f"[{index}].{name}")
             elif name != "value" and value is not None and not isinstance(value, str):
-                what = f"{_unmarshal_message(value)} into Go struct field jsonPatchOp.{name} of type string"
-                raise bad_request(f"error decoding patch: {what}")
-    return found
+                detail = f"{_unmarshal_message(value)} into Go struct field jsonPatchOp.{name} of type string"
+                raise bad_request(f"error decoding patch: {detail}")
+    return paths
 
 
 def _unmarshal_message(value: Any) -> str:

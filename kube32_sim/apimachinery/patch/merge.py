@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
 
 
 def apply_merge_patch(obj: dict[str, Any], patch: Any) -> dict[str, Any]:
-    """`obj` with the patch merged in; neither is changed, untouched parts are shared.  Raises ApiError 400."""
+    """Return a copy of `obj` with the merge patch applied. Raise a 400 `ApiError` if the patch is malformed."""
     if patch is None:
         raise bad_request("Invalid JSON Patch")
     if not isinstance(patch, dict):
@@ -22,12 +22,12 @@ def apply_merge_patch(obj: dict[str, Any], patch: Any) -> dict[str, Any]:
 
 
 def _merge(target: Any, patch: dict[str, Any]) -> dict[str, Any]:
-    made = target.copy() if target.__class__ is dict else {}
+    merged = target.copy() if target.__class__ is dict else {}
     for name, value in patch.items():
         if value is None:
-            made.pop(name, None)
+            merged.pop(name, None)
         elif value.__class__ is dict:
-            made[name] = _merge(made.get(name), value)
+            merged[name] = _merge(merged.get(name), value)
         else:
-            made[name] = value
-    return made
+            merged[name] = value
+    return merged

@@ -1,8 +1,7 @@
-"""Strategic merge patch: a merge patch whose lists merge by the keys that the schema names.
+"""Strategic merge patch, which merges lists by the keys declared in the schema.
 
-Follows apimachinery's `strategicpatch`: the directives `$patch` (replace, delete, merge), `$retainKeys`,
-`$setElementOrder/LIST` and `$deleteFromPrimitiveList/LIST`, and its rules for the order of a merged list.
-Neither object nor patch is changed; what the patch does not touch is shared with the object.
+Follows apimachinery's `strategicpatch`, including its list ordering rules and the directives `$patch`, `$retainKeys`,
+`$setElementOrder/LIST` and `$deleteFromPrimitiveList/LIST`.
 """
 
 from __future__ import annotations
@@ -20,53 +19,53 @@ from kube32_sim.apimachinery.patch.json import PatchNotApplicableError
 from kube32_sim.apimachinery.serializer.decode.diagnose import json_type_name
 from kube32_sim.apimachinery.types import JsonObject
 
-# The order of a list that a strategic merge patch has merged. The items that the patch names come in the patch's order,
-# all others in the order they had; where the two meet, the order they had decides, and an item that is new comes first.
 
+def normalize_order(
+    merged: Sequence[Any], patch_order: Sequence[Any], original: Sequence[Any], merge_key: str
+) -> list[Any]:
+    """Sort a merged list. `merge_key` is "" for a list of scalars.
 
-def normalize_order(merged: Sequence[Any], wanted: Sequence[Any], before: Sequence[Any], merge_key: str) -> list[Any]:
-    """`merged` put in order.
-
-    wanted: the order that the patch gives.  before: the list as it was.  merge_key: of objects; "" for scalars.
+    Items in the patch follow `patch_order`, and the others keep their `original` order. The two groups are interleaved
+    by original position, with new items first.
     """
-    wanted_at, before_at = _first_positions(wanted, merge_key), _first_positions(before, merge_key)
-    # Each item is looked at once: an identity may be as long as the item.
+    patch_index, original_index = _first_positions(patch_order, merge_key), _first_positions(original, merge_key)
+    # Compute each key only once, because a key can be as large as its item.
     keyed = [(item_key(item, merge_key), item) for item in merged]
-    named = [(wanted_at[mine], before_at.get(mine), item) for mine, item in keyed if mine in wanted_at]
-    others = [(before_at.get(mine, len(before)), item) for mine, item in keyed if mine not in wanted_at]
-    named.sort(key=itemgetter(0))
+    patched = [(patch_index[key], original_index.get(key), item) for key, item in keyed if key in patch_index]
+    others = [(original_index.get(key, len(original)), item) for key, item in keyed if key not in patch_index]
+    patched.sort(key=itemgetter(0))
     others.sort(key=itemgetter(0))
-    return _interleave(others, [(place, item) for _, place, item in named])
+    return _interleave(others, [(position, item) for _, position, item in patched])
 
 
 def item_key(item: Any, merge_key: str) -> Hashable:
-    """What makes a list item the same as another: its merge key's value, or itself where there is no key."""
+    """Return a list item's identity: its merge key value, or the item itself if there is no merge key."""
     return hashable_key(item.get(merge_key) if merge_key and item.__class__ is dict else item)
 
 
 def hashable_key(value: Any) -> Hashable:
-    """A value to look up by: booleans equal numbers in Python, and lists and objects cannot be looked up at all."""
+    """Convert any JSON value to a dict key that distinguishes booleans from numbers."""
     return value if value.__class__ is str else (value.__class__, repr(value))
 
 
 def _first_positions(items: Sequence[Any], merge_key: str) -> dict[Hashable, int]:
-    places: dict[Hashable, int] = {}
-    for at, item in enumerate(items):
-        places.setdefault(item_key(item, merge_key), at)
-    return places
+    positions: dict[Hashable, int] = {}
+    for index, item in enumerate(items):
+        positions.setdefault(item_key(item, merge_key), index)
+    return positions
 
 
-def _interleave(others: list[tuple[int, Any]], named: list[tuple[int | None, Any]]) -> list[Any]:
-    """Both in one list; each item comes with its place in the list as it was (new: None, or after all others)."""
-    made: list[Any] = []
-    at = 0
-    for mine, item in named:
-        while at < len(others) and mine is not None and others[at][0] < mine:
-            made.append(others[at][1])
-            at += 1
-        made.append(item)
-    made.extend(item for _, item in others[at:])
-    return made
+def _interleave(others: list[tuple[int, Any]], patched: list[tuple[int | None, Any]]) -> list[Any]:
+    """Merge two lists of (original position, item). New items have the position None."""
+    result: list[Any] = []
+    index = 0
+    for position, item in patched:
+        while index < len(others) and position is not None and others[index][0] < position:
+            result.append(others[index][1])
+            index += 1
+        result.append(item)
+    result.extend(item for _, item in others[index:])
+    return result
 
 
 DIRECTIVE = "$patch"
@@ -81,9 +80,12 @@ BAD_ORDER_LIST = "invalid patch format of setElementOrder list"
 
 @dataclass(frozen=True, slots=True)
 class PatchMeta:
-    """How a field is patched.
+    """The patch strategy of a field.
 
-    key: the definition below it.  merge: lists merge, objects by merge_key.  replace: objects do not merge.
+    Attributes:
+        key: Name of the OpenAPI definition of the field or its items.
+        merge: Merge lists, matching objects by `merge_key`, instead of replacing them.
+        replace: Replace objects instead of merging them.
     """
 
     key: str = ""
@@ -97,26 +99,28 @@ _UNKNOWN = PatchMeta()
 
 @cache
 def lookup_patch_meta(key: str) -> Mapping[str, PatchMeta]:
-    """The patch rules of a definition's fields."""
-    found = schema.all_definitions().get(key)
+    """Return the patch strategy of each field of an OpenAPI definition."""
+    definition = schema.all_definitions().get(key)
     return (
-        {} if found is None else {name: _parse_patch_meta(entry) for name, entry in found.get("properties", {}).items()}
+        {}
+        if definition is None
+        else {name: _parse_patch_meta(entry) for name, entry in definition.get("properties", {}).items()}
     )
 
 
-def _parse_patch_meta(described: JsonObject) -> PatchMeta:
-    strategies = schema.patch_strategies(described)
-    below = described.get("items") or described.get("additionalProperties") or described
+def _parse_patch_meta(field_schema: JsonObject) -> PatchMeta:
+    strategies = schema.patch_strategies(field_schema)
+    value_schema = field_schema.get("items") or field_schema.get("additionalProperties") or field_schema
     return PatchMeta(
-        key=schema.ref_key(below) or "",
+        key=schema.ref_key(value_schema) or "",
         merge="merge" in strategies,
         replace="replace" in strategies,
-        merge_key=schema.patch_merge_key(described) or "",
+        merge_key=schema.patch_merge_key(field_schema) or "",
     )
 
 
 def apply_strategic(obj: JsonObject, patch: Any, schema_key: str) -> JsonObject:
-    """`obj` with the patch merged in by the rules of a definition; raises ApiError (400, 422)."""
+    """Return a patched copy of `obj`, using the definition `schema_key`. Raise a 400 or 422 on failure."""
     if patch is None:
         return obj
     if not isinstance(patch, dict):
@@ -132,22 +136,22 @@ def apply_strategic(obj: JsonObject, patch: Any, schema_key: str) -> JsonObject:
 def _merge_map(original: JsonObject, patch: JsonObject, key: str) -> JsonObject:
     if DIRECTIVE in patch:
         return _apply_map_directive(patch)
-    made = original.copy()
-    left = patch
+    result = original.copy()
+    remaining = patch
     if any(name.startswith("$") for name in patch):
-        left = patch.copy()
-        if RETAIN_KEYS in left:
-            _apply_retain_keys(made, left)
-        _merge_ordered(made, left, lookup_patch_meta(key))
+        remaining = patch.copy()
+        if RETAIN_KEYS in remaining:
+            _apply_retain_keys(result, remaining)
+        _merge_ordered(result, remaining, lookup_patch_meta(key))
     metas = lookup_patch_meta(key)
-    for name, value in left.items():
+    for name, value in remaining.items():
         if value is None:
-            made.pop(_list_name(name, DELETE_PREFIX, BAD_DELETE_LIST) or name, None)
+            result.pop(_list_name(name, DELETE_PREFIX, BAD_DELETE_LIST) or name, None)
         elif name.startswith(DELETE_PREFIX):
-            _delete_from(made, name, value)
+            _delete_from(result, name, value)
         else:
-            _merge_field(made, name, value, metas.get(name, _UNKNOWN))
-    return made
+            _merge_field(result, name, value, metas.get(name, _UNKNOWN))
+    return result
 
 
 def _apply_map_directive(patch: JsonObject) -> JsonObject:
@@ -164,7 +168,7 @@ def _bad_directive(directive: Any, patch: JsonObject) -> ApiError:
 
 
 def _list_name(name: str, prefix: str, message: str) -> str:
-    """`LIST` of `PREFIX/LIST`; "" where the name has no such prefix."""
+    """Extract `LIST` from a `PREFIX/LIST` directive, or return "" if `name` lacks the prefix."""
     if not name.startswith(prefix):
         return ""
     head, _, rest = name.partition("/")
@@ -173,43 +177,45 @@ def _list_name(name: str, prefix: str, message: str) -> str:
     return rest
 
 
-def _apply_retain_keys(made: JsonObject, patch: JsonObject) -> None:
-    kept = patch.pop(RETAIN_KEYS)
-    if not isinstance(kept, list):
+def _apply_retain_keys(result: JsonObject, patch: JsonObject) -> None:
+    retained = patch.pop(RETAIN_KEYS)
+    if not isinstance(retained, list):
         raise bad_request(BAD_RETAIN_KEYS)
-    names = {name for name in kept if isinstance(name, str)}
+    names = {name for name in retained if isinstance(name, str)}
     for name, value in patch.items():
         if value is not None and not name.startswith((DELETE_PREFIX, ORDER_PREFIX)) and name not in names:
             raise bad_request(BAD_RETAIN_KEYS)
-    for name in [name for name in made if name not in names]:
-        del made[name]
+    for name in [name for name in result if name not in names]:
+        del result[name]
 
 
-def _delete_from(made: JsonObject, name: str, value: Any) -> None:
-    listed = _list_name(name, DELETE_PREFIX, BAD_DELETE_LIST)
-    current = made.get(listed)
+def _delete_from(result: JsonObject, name: str, value: Any) -> None:
+    list_name = _list_name(name, DELETE_PREFIX, BAD_DELETE_LIST)
+    current = result.get(list_name)
     if current is None or type(current) is not type(value):
         return
     if not isinstance(current, list) or any(isinstance(item, dict | list) for item in [*current, *value]):
         raise bad_request(BAD_DELETE_LIST)
-    gone = {hashable_key(item) for item in value}
-    made[listed] = normalize_order([item for item in current if hashable_key(item) not in gone], value, current, "")
+    deleted = {hashable_key(item) for item in value}
+    result[list_name] = normalize_order(
+        [item for item in current if hashable_key(item) not in deleted], value, current, ""
+    )
 
 
-def _merge_field(made: JsonObject, name: str, value: Any, meta: PatchMeta) -> None:
-    current = made.get(name)
+def _merge_field(result: JsonObject, name: str, value: Any, meta: PatchMeta) -> None:
+    current = result.get(name)
     if isinstance(current, dict) and isinstance(value, dict):
-        made[name] = value if meta.replace else _merge_map(current, value, meta.key)
+        result[name] = value if meta.replace else _merge_map(current, value, meta.key)
     elif isinstance(current, list) and isinstance(value, list):
-        made[name] = merge_list(current, value, meta)
+        result[name] = merge_list(current, value, meta)
     elif current is not None and not isinstance(value, dict | list):
-        made[name] = value
+        result[name] = value
     else:
-        kept, value = strip_directives(_strip_nulls(value))
-        if kept:
-            made[name] = value
+        keep, value = strip_directives(_strip_nulls(value))
+        if keep:
+            result[name] = value
         else:
-            made.pop(name, None)
+            result.pop(name, None)
 
 
 def _strip_nulls(value: Any) -> Any:
@@ -219,19 +225,19 @@ def _strip_nulls(value: Any) -> Any:
 
 
 def strip_directives(value: Any) -> tuple[bool, Any]:
-    """Whether a value that is new in the object stays at all, and what is left of it."""
+    """Drop objects with a `$patch` directive from a new value. Return (whether to keep it, the result)."""
     if isinstance(value, dict):
         if DIRECTIVE in value:
             return False, None
         pairs = [(name, strip_directives(item)) for name, item in value.items()]
-        return True, {name: item for name, (kept, item) in pairs if kept}
+        return True, {name: item for name, (keep, item) in pairs if keep}
     if isinstance(value, list):
-        return True, [item for kept, item in map(strip_directives, value) if kept]
+        return True, [item for keep, item in map(strip_directives, value) if keep]
     return True, value
 
 
 def merge_list(current: list[Any], patch: list[Any], meta: PatchMeta) -> list[Any]:
-    """Two lists merged: objects by the merge key, scalars as a set; lists of other fields are replaced."""
+    """Merge objects by merge key and scalars as a set, or return `patch` if the list is not mergeable."""
     if not meta.merge or not (current or patch):
         return patch if not meta.merge else current
     if _element_type(current, patch) is not dict:
@@ -254,16 +260,16 @@ def _element_type(current: Sequence[Any], patch: Sequence[Any]) -> type:
 
 
 def merge_key_value(item: Any, merge_key: str) -> Any:
-    """The merge key's value of a list item; raises ApiError 422 where it has none."""
+    """Return a list item's merge key value, raising a 422 if it is missing."""
     if not isinstance(item, dict) or merge_key not in item:
         raise PatchNotApplicableError
     return item[merge_key]
 
 
 def _apply_list_directives(current: list[Any], patch: list[Any], merge_key: str) -> tuple[list[Any], list[Any]]:
-    """What is left of both lists when the items with a `$patch` directive are carried out."""
+    """Apply the `$patch` directives in a list, and return the remaining (current, patch) items."""
     plain: list[Any] = []
-    gone: set[Hashable] = set()
+    deleted: set[Hashable] = set()
     replace = False
     for item in patch:
         directive = item.get(DIRECTIVE, plain)
@@ -271,9 +277,9 @@ def _apply_list_directives(current: list[Any], patch: list[Any], merge_key: str)
             plain.append(item)
         elif directive == "delete":
             value = merge_key_value(item, merge_key)
-            if not gone:
+            if not deleted:
                 _check_keys(current, merge_key)
-            gone.add(hashable_key(value))
+            deleted.add(hashable_key(value))
         elif directive == "replace":
             replace = True
         elif directive == "merge":
@@ -282,7 +288,7 @@ def _apply_list_directives(current: list[Any], patch: list[Any], merge_key: str)
             raise _bad_directive(directive, item)
     if replace:
         return plain, []
-    return [item for item in current if hashable_key(item[merge_key]) not in gone] if gone else current, plain
+    return [item for item in current if hashable_key(item[merge_key]) not in deleted] if deleted else current, plain
 
 
 def _check_keys(items: list[Any], merge_key: str) -> None:
@@ -291,69 +297,69 @@ def _check_keys(items: list[Any], merge_key: str) -> None:
 
 
 def _merge_items(current: list[Any], patch: list[Any], meta: PatchMeta) -> list[Any]:
-    """Each item of the patch goes into the first that has its key; one without a key must not come before that."""
-    made = current[:]
-    places, keyless = _index_positions(made, meta.merge_key)
+    """Merge each patch item into the first item with the same key. Fail if a keyless item precedes it."""
+    result = current[:]
+    positions, keyless = _index_positions(result, meta.merge_key)
     for item in patch:
-        mine = hashable_key(merge_key_value(item, meta.merge_key))
-        at = places.get(mine, len(made))
-        if keyless is not None and keyless <= at:
+        key = hashable_key(merge_key_value(item, meta.merge_key))
+        index = positions.get(key, len(result))
+        if keyless is not None and keyless <= index:
             raise PatchNotApplicableError
-        if at == len(made):
-            places[mine] = at
-            made.append(item)
+        if index == len(result):
+            positions[key] = index
+            result.append(item)
             continue
-        made[at] = _merge_map(made[at], item, meta.key)
-        if meta.merge_key not in made[at]:  # the patch sets it to null
-            keyless = at
-    return made
+        result[index] = _merge_map(result[index], item, meta.key)
+        if meta.merge_key not in result[index]:  # the patch sets it to null
+            keyless = index
+    return result
 
 
 def _index_positions(items: list[Any], merge_key: str) -> tuple[dict[Hashable, int], int | None]:
-    """Where each key comes first, and the first item that has none."""
-    places: dict[Hashable, int] = {}
+    """Return the first index of each key, and the index of the first item without a key."""
+    positions: dict[Hashable, int] = {}
     keyless: int | None = None
-    for at, item in enumerate(items):
+    for index, item in enumerate(items):
         if merge_key in item:
-            places.setdefault(hashable_key(item[merge_key]), at)
+            positions.setdefault(hashable_key(item[merge_key]), index)
         elif keyless is None:
-            keyless = at
-    return places, keyless
+            keyless = index
+    return positions, keyless
 
 
-def _merge_ordered(made: JsonObject, patch: JsonObject, metas: Mapping[str, PatchMeta]) -> None:
-    """Carry out the `$setElementOrder` directives and take them and their lists out of the patch."""
+def _merge_ordered(result: JsonObject, patch: JsonObject, metas: Mapping[str, PatchMeta]) -> None:
+    """Apply the `$setElementOrder` directives, and remove them and their lists from `patch`."""
     for name in [name for name in patch if name.startswith(ORDER_PREFIX)]:
         order = patch.pop(name)
-        listed = _list_name(name, ORDER_PREFIX, BAD_ORDER_LIST)
-        current, given = made.get(listed), patch.get(listed)
-        if not all(isinstance(found, list | None) for found in (current, given)) or not isinstance(order, list):
+        list_name = _list_name(name, ORDER_PREFIX, BAD_ORDER_LIST)
+        current, patch_items = result.get(list_name), patch.get(list_name)
+        if not all(isinstance(value, list | None) for value in (current, patch_items)) or not isinstance(order, list):
             raise bad_request(BAD_ORDER_LIST)
-        meta = metas.get(listed, _UNKNOWN)
-        if given:
-            _check_order(given, order, meta.merge_key)
-        if current is None and given is None:
+        meta = metas.get(list_name, _UNKNOWN)
+        if patch_items:
+            _check_order(patch_items, order, meta.merge_key)
+        if current is None and patch_items is None:
             continue
-        if given is None:
+        if patch_items is None:
             merged = current or []
         else:
-            merged = merge_list(current, given, meta) if current is not None else strip_directives(given)[1]
-        made[listed] = normalize_order(merged, order, current or [], meta.merge_key)
-        patch.pop(listed, None)
+            merged = merge_list(current, patch_items, meta) if current is not None else strip_directives(patch_items)[1]
+        result[list_name] = normalize_order(merged, order, current or [], meta.merge_key)
+        patch.pop(list_name, None)
 
 
-def _check_order(given: list[Any], order: list[Any], merge_key: str) -> None:
-    """The patch's items must come in the order that the directive gives, and all be in it."""
+def _check_order(patch_items: list[Any], order: list[Any], merge_key: str) -> None:
+    """Raise a 400 unless the patch items are a subsequence of `order`."""
     if not order:
         return
-    wanted = [item for item in given if not (isinstance(item, dict) and DIRECTIVE in item)]
-    at = 0
+    items = [item for item in patch_items if not (isinstance(item, dict) and DIRECTIVE in item)]
+    index = 0
     for item in order:
-        if at < len(wanted) and _equal(wanted[at], item, merge_key):
-            at += 1
-    if at < len(wanted):
+        if index < len(items) and _equal(items[index], item, merge_key):
+            index += 1
+    if index < len(items):
         raise bad_request(
-            f"the order in patch list:\n{format_go_value(given)}\n"
+            f"the order in patch list:\n{format_go_value(patch_items)}\n"
             f" doesn't match {ORDER_PREFIX} list:\n{format_go_value(order)}\n"
         )
 

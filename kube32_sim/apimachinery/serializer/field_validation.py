@@ -1,4 +1,4 @@
-"""Unknown and repeated fields: what `fieldValidation` asks for, and the words for them."""
+"""Report unknown and duplicate fields for the `fieldValidation` request option."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from kube32_sim.apimachinery.serializer import jsontext
 
-#: As many as upstream reports.
+# Upstream's limit.
 MAX_STRICT_ERRORS = 100
 IGNORE, WARN, STRICT = "Ignore", "Warn", "Strict"
 
@@ -19,17 +19,17 @@ def duplicate_field(path: str) -> str:
     return f'duplicate field "{path}"'
 
 
-def format_strict_error(faults: Sequence[str]) -> str:
-    return f"strict decoding error: {', '.join(faults)}"
+def format_strict_error(errors: Sequence[str]) -> str:
+    return f"strict decoding error: {', '.join(errors)}"
 
 
 def find_strict_errors(data: bytes, unknown: Sequence[str]) -> list[str]:
-    """Texts for the unknown fields and for those that occur twice in a JSON text, in the order of the text."""
-    first, again = jsontext.index_paths(data)
-    dropped = tuple(mark for path in unknown for mark in (f"{path}.", f"{path}["))
-    found = [(first.get(path, -1), unknown_field(path)) for path in unknown]
-    for path, at in again.items():
-        # What is inside an unknown field is never looked at.
+    """Return messages for the unknown and duplicate fields of a JSON document, in document order."""
+    first, duplicates = jsontext.index_paths(data)
+    dropped = tuple(prefix for path in unknown for prefix in (f"{path}.", f"{path}["))
+    errors = [(first.get(path, -1), unknown_field(path)) for path in unknown]
+    for path, position in duplicates.items():
+        # Duplicates inside an unknown field are not reported.
         if path not in unknown and not path.startswith(dropped):
-            found.append((at, duplicate_field(path)))
-    return [text for _, text in sorted(found)[:MAX_STRICT_ERRORS]]
+            errors.append((position, duplicate_field(path)))
+    return [text for _, text in sorted(errors)[:MAX_STRICT_ERRORS]]

@@ -1,7 +1,7 @@
-"""JSON texts as Go reads them: error messages, numbers that keep their text, keys that occur twice.
+"""Parse JSON with Go's error messages, number handling and duplicate key behavior.
 
-The quick way is orjson; everything it refuses is read again with the standard library, which says where the fault is
-and takes what Go takes and orjson does not (broken UTF-8, lone surrogates, each replaced by U+FFFD).
+Input that orjson rejects is parsed again with the standard library, which locates the error. This slow path also
+accepts invalid UTF-8 and lone surrogates, replacing them with U+FFFD as Go does.
 """
 
 from __future__ import annotations
@@ -17,10 +17,8 @@ from kube32_sim.apimachinery.serializer.decode.leaves import ExactNumber
 from kube32_sim.apimachinery.types import JsonObject
 
 MAX_DEPTH_MSG = "exceeded max depth"
-MAX_VALUES = 100_000
-"""Values in a body: one of 3 MB could hold ten times as many, and of real ones the largest hold some ten thousand."""
-DEPTH_HEADROOM = 12
-"""Levels that are left above a value: the fields of its managers are as deep as it is, and lie in its metadata."""
+MAX_VALUES = 100_000  # per body; the largest real objects have tens of thousands, but 3 MB could hold a million
+DEPTH_HEADROOM = 12  # nesting levels reserved for managedFields, which mirror the object inside its metadata
 _SURROGATE = re.compile("[\ud800-\udfff]")
 _GO_ERROR_CONTEXTS = {
     "Expecting property name enclosed in double quotes": "looking for beginning of object key string",
@@ -34,11 +32,11 @@ _GO_ERROR_CONTEXTS = {
 
 
 class JsonError(ValueError):
-    """A text that is no JSON; the message is Go's."""
+    """Invalid JSON. The message matches Go."""
 
 
 def loads(data: bytes) -> Any:
-    """The value of a JSON text; of keys that occur twice the last one counts.  Raises JsonError."""
+    """Parse JSON, keeping the last of any duplicate keys. Raise `JsonError` if it is invalid."""
     try:
         return orjson.loads(data)
     except orjson.JSONDecodeError:
@@ -46,14 +44,14 @@ def loads(data: bytes) -> Any:
 
 
 def loads_exact(data: bytes) -> Any:
-    """As `loads`, with ExactNumbers for numbers that are no 64-bit integers, and repeated objects merged as Go does."""
+    """Parse JSON, using `ExactNumber` for non-int64 numbers and merging duplicate objects as Go does."""
     return _loads_slow(data, ExactNumber, merge_pairs)
 
 
 def check_limits(value: Any) -> bytes:
-    """The encoded value; raises JsonError where it is nested too deeply to be stored, or has more parts than anybody's.
+    """Encode a value, raising `JsonError` if it is nested too deeply to store or exceeds `MAX_VALUES`.
 
-    Everything that is done with an object takes a time for each of its parts, in which nobody else is served.
+    The limit bounds how long processing one object can block the event loop.
     """
     try:
         encoded = orjson.dumps([[[[[[[[[[[[value]]]]]]]]]]]])[DEPTH_HEADROOM:-DEPTH_HEADROOM]
@@ -65,88 +63,94 @@ def check_limits(value: Any) -> bytes:
 
 
 def count_values(value: Any) -> int:
-    """How many values there are in a value, itself among them."""
-    count, inside = 0, [value]
-    while inside:
-        found = inside.pop()
+    """Count the nodes of a JSON value, including the root."""
+    count, stack = 0, [value]
+    while stack:
+        node = stack.pop()
         count += 1
-        if found.__class__ is dict:
-            inside.extend(found.values())
-        elif found.__class__ is list:
-            inside.extend(found)
+        if node.__class__ is dict:
+            stack.extend(node.values())
+        elif node.__class__ is list:
+            stack.extend(node)
     return count
 
 
 def merge_pairs(pairs: list[tuple[str, Any]]) -> JsonObject:
-    """An object of its pairs: a repeated object goes into the first one, anything else replaces it."""
-    made: JsonObject = {}
+    """Build an object from key-value pairs. For duplicate keys, objects merge and other values are replaced."""
+    merged: JsonObject = {}
     for name, value in pairs:
-        earlier = made.get(name)
+        earlier = merged.get(name)
         if isinstance(value, dict) and isinstance(earlier, dict):
             _merge_into(earlier, value)
         else:
-            made[name] = value
-    return made
+            merged[name] = value
+    return merged
 
 
 def _merge_into(earlier: JsonObject, value: JsonObject) -> None:
     for name, item in value.items():
-        known = earlier.get(name)
-        if isinstance(item, dict) and isinstance(known, dict):
-            _merge_into(known, item)
+        existing = earlier.get(name)
+        if isinstance(item, dict) and isinstance(existing, dict):
+            _merge_into(existing, item)
         else:
             earlier[name] = item
 
 
 def may_have_duplicate_keys(data: bytes, encoded: bytes) -> bool:
-    """Whether a key may occur twice in `data`, whose value encodes to `encoded`.  Never says no wrongly.
+    """Cheaply check for duplicate keys by comparing `data` with its re-encoding. False positives are possible.
 
-    Every key has its colon; one that occurs twice is encoded once.  Colons inside strings count on both sides alike,
-    unless they are written as an escape.
+    Each key has one colon, and a duplicate key is encoded only once. Colons inside strings count equally on both sides
+    unless they are escaped.
     """
     return data.count(b":") != encoded.count(b":") or b"\\u003" in data
 
 
 class _Pairs(list[tuple[str, Any]]):
-    """An object with all its pairs."""
+    """A JSON object as a list of pairs, including duplicate keys."""
 
 
 def index_paths(data: bytes) -> tuple[dict[str, int], dict[str, int]]:
-    """Where each path of a JSON text first occurs, and where paths that occur again do so: path -> position."""
+    """Return two maps from field path to document position: first occurrences, and duplicates."""
     first: dict[str, int] = {}
-    again: dict[str, int] = {}
-    _record_paths(_loads_slow(data, float, _Pairs), "", first, again)
-    return first, again
+    duplicates: dict[str, int] = {}
+    _record_paths(_loads_slow(data, float, _Pairs), "", first, duplicates)
+    return first, duplicates
 
 
-def _record_paths(value: Any, path: str, first: dict[str, int], again: dict[str, int]) -> None:
+def _record_paths(value: Any, path: str, first: dict[str, int], duplicates: dict[str, int]) -> None:
     if isinstance(value, _Pairs):
         seen: set[str] = set()
         for name, item in value:
             inner = f"{path}.{name}" if path else name
-            where = again if name in seen else first
-            where.setdefault(inner, len(first) + len(again))
+            positions = duplicates if name in seen else first
+            positions.setdefault(inner, len(first) + len(duplicates))
             seen.add(name)
-            _record_paths(item, inner, first, again)
+            _record_paths(item, inner, first, duplicates)
     elif isinstance(value, list):
         for index, item in enumerate(value):
-            _record_paths(item, f"{path}[{index}]", first, again)
+            _record_paths(item, f"{path}[{index}]", first, duplicates)
 
 
-def _loads_slow(data: bytes, number: Callable[[str], Any], make: Callable[[list[tuple[str, Any]]], Any]) -> Any:
-    def integer(text: str) -> Any:
+def _loads_slow(
+    data: bytes, parse_number: Callable[[str], Any], pairs_hook: Callable[[list[tuple[str, Any]]], Any]
+) -> Any:
+    def parse_integer(text: str) -> Any:
         if len(text) < 19:
             return int(text)
         fits = len(text) <= 20 and -(2**63) <= int(text) < 2**63
-        return int(text) if fits else number(text)
+        return int(text) if fits else parse_number(text)
 
-    def no_number(text: str) -> Any:
+    def reject_constant(text: str) -> Any:
         raise JsonError(f"invalid character {_quote_char(text.lstrip('-')[0])} looking for beginning of value")
 
     text = data.decode("utf-8", "replace")
     try:
         value = json.loads(
-            text, object_pairs_hook=make, parse_float=number, parse_int=integer, parse_constant=no_number
+            text,
+            object_pairs_hook=pairs_hook,
+            parse_float=parse_number,
+            parse_int=parse_integer,
+            parse_constant=reject_constant,
         )
         return _replace_surrogates(value) if "\\u" in text else value
     except json.JSONDecodeError as error:
@@ -168,8 +172,8 @@ def _replace_surrogates(value: Any) -> Any:
 def _go_message(text: str, error: json.JSONDecodeError) -> str:
     if error.pos >= len(text.rstrip()) or error.msg.startswith("Unterminated"):
         return "unexpected end of JSON input"
-    where = _GO_ERROR_CONTEXTS.get(error.msg, "looking for beginning of value")
-    return f"invalid character {_quote_char(text[error.pos])} {where}"
+    context = _GO_ERROR_CONTEXTS.get(error.msg, "looking for beginning of value")
+    return f"invalid character {_quote_char(text[error.pos])} {context}"
 
 
 def _quote_char(char: str) -> str:

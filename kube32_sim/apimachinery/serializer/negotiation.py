@@ -1,8 +1,7 @@
-"""Which form an answer takes: `Accept` negotiated as a real API server does, and what bodies are accepted.
+"""Negotiate request and response media types as kube-apiserver does.
 
-Two look at the header, as upstream: the route (`_route_accepts`), then the handler (`_select_format`, clauses as
-`_parse_accept` orders them).  Where the handler would choose protobuf but the client takes the same form as JSON too,
-it gets JSON, which costs us next to nothing.  Encoding is the server's business.
+As upstream, the Accept header is checked twice: coarsely by the route, then by the handler. Unlike upstream, JSON is
+chosen over protobuf if the client accepts both, because stored objects are already encoded as JSON.
 """
 
 from __future__ import annotations
@@ -30,9 +29,11 @@ _TRANSFORMS = {"Table": "table", "PartialObjectMetadata": "partial", "PartialObj
 
 
 class NegotiatedFormat(NamedTuple):
-    """form: object, table, partial, partial-list or discovery.  version: of the form (`v1`, `v1beta1`; `v2` …).
+    """The negotiated representation of a response.
 
-    content_type: for the answer's header.
+    Attributes:
+        form: One of object, table, partial, partial-list or discovery.
+        version: API version of that form, such as `v1beta1`.
     """
 
     form: str = "object"
@@ -52,7 +53,7 @@ class _AcceptClause(NamedTuple):
 
 
 def _parse_clause(text: str) -> _AcceptClause | None:
-    """A part of the header; None for what is no media type.  `*` alone is `*/*`; a quality that is no number is 0."""
+    """Parse one Accept clause, or return None if it is malformed. `*` means `*/*`; an invalid quality is 0."""
     media, *rest = text.split(";")
     kind, slash, subtype = (part.strip() for part in media.partition("/"))
     if "/" in subtype or (not subtype and kind != "*"):
@@ -77,25 +78,25 @@ def _parse_quality(text: str) -> float:
         return 0.0
 
 
-def _precedes(one: _AcceptClause, other: _AcceptClause) -> bool:
-    """Upstream's order of clauses; it is none in the strict sense, so how it is used (below) matters."""
-    if one.quality > other.quality or (one.type != "*" and other.type == "*"):
+def _precedes(clause: _AcceptClause, other: _AcceptClause) -> bool:
+    """Compare clauses as upstream does. This is not a strict ordering, so the sort algorithm matters."""
+    if clause.quality > other.quality or (clause.type != "*" and other.type == "*"):
         return True
-    return one.subtype != "*" and other.subtype == "*"
+    return clause.subtype != "*" and other.subtype == "*"
 
 
 def _parse_accept(accept: str) -> list[_AcceptClause]:
-    """Best first: by insertion, as Go sorts what is short."""
-    found: list[_AcceptClause] = []
+    """Parse an Accept header into clauses, best first. Use insertion sort, as Go does for short slices."""
+    clauses: list[_AcceptClause] = []
     for text in accept.split(","):
         clause = _parse_clause(text)
         if clause is None:
             continue
-        place = len(found)
-        while place and _precedes(clause, found[place - 1]):
-            place -= 1
-        found.insert(place, clause)
-    return found
+        index = len(clauses)
+        while index and _precedes(clause, clauses[index - 1]):
+            index -= 1
+        clauses.insert(index, clause)
+    return clauses
 
 
 def _matches(clause: _AcceptClause, media: str) -> bool:
@@ -106,54 +107,53 @@ def _matches(clause: _AcceptClause, media: str) -> bool:
 
 
 def _route_accepts(accept: str, produced: tuple[str, ...]) -> bool:
-    """The first, coarse look, at the route: it knows `*/*` and whole media types, but not `application/*`."""
-    medias = {part.split(";", 1)[0].strip() for part in accept.split(",")}
-    return "*/*" in medias or not medias.isdisjoint(produced)
+    """Apply the route-level check, which understands `*/*` and exact types but not `application/*`."""
+    media_types = {part.split(";", 1)[0].strip() for part in accept.split(",")}
+    return "*/*" in media_types or not media_types.isdisjoint(produced)
 
 
-def _not_acceptable_error(*medias: str) -> ApiError:
-    return not_acceptable(f"only the following media types are accepted: {', '.join(medias)}")
+def _not_acceptable_error(*media_types: str) -> ApiError:
+    return not_acceptable(f"only the following media types are accepted: {', '.join(media_types)}")
 
 
 TransformSelector = Callable[[dict[str, str], str], tuple[str, str] | None]
-"""Form and version for a clause's as, g, v in a media type; None for none such.  The clause may say none of them."""
+"""Maps a clause's `as`, `g` and `v` parameters and a media type to (form, version), or None if unsupported."""
 
 
 def _select_format(accept: str, convert: TransformSelector, server_version: str = "") -> NegotiatedFormat | None:
-    """The first acceptable form.  server_version: which `sv` is taken.  Plain JSON is always the one object
-    `DEFAULT_FORMAT`."""
+    """Return the best acceptable format, if any. Plain JSON is always the `DEFAULT_FORMAT` singleton."""
     protobuf: NegotiatedFormat | None = None
     for clause in _parse_accept(accept):
         parameters = dict(clause.parameters)
         if parameters.get("stream", "watch") != "watch" or parameters.get("sv", server_version) != server_version:
             continue
-        wanted: dict[str, str] = {key: parameters[key] for key in ("as", "g", "v") if key in parameters}
+        requested: dict[str, str] = {key: parameters[key] for key in ("as", "g", "v") if key in parameters}
         for media in _ROUTE_MEDIA_TYPES:
-            form = convert(wanted, media) if _matches(clause, media) else None
+            form = convert(requested, media) if _matches(clause, media) else None
             if form is None or (media == YAML and "stream" in parameters):
                 continue
-            found = NegotiatedFormat(*form, ENCODINGS[media], media)
+            candidate = NegotiatedFormat(*form, ENCODINGS[media], media)
             if protobuf is None and media != PROTOBUF:
-                return DEFAULT_FORMAT if found == DEFAULT_FORMAT else found
+                return DEFAULT_FORMAT if candidate == DEFAULT_FORMAT else candidate
             if protobuf is not None and media == JSON and form == protobuf[:2]:
-                return DEFAULT_FORMAT if found == DEFAULT_FORMAT else found
-            protobuf = protobuf or found
+                return DEFAULT_FORMAT if candidate == DEFAULT_FORMAT else candidate
+            protobuf = protobuf or candidate
             break
     return protobuf
 
 
-def _meta_transform(protobuf: bool, table: bool, wanted: dict[str, str], media: str) -> tuple[str, str] | None:
-    """What answers about resources may be turned into: objects of custom types have no protobuf, their metadata has."""
-    if not wanted:
+def _meta_transform(protobuf: bool, table: bool, requested: dict[str, str], media: str) -> tuple[str, str] | None:
+    """Select a meta.k8s.io transform. Custom resources support protobuf only for their metadata."""
+    if not requested:
         return ("object", "") if protobuf or media != PROTOBUF else None
-    form, version = _TRANSFORMS.get(wanted.get("as", "")), wanted.get("v", "")
-    if not form or wanted.get("g") != "meta.k8s.io" or version not in _META:
+    form, version = _TRANSFORMS.get(requested.get("as", "")), requested.get("v", "")
+    if not form or requested.get("g") != "meta.k8s.io" or version not in _META:
         return None
     return None if form == "table" and (media == PROTOBUF or not table) else (form, version)
 
 
-def _no_transform(wanted: dict[str, str], _: str) -> tuple[str, str] | None:
-    return None if wanted else ("object", "")
+def _no_transform(requested: dict[str, str], _: str) -> tuple[str, str] | None:
+    return None if requested else ("object", "")
 
 
 def negotiate(
@@ -164,10 +164,14 @@ def negotiate(
     collection: bool = False,
     created: bool = False,
 ) -> NegotiatedFormat:
-    """The form of an answer about resources; raises ApiError 406.
+    """Choose the response format for a resource request, raising a 406 if none is acceptable.
 
-    resource_type: the type, where it is not surely one with a protobuf form, and with columns.  collection: a GET on a
-    collection (its route also produces streams).  created: a subresource that is only created, and has no columns.
+    Args:
+        accept: The Accept header.
+        resource_type: The requested type. If None, protobuf and tables are assumed to be supported.
+        watch: The request is a watch.
+        collection: The request is a GET on a collection, whose route also offers stream types.
+        created: The request is for a create-only subresource, which has no table form.
     """
     if not accept or accept == JSON:
         return DEFAULT_FORMAT
@@ -177,7 +181,7 @@ def negotiate(
 
 
 def has_protobuf(resource_type: ResourceType) -> bool:
-    """Whether objects of a type can be said in protobuf: built-in ones of Kubernetes can."""
+    """Return whether a resource type has a protobuf encoding. Only built-in Kubernetes types do."""
     from kube32_sim.apimachinery.serializer.protobuf.messages import message_for
 
     return not resource_type.names_in_list and message_for(resource_type.api_version, resource_type.kind) is not None
@@ -195,24 +199,24 @@ def _negotiate(accept: str, protobuf: bool, table: bool, watch: bool, streams: b
 
 
 def check_route_accept(accept: str, *produced: str) -> None:
-    """Refuse (406) who takes nothing that a route produces."""
+    """Raise a 406 if the client accepts none of the media types that a route produces."""
     if accept and not _route_accepts(accept, produced):
         raise not_acceptable(f"406: Not Acceptable\n\nAvailable representations: {', '.join(produced)}", {})
 
 
 def check_log_accept(accept: str) -> None:
-    """Refuse (406) who takes nothing that the route of logs produces, though they are text whatever was asked for."""
+    """Check the Accept header of a log request. The response is plain text whichever type is accepted."""
     check_route_accept(accept, "text/plain", *_ROUTE_MEDIA_TYPES)
 
 
 def stream_type(accepted: NegotiatedFormat) -> str:
-    """The Content-Type of a watch."""
+    """Return the Content-Type of a watch response."""
     return f"{PROTOBUF}{STREAM}" if accepted.encoding == "protobuf" else JSON
 
 
 @lru_cache(maxsize=128)
 def negotiate_error(accept: str) -> NegotiatedFormat:
-    """How a Status is encoded: as the client asked for its answer, or else as JSON; never fails."""
+    """Choose the encoding of an error Status, falling back to JSON."""
     if not accept or accept == JSON:
         return DEFAULT_FORMAT
     return _select_format(accept, _no_transform) or DEFAULT_FORMAT
@@ -224,20 +228,20 @@ def accepts_status(accept: str) -> bool:
     return not accept or _select_format(accept, _no_transform) is not None
 
 
-def _discovery_transform(wanted: dict[str, str], _: str) -> tuple[str, str] | None:
-    if not wanted:
+def _discovery_transform(requested: dict[str, str], _: str) -> tuple[str, str] | None:
+    if not requested:
         return "object", ""
-    version = wanted.get("v", "")
-    fits = wanted.get("as") == "APIGroupDiscoveryList" and wanted.get("g") == "apidiscovery.k8s.io"
-    return ("discovery", version) if fits and version == "v2" else None
+    version = requested.get("v", "")
+    is_discovery = requested.get("as") == "APIGroupDiscoveryList" and requested.get("g") == "apidiscovery.k8s.io"
+    return ("discovery", version) if is_discovery and version == "v2" else None
 
 
 @lru_cache(maxsize=128)
 def negotiate_discovery(accept: str, *, aggregated: bool, routed: bool = True) -> NegotiatedFormat:
-    """The form of a discovery answer.
+    """Choose the format of a discovery response.
 
-    aggregated: the path (/api, /apis) has the aggregated form too.  routed: it has a route that looks first (/apis and
-    /apis/GROUP have none).
+    Set `aggregated` for /api and /apis, which also serve aggregated discovery. Clear `routed` for /apis and
+    /apis/GROUP, which skip the route-level check upstream.
     """
     if not accept or accept == JSON:
         return DEFAULT_FORMAT
@@ -253,18 +257,18 @@ def negotiate_discovery(accept: str, *, aggregated: bool, routed: bool = True) -
 
 
 def check_transform(accepted: NegotiatedFormat, resource_type: ResourceType, *, is_list: bool) -> None:
-    """Refuse (406) the metadata form of an object for a list and the other way round."""
+    """Raise a 406 if PartialObjectMetadata is requested for a list, or its list form for a single object."""
     if accepted.form == "partial" and is_list:
-        what = f"PartialObjectMetadata, but the requested object is a list (*{_go_type(resource_type)}List)"
+        detail = f"PartialObjectMetadata, but the requested object is a list (*{_go_type(resource_type)}List)"
     elif accepted.form == "partial-list" and not is_list:
-        what = f"PartialObjectMetadataList, but the requested object is not a list (*{_go_type(resource_type)})"
+        detail = f"PartialObjectMetadataList, but the requested object is not a list (*{_go_type(resource_type)})"
     else:
         return
-    raise not_acceptable(f"you requested {what}")
+    raise not_acceptable(f"you requested {detail}")
 
 
 def _go_type(resource_type: ResourceType) -> str:
-    """The internal type as Go prints it: `core.Pod`, `apps.Deployment`."""
+    """Return the name of the internal Go type, such as `core.Pod`."""
     if resource_type.names_in_list:
         return "unstructured.Unstructured"
     group = "core" if resource_type.group in ("", "events.k8s.io") else resource_type.group.partition(".")[0]
@@ -280,15 +284,15 @@ _MEDIA_TYPE = re.compile(
 
 @lru_cache(maxsize=128)
 def body_encoding(content_type: str, *, protobuf: bool = True) -> str:
-    """What a create, update or delete body is: `json`, `yaml` or `protobuf`; raises ApiError 415.
+    """Map a request's Content-Type to `json`, `yaml` or `protobuf`, raising a 415 if it is unsupported.
 
-    protobuf: whether the type has a protobuf form (custom resources have none).
+    Pass `protobuf=False` for types without a protobuf encoding, such as custom resources.
     """
-    found = _MEDIA_TYPE.fullmatch(content_type)
-    media = _BODY_ENCODINGS.get(found[1].lower() if found else content_type)
+    match = _MEDIA_TYPE.fullmatch(content_type)
+    media = _BODY_ENCODINGS.get(match[1].lower() if match else content_type)
     if media is None or (media == "protobuf" and not protobuf):
-        known = ", ".join(_ROUTE_MEDIA_TYPES if protobuf else (JSON, YAML))
+        supported = ", ".join(_ROUTE_MEDIA_TYPES if protobuf else (JSON, YAML))
         raise unsupported_media_type(
-            f"the body of the request was in an unknown format - accepted media types include: {known}"
+            f"the body of the request was in an unknown format - accepted media types include: {supported}"
         )
     return media

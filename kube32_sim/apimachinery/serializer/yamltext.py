@@ -1,7 +1,7 @@
-"""YAML texts as sigs.k8s.io/yaml turns them into JSON values: YAML 1.1 with Go's idea of numbers.
+"""Convert YAML to JSON values as sigs.k8s.io/yaml does: YAML 1.1 with Go's number syntax.
 
-libyaml's events are put together here and not by PyYAML, whose numbers differ (`1:30`, `1e3`), which knows no limit to
-what aliases expand to, and which does not say where a key occurs twice.
+Values are built directly from libyaml's events, because PyYAML parses numbers differently (`1:30`, `1e3`), does not
+limit alias expansion and does not report duplicate keys.
 """
 
 from __future__ import annotations
@@ -24,25 +24,25 @@ _FLOAT = re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+)?"
 _STRING_TAG = "tag:yaml.org,2002:str"
 _BINARY_TAG = "tag:yaml.org,2002:binary"
 
-#: Nodes of a text, those that aliases stand for counted: reading them must not hold up others for long.
+# Includes expanded aliases. Limits how long parsing can block the event loop.
 MAX_NODES = 200_000
-#: libyaml looks at every level for each token.
+# libyaml's cost per token grows with the nesting depth.
 MAX_DEPTH = 250
-#: libyaml compares each `%TAG` directive with all before it, and lets nobody else run meanwhile.
+# libyaml takes quadratic time in the number of `%TAG` directives, and holds the GIL meanwhile.
 _MAX_TAGS = 20
 _TAG_DIRECTIVE = re.compile(rb"(?:^|[\r\n]|\xc2\x85|\xe2\x80[\xa8\xa9])%TAG")
 _UTF16_MARKS = (b"\xff\xfe", b"\xfe\xff")
-#: Nodes that aliases may add up to, beyond ten for each node of the text.
+# Aliases may expand to this many nodes, plus ten for each node in the source.
 _MAX_ALIASED_NODES = 100_000
 
 
 class YamlError(ValueError):
-    """A text that is no YAML, or not one that has a JSON form."""
+    """The input is invalid YAML or cannot be represented as JSON."""
 
 
 @dataclass(slots=True)
 class _OpenCollection:
-    """A collection under construction.  key: of a mapping, the key whose value comes next."""
+    """A mapping or sequence that is being built. `key` is the mapping key that awaits its value."""
 
     value: Any
     anchor: str | None
@@ -64,23 +64,20 @@ class _ParserState:
 
 
 def loads(data: bytes) -> tuple[Any, list[str]]:
-    """The first document as a JSON value (None where there is none), and a text per key that occurs twice.
-
-    Of such texts there are at most as many as an answer names.
-    """
+    """Return the first document (None if empty) and up to `MAX_STRICT_ERRORS` duplicate key messages."""
     import yaml
 
-    reader, takers = _ParserState(), _event_handlers()
+    state, handlers = _ParserState(), _event_handlers()
     try:
         for event in _parse_events(data):
-            take = takers.get(event.__class__)
-            if take is not None:
-                take(reader, event)
+            handler = handlers.get(event.__class__)
+            if handler is not None:
+                handler(state, event)
             elif event.__class__ is yaml.DocumentEndEvent:
                 break
     except yaml.YAMLError as error:
         raise YamlError(f"yaml: {_format_error(error)}") from None
-    return reader.root, reader.repeated
+    return state.root, state.repeated
 
 
 @cache
@@ -116,100 +113,100 @@ def _format_error(error: Exception) -> str:
     return f"line {mark.line + 1}: {problem}" if mark is not None else problem
 
 
-def _count_node(reader: _ParserState) -> None:
-    reader.nodes += 1
-    if reader.nodes + reader.aliased > MAX_NODES:
+def _count_node(state: _ParserState) -> None:
+    state.nodes += 1
+    if state.nodes + state.aliased > MAX_NODES:
         raise YamlError(f"yaml: document contains more than {MAX_NODES} nodes; send it as JSON")
 
 
-def _handle_scalar(reader: _ParserState, event: Any) -> None:
-    _count_node(reader)
+def _handle_scalar(state: _ParserState, event: Any) -> None:
+    _count_node(state)
     if event.tag is None and event.implicit[0]:
         text = event.value
-        value = reader.plain.get(text, reader)
-        if value is reader:
-            value = reader.plain[text] = _resolve_plain(text)
+        value = state.plain.get(text, state)
+        if value is state:
+            value = state.plain[text] = _resolve_plain(text)
     else:
         value = _resolve_scalar(event)
     if event.anchor:
-        reader.anchors[event.anchor] = (value, 1)
-    _add(reader, value, event)
+        state.anchors[event.anchor] = (value, 1)
+    _add(state, value, event)
 
 
-def _handle_alias(reader: _ParserState, event: Any) -> None:
+def _handle_alias(state: _ParserState, event: Any) -> None:
     name = event.anchor
-    if name is None or name not in reader.anchors:
+    if name is None or name not in state.anchors:
         raise YamlError(f"yaml: unknown anchor '{name}' referenced")
-    value, size = reader.anchors[name]
-    reader.aliased += size - 1
-    if reader.aliased > _MAX_ALIASED_NODES + 10 * reader.nodes:
+    value, size = state.anchors[name]
+    state.aliased += size - 1
+    if state.aliased > _MAX_ALIASED_NODES + 10 * state.nodes:
         raise YamlError("yaml: document contains excessive aliasing")
-    _count_node(reader)
-    _add(reader, value, event)
+    _count_node(state)
+    _add(state, value, event)
 
 
-def _open_mapping(reader: _ParserState, event: Any) -> None:
-    _open(reader, {}, event)
+def _open_mapping(state: _ParserState, event: Any) -> None:
+    _open(state, {}, event)
 
 
-def _open_sequence(reader: _ParserState, event: Any) -> None:
-    _open(reader, [], event)
+def _open_sequence(state: _ParserState, event: Any) -> None:
+    _open(state, [], event)
 
 
-def _open(reader: _ParserState, value: Any, event: Any) -> None:
-    _count_node(reader)
-    if len(reader.stack) >= MAX_DEPTH:
+def _open(state: _ParserState, value: Any, event: Any) -> None:
+    _count_node(state)
+    if len(state.stack) >= MAX_DEPTH:
         raise YamlError(f"yaml: document is nested more than {MAX_DEPTH} levels deep; send it as JSON")
-    started = reader.nodes + reader.aliased
-    reader.stack.append(_OpenCollection(value, event.anchor, started, expects_key=value.__class__ is dict))
+    started = state.nodes + state.aliased
+    state.stack.append(_OpenCollection(value, event.anchor, started, expects_key=value.__class__ is dict))
 
 
-def _close(reader: _ParserState, event: Any) -> None:
-    done = reader.stack.pop()
-    for source in reversed(done.merges):
-        for found in _merge_sources(source):
-            for name, item in found.items():
-                done.value.setdefault(name, item)
-    if done.anchor:
-        reader.anchors[done.anchor] = (done.value, reader.nodes + reader.aliased - done.started + 1)
-    _add(reader, done.value, event)
+def _close(state: _ParserState, event: Any) -> None:
+    collection = state.stack.pop()
+    for source in reversed(collection.merges):
+        for mapping in _merge_sources(source):
+            for name, item in mapping.items():
+                collection.value.setdefault(name, item)
+    if collection.anchor:
+        state.anchors[collection.anchor] = (collection.value, state.nodes + state.aliased - collection.started + 1)
+    _add(state, collection.value, event)
 
 
 def _merge_sources(source: Any) -> Iterator[JsonObject]:
-    """The maps that a `<<` names, the most important first."""
-    left = [source]
-    while left:
-        item = left.pop()
+    """Yield the maps that a `<<` key merges, highest precedence first."""
+    stack = [source]
+    while stack:
+        item = stack.pop()
         if isinstance(item, list):
-            left.extend(reversed(item))
+            stack.extend(reversed(item))
         elif isinstance(item, dict):
             yield item
         else:
             raise YamlError("yaml: map merge requires map or sequence of maps as the value")
 
 
-def _add(reader: _ParserState, value: Any, event: Any) -> None:
-    if not reader.stack:
-        reader.root = value
+def _add(state: _ParserState, value: Any, event: Any) -> None:
+    if not state.stack:
+        state.root = value
         return
-    into = reader.stack[-1]
-    if into.value.__class__ is list:
-        into.value.append(value)
-    elif into.expects_key:
-        into.key, into.expects_key = _resolve_key(value, event), False
+    parent = state.stack[-1]
+    if parent.value.__class__ is list:
+        parent.value.append(value)
+    elif parent.expects_key:
+        parent.key, parent.expects_key = _resolve_key(value, event), False
     else:
-        _set(reader, into, value, event)
-        into.expects_key = True
+        _set(state, parent, value, event)
+        parent.expects_key = True
 
 
-def _set(reader: _ParserState, into: _OpenCollection, value: Any, event: Any) -> None:
-    name = into.key or ""
+def _set(state: _ParserState, parent: _OpenCollection, value: Any, event: Any) -> None:
+    name = parent.key or ""
     if name == "<<":
-        into.merges.append(value)
+        parent.merges.append(value)
         return
-    if name in into.value and len(reader.repeated) < MAX_STRICT_ERRORS:
-        reader.repeated.append(f'line {event.start_mark.line + 1}: key "{name}" already set in map')
-    into.value[name] = value
+    if name in parent.value and len(state.repeated) < MAX_STRICT_ERRORS:
+        state.repeated.append(f'line {event.start_mark.line + 1}: key "{name}" already set in map')
+    parent.value[name] = value
 
 
 def _resolve_key(value: Any, event: Any) -> str:
@@ -253,7 +250,7 @@ def _resolve_plain(text: str) -> Any:
 
 
 def is_plain_string(text: str) -> bool:
-    """Whether the text, written without quotes, would be read as itself."""
+    """Return whether `text` parses as the same string when written without quotes."""
     try:
         return bool(_resolve_plain(text) == text)
     except YamlError:

@@ -1,7 +1,7 @@
-"""Why something is done: said by whoever decides, noted with the write that follows (`features/why/journal`).
+"""Context variables that pass the reason for a write to the journal in `features/why`.
 
-A control loop gives its actions a `Cause`, and `client/runtime/apply` carries each out `because` of it.  Whoever binds
-pods in their create request says where to by `placed`.  Nothing here looks at the cluster, waits, or remembers.
+Controllers attach a `Cause` to each action, which then runs inside `caused_by`. A scheduler that binds a pod during its
+create request calls `record_placement`.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.types import JsonObject
 
 
 class ObjectRef(NamedTuple):
-    """An object, and the state of it that was looked at: its resourceVersion as a number, 0 where that is not known."""
+    """A reference to an object at the revision that was observed (0 if unknown)."""
 
     kind: str
     namespace: str
@@ -26,7 +26,7 @@ class ObjectRef(NamedTuple):
 
 
 def object_ref(kind: str, obj: JsonObject) -> ObjectRef:
-    """obj: as stored."""
+    """Return a reference to a stored object at its current revision."""
     metadata = obj["metadata"]
     revision = metadata.get("resourceVersion", "")
     number = int(revision) if revision.isdecimal() else 0
@@ -34,11 +34,13 @@ def object_ref(kind: str, obj: JsonObject) -> ObjectRef:
 
 
 class Placement(NamedTuple):
-    """What a scheduler decided about a pod.
+    """A scheduler's decision for a pod.
 
-    node: "" where the pod fits nowhere; `message` then says why.  score: None where nobody tells.
-    second: (score, node) of the next best one, None where it would fit on no other.  by: the scheduler, as its events
-    name it.
+    Attributes:
+        node: The chosen node, or "" if the pod is unschedulable, in which case `message` gives the reason.
+        score: The chosen node's score, if reported.
+        second: The runner-up's (score, node), if any.
+        by: The scheduler's name, as it appears in events.
     """
 
     node: str
@@ -50,11 +52,14 @@ class Placement(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Cause:
-    """Why a loop does something.
+    """The reason for a controller's action.
 
-    by: the component that decides, as it is named in events.  reason: one CamelCase word.  message: one sentence
-    without a full stop, about what is done; "" where `placement` says it.  about: the object on account of which, such
-    as the Deployment that wants another pod.  also: what else it is about, such as the node that a daemon pod is for.
+    Attributes:
+        by: The controller's name, as it appears in events.
+        reason: A CamelCase reason code.
+        message: One sentence without a final period, or "" if `placement` explains the action.
+        about: The object that triggered the action, such as a Deployment that needs another pod.
+        also: Related objects, such as the node of a DaemonSet pod.
     """
 
     by: str
@@ -65,15 +70,14 @@ class Cause:
     placement: Placement | None = None
 
 
-CURRENT_CAUSE: ContextVar[Cause | None] = ContextVar("because", default=None)
-"""Of the write that is under way in this task."""
-CURRENT_PLACEMENT: ContextVar[tuple[str, Placement] | None] = ContextVar("placed", default=None)
-"""(uid, where to) of the pod that was placed last in this task, inside its create request."""
+CURRENT_CAUSE: ContextVar[Cause | None] = ContextVar("current_cause", default=None)
+CURRENT_PLACEMENT: ContextVar[tuple[str, Placement] | None] = ContextVar("current_placement", default=None)
+"""The UID and placement of the last pod that this task scheduled during its create request."""
 
 
 @contextmanager
 def caused_by(cause: Cause | None) -> Iterator[None]:
-    """What is written meanwhile, in this task, is written for this cause."""
+    """Attribute the current task's writes within the block to `cause`."""
     token = CURRENT_CAUSE.set(cause)
     try:
         yield
@@ -82,5 +86,5 @@ def caused_by(cause: Cause | None) -> Iterator[None]:
 
 
 def record_placement(pod: JsonObject, placement: Placement) -> None:
-    """Say where a pod goes, or why nowhere, that is about to be stored."""
+    """Record the scheduling decision for a pod that is about to be stored."""
     CURRENT_PLACEMENT.set((pod["metadata"].get("uid", ""), placement))

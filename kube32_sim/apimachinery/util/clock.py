@@ -1,10 +1,10 @@
 """Real and virtual clocks. No other module reads the system time or sleeps.
 
-`RealClock` follows the machine.  `VirtualClock` stands still until `advance` moves it: it then wakes what is due in
-order of due time (and of registration, among equals), each wake-up run to rest before the next.
+A `VirtualClock` moves only when advanced. It fires timers in order of deadline and then of registration, and lets the
+work that each one triggers finish before firing the next.
 
-To know when things are at rest a clock counts the work under way (`ActiveTaskCounter`): a task started with `spawn` is
-busy unless it is parked in `sleep`, or in something built on `park` (work queues, in-process watches).
+To detect when that work has finished, a clock counts busy tasks. A task started with `spawn` is busy unless it is
+waiting in `sleep` or on a `Signal`, as work queues and in-process watches do.
 """
 
 from __future__ import annotations
@@ -22,53 +22,48 @@ from datetime import UTC, datetime
 from functools import lru_cache, partial
 from typing import Any
 
-SWEEP_THRESHOLD = 256
-"""Entries that were cancelled and may lie about before somebody looks whether they are most of all."""
+SWEEP_THRESHOLD = 256  # cancelled timers to tolerate before compacting the queue
 
 Callback = Callable[[], None]
-Entry = list[Callback]
-"""One callback; empty where it was cancelled, or has been taken."""
+Entry = list[Callback]  # holds one callback, or none once it has fired or been cancelled
 
 
 class TimerQueue:
-    """Callbacks in order of their moments (seconds), and of registration at the same one."""
+    """Callbacks ordered by deadline, then by registration."""
 
     def __init__(self) -> None:
-        self._deadlines: list[float] = []
-        """A heap, each moment once."""
-        self._due: dict[float, deque[tuple[float, Entry]]] = {}
-        """At each of them what is due, and the exact time."""
-        self._lying, self._cancelled = 0, 0
-        """How many entries there are, and how many of them are cancelled."""
+        self._deadlines: list[float] = []  # heap of distinct deadlines
+        self._due: dict[float, deque[tuple[float, Entry]]] = {}  # deadline -> (exact time, entry)
+        self._size, self._cancelled = 0, 0
 
     def __len__(self) -> int:
-        """How many entries there are, cancelled ones among them: they go when their time comes, or are most of all."""
-        return self._lying
+        """Return the number of entries, including cancelled ones that have not been removed yet."""
+        return self._size
 
-    def add(self, moment: float, when: float, callback: Callback) -> Callback:
-        """Note what is due at a moment, which stands for an exact time close to it; answers how to cancel."""
-        due = self._due.get(moment)
+    def add(self, deadline: float, when: float, callback: Callback) -> Callback:
+        """Schedule a callback and return a function that cancels it. `deadline` is `when` after rounding."""
+        due = self._due.get(deadline)
         if due is None:
-            due = self._due[moment] = deque()
-            heapq.heappush(self._deadlines, moment)
+            due = self._due[deadline] = deque()
+            heapq.heappush(self._deadlines, deadline)
         entry = [callback]
         due.append((when, entry))
-        self._lying += 1
+        self._size += 1
         return partial(self._cancel, entry)
 
-    def take(self, until: float) -> tuple[float, Callback] | None:
-        """The next that is due by a moment, taken off, and at what time it is; None: nothing is."""
+    def pop_due(self, until: float) -> tuple[float, Callback] | None:
+        """Remove and return the next (time, callback) that is due by `until`, if any."""
         while self._deadlines and self._deadlines[0] <= until:
-            moment = self._deadlines[0]
-            due = self._due[moment]
+            deadline = self._deadlines[0]
+            due = self._due[deadline]
             while due:
                 when, entry = due.popleft()
-                self._lying -= 1
+                self._size -= 1
                 if entry:
-                    return max(moment, when), entry.pop()
+                    return max(deadline, when), entry.pop()
                 self._cancelled -= 1
             heapq.heappop(self._deadlines)
-            del self._due[moment]
+            del self._due[deadline]
         return None
 
     def _cancel(self, entry: Entry) -> None:
@@ -76,29 +71,25 @@ class TimerQueue:
             return
         entry.clear()
         self._cancelled += 1
-        if self._cancelled > max(SWEEP_THRESHOLD, self._lying // 2):
+        if self._cancelled > max(SWEEP_THRESHOLD, self._size // 2):
             self._sweep()
 
     def _sweep(self) -> None:
-        """Take away what was cancelled: it may have been meant for a moment that is far off."""
-        left = {moment: deque(each for each in due if each[1]) for moment, due in self._due.items()}
-        self._due = {moment: due for moment, due in left.items() if due}
-        self._deadlines = sorted(self._due)  # which is a heap
-        self._lying, self._cancelled = sum(map(len, self._due.values())), 0
+        """Remove cancelled entries, whose deadlines may be far in the future."""
+        remaining = {deadline: deque(timer for timer in due if timer[1]) for deadline, due in self._due.items()}
+        self._due = {deadline: due for deadline, due in remaining.items() if due}
+        self._deadlines = sorted(self._due)  # a sorted list is a valid heap
+        self._size, self._cancelled = sum(map(len, self._due.values())), 0
 
 
-EPOCH = 1_767_225_600.0
-"""Where a virtual clock starts: 2026-01-01T00:00:00Z."""
-MAX_TIME = 253_402_300_799.0
-"""The last moment that RFC 3339 can write: 9999-12-31T23:59:59Z."""
-WAKEUPS_PER_YIELD = 64
-"""Wake-ups on a virtual clock after which others get their turn though nothing is under way."""
-IDLE_POLL_SECONDS = 0.02
-"""Seconds between two looks at a condition on a real clock."""
+EPOCH = 1_767_225_600.0  # 2026-01-01T00:00:00Z, the default start of a virtual clock
+MAX_TIME = 253_402_300_799.0  # 9999-12-31T23:59:59Z, the latest time that RFC 3339 can represent
+WAKEUPS_PER_YIELD = 64  # yield periodically, so that a long advance does not starve the event loop
+IDLE_POLL_SECONDS = 0.02  # interval for polling a condition on a real clock
 
 
 def rfc3339(seconds: float) -> str:
-    """`2026-01-01T00:00:00Z`: whole seconds, as metav1.Time has them."""
+    """Format Unix seconds as a metav1.Time, such as `2026-01-01T00:00:00Z`."""
     return _format_seconds(int(seconds))
 
 
@@ -114,47 +105,46 @@ def _format_minute(minutes: int) -> str:
 
 @lru_cache(maxsize=16)
 def rfc3339_micro(seconds: float) -> str:
-    """`2026-01-01T00:00:00.000000Z`, as metav1.MicroTime has it."""
+    """Format Unix seconds as a metav1.MicroTime, such as `2026-01-01T00:00:00.000000Z`."""
     micros = int(seconds * 1e6 + 0.5)
     whole = micros // 1_000_000
     return f"{_format_seconds(whole)[:-1]}.{micros - whole * 1_000_000:06d}Z"
 
 
 def parse_time(text: str) -> float:
-    """Seconds since 1970 of an RFC 3339 time; ValueError where it is none."""
+    """Convert an RFC 3339 timestamp to Unix seconds, raising ValueError if it is invalid."""
     return datetime.fromisoformat(text).timestamp()
 
 
 def round_to_micros(seconds: float) -> float:
-    """To the microsecond, so that a hundred steps of 0.1 s come to 10 s, and what is due then is due by then."""
+    """Round to microseconds, so that floating-point errors do not accumulate over many steps."""
     return int(seconds * 1e6 + 0.5) / 1e6
 
 
 class ClockNotVirtualError(Exception):
-    """Somebody wanted to move a clock that follows the machine's."""
+    """An attempt was made to advance a real clock."""
 
     def __init__(self) -> None:
-        super().__init__("the clock is real: time moves by itself; only a virtual clock can be advanced")
+        super().__init__("the clock is real; only a virtual clock can be advanced")
 
 
 async def yield_to_loop() -> None:
-    """Let everything else that is ready run once; the caller stays busy."""
+    """Let other ready tasks run once. The caller still counts as busy."""
     await asyncio.sleep(0)
 
 
 class ActiveTaskCounter:
-    """Counts tasks that have something to do; `at_rest` waits until none has.
+    """Counter of busy tasks, used to wait until the simulator is idle.
 
-    Some of them may be waiting for programs outside (`away`): they are not at rest, but nobody in here has to wait for
-    them, least of all those programs.
+    A task that waits for an external program, such as a webhook, counts as busy. `wait_until_idle` ignores such tasks,
+    because that program may itself be calling the API.
     """
 
     def __init__(self) -> None:
         self._busy = 0
         self._external = 0
         self._waiters: list[asyncio.Future[None]] = []
-        self._patient: list[asyncio.Future[None]] = []
-        """Those who wait for who is away too."""
+        self._settle_waiters: list[asyncio.Future[None]] = []  # also wait for external calls
 
     def increment(self) -> None:
         self._busy += 1
@@ -174,18 +164,19 @@ class ActiveTaskCounter:
         if self._busy <= self._external:
             _wake_waiters(self._waiters)
         if self._busy == 0:
-            _wake_waiters(self._patient)
+            _wake_waiters(self._settle_waiters)
 
     @property
     def busy(self) -> bool:
         return self._busy > 0
 
-    async def at_rest(self) -> None:
+    async def wait_until_settled(self) -> None:
+        """Wait until no task is busy, including tasks that are waiting for an external program."""
         while self._busy > 0:
-            await _wait_in(self._patient)
+            await _wait_in(self._settle_waiters)
 
     async def wait_until_idle(self) -> None:
-        """Wait until nothing has been busy in here once; by now something may be again."""
+        """Wait until the only busy tasks are in external calls. Others may be busy again on return."""
         if self._busy > self._external:
             await _wait_in(self._waiters)
 
@@ -204,19 +195,19 @@ async def _wait_in(waiters: list[asyncio.Future[None]]) -> None:
 
 
 class _TaskActivity:
-    """What a task that counts is doing, and all that it has started for that.  away: how much of it waits outside."""
+    """The number of external calls in progress for a spawned task and its child tasks."""
 
-    __slots__ = ("away",)
+    __slots__ = ("external_calls",)
 
     def __init__(self) -> None:
-        self.away = 0
+        self.external_calls = 0
 
 
-_CURRENT_ACTIVITY: ContextVar[_TaskActivity | None] = ContextVar("work", default=None)
+_CURRENT_ACTIVITY: ContextVar[_TaskActivity | None] = ContextVar("current_activity", default=None)
 
 
 class Signal:
-    """One waiter's wake-up: `set` makes the parked task busy at once, before it runs."""
+    """A single-waiter event. `set` counts the waiter as busy immediately, before it resumes."""
 
     def __init__(self, counter: ActiveTaskCounter) -> None:
         self._task_counter = counter
@@ -244,7 +235,7 @@ class Signal:
 
 
 class Clock(ABC):
-    """What all clocks have.  Times are seconds since 1970 (float), durations seconds."""
+    """Base class for clocks. Times are Unix timestamps, and times and durations are in seconds."""
 
     mode: str
 
@@ -253,50 +244,52 @@ class Clock(ABC):
 
     @abstractmethod
     def now(self) -> float:
-        """Seconds since 1970."""
+        """Return the current Unix time in seconds."""
 
     def timestamp(self) -> str:
         return rfc3339(self.now())
 
     def monotonic(self) -> float:
-        """Seconds since some moment: for how long something has lasted, whoever sets the machine's clock meanwhile."""
+        """Return a time for measuring durations, unaffected by changes to the system clock."""
         return self.now()
 
     @abstractmethod
     async def sleep(self, seconds: float) -> None:
-        """Wait; only in tasks that `spawn` started."""
+        """Suspend the current task, which must have been started with `spawn`."""
 
     @abstractmethod
     def call_at(self, when: float, callback: Callable[[], None]) -> Callable[[], None]:
-        """Call back at a time (at once in the next turn when past); answers how to cancel."""
+        """Schedule a callback and return a function that cancels it. A time in the past is due immediately."""
 
     @abstractmethod
     async def wait_until_idle(self) -> None:
-        """Where time is virtual: let what is under way end, so that what comes next finds the same state every time."""
+        """On a virtual clock, wait for running work to finish so that the next operation is deterministic."""
 
     @abstractmethod
     async def settle(self) -> None:
-        """Run until nothing more is due now."""
+        """Run all work that is due at the current time."""
 
     @abstractmethod
     async def advance(self, seconds: float) -> float:
-        """Move time on, waking everything due by then; answers the time when all of it has run.
+        """Advance the clock, run everything that becomes due, and return the new time.
 
-        Raises ClockNotVirtualError where time moves by itself, ValueError for what is no duration.
+        Raises:
+            ClockNotVirtualError: The clock is real.
+            ValueError: `seconds` is negative or not finite, or the result exceeds `MAX_TIME`.
         """
 
     @abstractmethod
     async def step(self, until: float) -> bool:
-        """Let the next thing happen that is due by `until` (seconds since 1970); False where nothing more is.
+        """Fire the next timer that is due by `until`, and return whether there was one.
 
-        On a real clock: let some time pass.
+        A real clock sleeps briefly instead, and returns False once `until` has passed.
         """
 
     def signal(self) -> Signal:
         return Signal(self.task_counter)
 
     def spawn(self, work: Coroutine[Any, Any, None], name: str) -> asyncio.Task[None]:
-        """Start a task whose activity counts: use for everything that lives on this clock."""
+        """Start a task that the clock tracks for idleness. Use this for every task that waits on the clock."""
         self.task_counter.increment()
         context = copy_context()
         context.run(_CURRENT_ACTIVITY.set, _TaskActivity())
@@ -306,23 +299,25 @@ class Clock(ABC):
 
     @contextmanager
     def external_wait(self) -> Iterator[None]:
-        """While it lasts, a program outside is waited for, which may ask for something in here meanwhile."""
-        work = _CURRENT_ACTIVITY.get()
-        if work is None:  # nobody counts this task
+        """Mark the current task as waiting for an external program, which may call back into the API."""
+        activity = _CURRENT_ACTIVITY.get()
+        if activity is None:  # not started with `spawn`
             yield
             return
-        work.away += 1
-        if work.away == 1:
+        activity.external_calls += 1
+        if activity.external_calls == 1:
             self.task_counter.begin_external()
         try:
             yield
         finally:
-            work.away -= 1
-            if work.away == 0:
+            activity.external_calls -= 1
+            if activity.external_calls == 0:
                 self.task_counter.end_external()
 
 
 class RealClock(Clock):
+    """A clock that follows the system time."""
+
     mode = "Real"
 
     def now(self) -> float:
@@ -345,7 +340,7 @@ class RealClock(Clock):
         return
 
     async def settle(self) -> None:
-        await self.task_counter.at_rest()
+        await self.task_counter.wait_until_settled()
 
     async def advance(self, seconds: float) -> float:
         raise ClockNotVirtualError
@@ -361,25 +356,27 @@ def _noop() -> None: ...
 
 
 class VirtualClock(Clock):
+    """A deterministic clock that moves only when it is advanced."""
+
     mode = "Virtual"
 
     def __init__(self, start: float = EPOCH) -> None:
         super().__init__()
         self._now = start
         self._due = TimerQueue()
-        self._turn = asyncio.Lock()
+        self._advance_lock = asyncio.Lock()
         self._woken = 0
 
     def now(self) -> float:
         return self._now
 
     def jump_forward(self, now: float) -> None:
-        """It is later from now on, as for a machine that slept: what was due meanwhile is late, at the next advance."""
+        """Jump to `now` without firing timers, as after a suspend. Overdue timers fire on the next advance."""
         self._now = max(self._now, round_to_micros(now))
 
     def call_at(self, when: float, callback: Callable[[], None]) -> Callable[[], None]:
         if when > MAX_TIME:
-            return _noop  # that moment never comes
+            return _noop  # the clock never reaches this time
         return self._due.add(max(round_to_micros(when), self._now), when, callback)
 
     async def sleep(self, seconds: float) -> None:
@@ -391,7 +388,7 @@ class VirtualClock(Clock):
             cancel()
 
     def resume(self, now: float) -> None:
-        """Go on from a time that an earlier run had reached; before anything is waited for."""
+        """Restore the time that a previous run reached. Call this before scheduling any timers."""
         self._now = max(self._now, round_to_micros(now))
 
     async def wait_until_idle(self) -> None:
@@ -402,12 +399,12 @@ class VirtualClock(Clock):
 
     async def advance(self, seconds: float) -> float:
         if not 0 <= seconds < math.inf:
-            raise ValueError(f"a clock advances by 0 or more seconds, not by {seconds}")
-        async with self._turn:
+            raise ValueError(f"cannot advance the clock by {seconds}: must be 0 or more seconds")
+        async with self._advance_lock:
             until = round_to_micros(self._now + seconds)
             if until > MAX_TIME:
-                raise ValueError(f"a clock goes no further than {rfc3339(MAX_TIME)}")
-            await self.task_counter.at_rest()
+                raise ValueError(f"cannot advance the clock beyond {rfc3339(MAX_TIME)}")
+            await self.task_counter.wait_until_settled()
             while self._wake_next(until):
                 if self.task_counter.busy or self._woken % WAKEUPS_PER_YIELD == 0:
                     await self._drain()
@@ -416,8 +413,8 @@ class VirtualClock(Clock):
 
     async def step(self, until: float) -> bool:
         until = round_to_micros(min(until, MAX_TIME))
-        async with self._turn:
-            await self.task_counter.at_rest()
+        async with self._advance_lock:
+            await self.task_counter.wait_until_settled()
             if self._wake_next(until):
                 await self._drain()
                 return True
@@ -425,19 +422,19 @@ class VirtualClock(Clock):
             return False
 
     def _wake_next(self, until: float) -> bool:
-        found = self._due.take(until)
-        if found is None:
+        timer = self._due.pop_due(until)
+        if timer is None:
             return False
-        when, callback = found
-        self._now = max(self._now, when)  # nobody is woken before his time: he would ask again
+        when, callback = timer
+        self._now = max(self._now, when)  # never fire early, or the waiter would reschedule itself
         self._woken += 1
         callback()
         return True
 
     async def _drain(self) -> None:
-        """Until all that a wake-up brought about has run; others get their turn where that was nothing."""
+        """Wait for the work that a timer triggered, or yield to the event loop if there is none."""
         if self.task_counter.busy:
-            await self.task_counter.at_rest()
+            await self.task_counter.wait_until_settled()
         else:
             await yield_to_loop()
 

@@ -1,7 +1,4 @@
-"""Go's durations (`500ms`, `15s`, `1m30s`) as seconds, both ways.
-
-Options take them, and Kubernetes' messages print them (`back-off 5m0s restarting failed container`).
-"""
+"""Convert between seconds and Go duration strings such as `500ms` and `1m30s`."""
 
 from __future__ import annotations
 
@@ -19,24 +16,21 @@ _SECONDS = re.compile(_NUMBER, re.ASCII)
 
 
 def parse_duration(text: str) -> float:
-    """Seconds of a Go duration, or of a plain number of seconds.
-
-    Negative durations are refused: nothing here takes one.  ValueError says what is wrong.
-    """
+    """Parse a Go duration or a plain number into seconds. Raise ValueError if it is invalid or negative."""
     if _SECONDS.fullmatch(text):
         seconds = float(text)
     elif _DURATION.fullmatch(text):
         seconds = sum(float(number) * UNITS[unit] for number, unit in _PART.findall(text))
     else:
-        raise ValueError(f"invalid duration {text!r}: write it like 500ms, 15s or 1m30s, or as a number of seconds")
+        raise ValueError(f"invalid duration {text!r}: use a value such as 500ms, 15s or 1m30s, or a number of seconds")
     if not math.isfinite(seconds):
         raise ValueError(f"invalid duration {text!r}: too long")
     return seconds
 
 
 def format_duration(seconds: float) -> str:
-    """As Go prints it: `1m30s`, `5m0s`, `1.5s`, `500ms`, `0s`."""
-    whole = int(seconds)  # the product alone would be inexact for long ones
+    """Format seconds as Go does, for example `1m30s`, `5m0s`, `1.5s` or `500ms`."""
+    whole = int(seconds)  # multiplying the float directly would lose precision for long durations
     nanoseconds = whole * 1_000_000_000 + round((seconds - whole) * 1e9)
     sign, nanoseconds = ("-", -nanoseconds) if nanoseconds < 0 else ("", nanoseconds)
     if nanoseconds < 1_000_000_000:
@@ -59,19 +53,16 @@ def _format_subsecond(nanoseconds: int) -> str:
 
 
 def _format_decimal(value: int, digits: int) -> str:
-    """value / 10**digits without trailing zeros."""
+    """Format `value / 10**digits` without trailing zeros."""
     whole, fraction = divmod(value, 10**digits)
     return f"{whole}.{fraction:0{digits}d}".rstrip("0").rstrip(".")
 
 
 def to_seconds(duration: str | float | timedelta) -> float:
-    """A duration as the library's callers may give it: Go's, a number of seconds, or a timedelta.
-
-    Raises ValueError for what is no length of time: negative, infinite, or no number.
-    """
+    """Convert a Go duration, number or timedelta to seconds. Raise ValueError unless finite and non-negative."""
     if isinstance(duration, str):
         return parse_duration(duration)
     seconds = duration.total_seconds() if isinstance(duration, timedelta) else float(duration)
     if not 0 <= seconds < math.inf:
-        raise ValueError(f"invalid duration {duration!r}: it must be 0 or more seconds")
+        raise ValueError(f"invalid duration {duration!r}: must be 0 or more seconds")
     return seconds

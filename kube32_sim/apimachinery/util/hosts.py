@@ -1,7 +1,4 @@
-"""Parse and format hostnames and IP addresses, and discover those of this machine.
-
-`options` checks with them what it is given, `apiserver/filters/origins` what a request names.
-"""
+"""Parse and format hostnames and IP addresses, and discover those of this machine."""
 
 from __future__ import annotations
 
@@ -20,26 +17,26 @@ DEFAULT_HOSTNAMES = (
     "kubernetes.default.svc",
     "kubernetes.default.svc.cluster.local",
 )
-"""By which every server may be reached; the last four are those of its own Service."""
+"""Hostnames that every server accepts: localhost and the names of the `kubernetes` Service."""
 Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 
 _AUTHORITY = re.compile(r"(?:\[([^\[\]]*)\]|([^:\[\]@/]*))(?::\d*)?", re.ASCII)
 _ENDS_IN_A_NUMBER = re.compile(r"(?:.*\.)?(?:\d+|0x[0-9a-f]*)", re.ASCII)
-"""What browsers and libraries take for an address in an odd spelling: `127.1`, `0x7f000001`."""
+"""Names that browsers interpret as IPv4 addresses, such as `127.1` and `0x7f000001`."""
 _NAME = re.compile(r"(?!-)[a-z0-9_-]{1,63}(?<!-)(?:\.(?!-)[a-z0-9_-]{1,63}(?<!-))*", re.ASCII)
 
 
 def parse_host(authority: str) -> str:
-    """The machine in `name`, `name:port`, `1.2.3.4:port` or `[::1]:port`, in its one spelling; "" for what is none."""
-    found = _AUTHORITY.fullmatch(authority)
-    if found is None:
+    """Return the normalized host of a `host[:port]` authority, or "" if it is invalid."""
+    match = _AUTHORITY.fullmatch(authority)
+    if match is None:
         return ""
-    inner = found[1]
-    return normalize_host(inner if inner is not None else found[2])
+    inner = match[1]
+    return normalize_host(inner if inner is not None else match[2])
 
 
 def normalize_host(host: str) -> str:
-    """A name or address, IPv6 without brackets, in its one spelling; "" for what is neither."""
+    """Return the canonical form of a hostname or unbracketed IP address, or "" if it is invalid."""
     address = parse_address(host)
     if address is not None:
         return str(address)
@@ -48,7 +45,7 @@ def normalize_host(host: str) -> str:
 
 
 def parse_address(host: str) -> Address | None:
-    """None for what is no address.  IPv4 in the clothes of IPv6 (`::ffff:127.0.0.1`) is IPv4."""
+    """Parse an IP address, converting IPv4-mapped IPv6 to IPv4. Return None if it is invalid."""
     try:
         address = ipaddress.ip_address(host)
     except ValueError:
@@ -57,55 +54,52 @@ def parse_address(host: str) -> Address | None:
 
 
 def format_url_host(host: str) -> str:
-    """As a URL has it: IPv6 in brackets."""
+    """Format a host for a URL, adding brackets around an IPv6 address."""
     return f"[{host}]" if ":" in host else host
 
 
 def is_loopback(host: str) -> bool:
-    """Whether only this machine can reach what listens there.  Of names only `localhost` is known to be that."""
+    """Return whether `host` is a loopback address or `localhost`. Other names are not resolved."""
     address = parse_address(host)
     return host == "localhost" if address is None else address.is_loopback
 
 
-# Where this machine is reached: its name, and the addresses of its interfaces. No name server is asked, for that may
-# take long and need not be true, and nothing is sent: the system says which of its addresses it would use to reach
-# others, and on Linux which each interface has.
+# Discover local addresses from the kernel, because DNS can be slow or wrong. These documentation addresses (RFC 5737,
+# RFC 3849) select the default route.
 
 
 _PROBE_TARGETS = ((socket.AF_INET, "192.0.2.1"), (socket.AF_INET6, "2001:db8::1"))
-"""Addresses of examples, which are nobody's (RFC 5737, RFC 3849): the way to them is the way to everybody."""
-_SIOCGIFADDR = 0x8915
-"""Linux: the IPv4 address of an interface."""
+_SIOCGIFADDR = 0x8915  # Linux ioctl that returns an interface's IPv4 address
 _IFNAMSIZ = 15
 
 
 def is_wildcard_address(host: str) -> bool:
-    """Whether listening there means listening on all addresses of the machine (`0.0.0.0`, `::`)."""
+    """Return whether `host` is `0.0.0.0` or `::`, which listen on all interfaces."""
     address = parse_address(host)
     return address is not None and address.is_unspecified
 
 
 def local_hostname() -> str:
-    """The name of this machine, "" where it has none that can stand in a URL."""
+    """Return this machine's hostname, or "" if it is invalid, `localhost` or an IP address."""
     name = normalize_host(socket.gethostname())
     return "" if name == "localhost" or parse_address(name) is not None else name
 
 
 def local_addresses() -> list[str]:
-    """By which others may reach this machine, the likeliest first: no loopback, none for one link only."""
-    found = dict.fromkeys(normalize_host(address) for address in (*_outbound_addresses(), *_interface_addresses()))
+    """Return this machine's addresses, default route first, excluding loopback and link-local ones."""
+    candidates = dict.fromkeys(normalize_host(address) for address in (*_outbound_addresses(), *_interface_addresses()))
     return [
         text
-        for text in found
+        for text in candidates
         if (address := parse_address(text)) and not (address.is_loopback or address.is_link_local)
     ]
 
 
 def _outbound_addresses() -> Iterator[str]:
     for family, target in _PROBE_TARGETS:
-        with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as way:
-            way.connect((target, 9))  # of datagrams that sends nothing
-            yield way.getsockname()[0]
+        with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as sock:
+            sock.connect((target, 9))  # connecting a UDP socket sends no packets
+            yield sock.getsockname()[0]
 
 
 def _interface_addresses() -> Iterator[str]:
@@ -113,11 +107,11 @@ def _interface_addresses() -> Iterator[str]:
         return
     import fcntl
 
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as asked:
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         for _, name in socket.if_nameindex():
             request = struct.pack("256s", name.encode()[:_IFNAMSIZ])
-            with suppress(OSError):  # it has none
-                yield socket.inet_ntoa(fcntl.ioctl(asked, _SIOCGIFADDR, request)[20:24])
+            with suppress(OSError):  # the interface has no IPv4 address
+                yield socket.inet_ntoa(fcntl.ioctl(sock, _SIOCGIFADDR, request)[20:24])
 
 
 def certificate_hosts(host: str, allowed_hosts: Sequence[str]) -> list[str]:

@@ -1,8 +1,4 @@
-"""Chance as an object: uids, the random ends of generated names, and whatever else must differ.
-
-Seeded, the same calls give the same answers; unseeded, they come from the machine.  Who goes on with what an earlier
-run has left says how far that came, and gets others than it had: the same again every time, but none of them twice.
-"""
+"""Generate UIDs, name suffixes and other random values, reproducibly if a seed is given."""
 
 from __future__ import annotations
 
@@ -11,35 +7,38 @@ import uuid
 from collections.abc import Callable
 from typing import Any
 
-ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
-"""The letters of generated names (apimachinery `util/rand`): no vowels, so no words."""
+ALPHABET = "bcdfghjklmnpqrstvwxz2456789"  # from apimachinery's `util/rand`; no vowels, to avoid forming words
 
 
 class IdGenerator:
-    """reached: the revision that an earlier run came to; 0: there was none.
+    """Source of random identifiers.
 
-    called: (type, new object without a name) -> its name; "" where that is left to chance.
+    `start_revision` is the revision that a previous run reached. It is mixed into the seed so that a restarted cluster
+    does not repeat IDs.
+
+    Attributes:
+        name_override: Hook that names a new object, given its group-resource. Returns "" for a random name.
     """
 
-    called: Callable[[tuple[str, str], dict[str, Any]], str] = staticmethod(lambda storage, obj: "")
+    name_override: Callable[[tuple[str, str], dict[str, Any]], str] = staticmethod(lambda group_resource, obj: "")
 
-    def __init__(self, seed: int | None = None, reached: int = 0) -> None:
-        chosen = seed if seed is None or not reached else f"{seed} from revision {reached}"
-        self._random = random.Random(chosen)  # without a seed it takes one from the machine
-        self._origin = "" if chosen is None else str(chosen)
+    def __init__(self, seed: int | None = None, start_revision: int = 0) -> None:
+        effective_seed = seed if seed is None or not start_revision else f"{seed} from revision {start_revision}"
+        self._random = random.Random(effective_seed)  # None seeds from the operating system
+        self._origin = "" if effective_seed is None else str(effective_seed)
 
     def reseed(self, marker: int) -> None:
-        """Go another way from here, the same for the same marker: what comes may not be what others have been given."""
+        """Switch to a new sequence, derived deterministically from the current state and `marker`."""
         self._random = random.Random(f"{self._random.getrandbits(64)} and {marker}")
 
-    def fork(self, moment: str) -> IdGenerator:
-        """Others than these, the same every time for the same moment.  These go on as if nobody had asked."""
+    def fork(self, label: str) -> IdGenerator:
+        """Derive an independent generator from `label`, without affecting a seeded parent's sequence."""
         if not self._origin:
             self._origin = str(self._random.getrandbits(64))
-        made = IdGenerator(0)
-        made._origin = f"{self._origin}, branch at {moment}"
-        made._random = random.Random(made._origin)
-        return made
+        child = IdGenerator(0)
+        child._origin = f"{self._origin}, branch at {label}"
+        child._random = random.Random(child._origin)
+        return child
 
     def uid(self) -> str:
         return str(uuid.UUID(int=self._random.getrandbits(128), version=4))

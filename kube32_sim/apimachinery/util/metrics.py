@@ -1,7 +1,4 @@
-"""Meters: counted up where things happen, for next to nothing.
-
-Durations are seconds of the machine's time, whatever the cluster's clock does: they tell what the simulator costs.
-"""
+"""Low-overhead counters and histograms. Durations are in real seconds, even with a virtual clock."""
 
 from __future__ import annotations
 
@@ -13,21 +10,18 @@ from typing import Any, Protocol
 from kube32_sim.apimachinery.util.clock import RealClock
 
 stopwatch = RealClock().monotonic
-"""Seconds since some moment, of the machine's time."""
 
 REQUEST_BUCKETS = (
     *(0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1.0, 1.25, 1.5, 2.0, 3.0),
     *(4.0, 5.0, 6.0, 8.0, 10.0, 15.0, 20.0, 30.0, 45.0, 60.0),
 )
-"""Bounds of kube-apiserver's histogram of request durations."""
-WORK_BUCKETS = (1e-6, 1e-5, 1e-4, 1e-3, 1e-2, 0.1, 1.0, 10.0)
-"""Of controllers' work queues (upstream has 1e-8 and 1e-7 too)."""
-ATTEMPT_BUCKETS = tuple(0.001 * 2**power for power in range(15))
-"""Of kube-scheduler's attempts."""
+"""The buckets of kube-apiserver's request duration histogram."""
+WORK_BUCKETS = (1e-6, 1e-5, 1e-4, 1e-3, 1e-2, 0.1, 1.0, 10.0)  # for work queues; upstream also has 1e-8 and 1e-7
+ATTEMPT_BUCKETS = tuple(0.001 * 2**power for power in range(15))  # kube-scheduler's buckets for scheduling attempts
 
 
 class Histogram:
-    """How many observations there were up to each bound.  counts: per bucket, not cumulated; the last is beyond all."""
+    """A histogram with non-cumulative `counts`. The last bucket holds values above all `bounds`."""
 
     __slots__ = ("bounds", "counts", "total")
 
@@ -42,10 +36,7 @@ class Histogram:
 
 
 class ControllerMetrics:
-    """The work of one control loop, as a work queue tells it.
-
-    adds: keys that became due.  retries: of them those that had failed.  depth: keys that wait now.
-    """
+    """Work queue metrics for one controller: keys added, retried and waiting, and reconcile durations."""
 
     __slots__ = ("adds", "depth", "duration", "passes", "retries")
 
@@ -54,12 +45,12 @@ class ControllerMetrics:
         self.duration = Histogram(WORK_BUCKETS)
 
     def record(self, actions: Sequence[object], seconds: float, *, done: bool) -> None:
-        """A key was looked at, and these were the actions.  done: whether all of them were, and none was refused."""
+        """Record one reconcile. `done` indicates whether all of its actions succeeded."""
         self.duration.observe(seconds)
 
 
 class SchedulingMetrics:
-    """Attempts to find nodes for pods, by result: `scheduled`, `unschedulable` or `error`."""
+    """Counts and durations of scheduling attempts, by result: `scheduled`, `unschedulable` or `error`."""
 
     __slots__ = ("attempts", "durations")
 
@@ -76,17 +67,16 @@ class SchedulingMetrics:
 
 
 class SchedulerMetricsSource(Protocol):
-    """A scheduler, as far as it is told of."""
+    """The scheduler attributes that the metrics endpoint reads."""
 
     profile: str
-    cache: Any
-    """Its `waiting` are the pods without a node."""
+    cache: Any  # provides the pending pods
 
 
 class ClusterMetrics:
-    """Of one simulator.  loops: by name, as `--controllers` has them.  scheduler: None where it is switched off."""
+    """A cluster's controller and scheduler metrics. `scheduler` is None if scheduling is disabled."""
 
     def __init__(self, scheduler: SchedulerMetricsSource | None = None) -> None:
         self.scheduler = scheduler
-        self.loops: dict[str, ControllerMetrics] = {}
+        self.controllers: dict[str, ControllerMetrics] = {}
         self.scheduling = SchedulingMetrics()

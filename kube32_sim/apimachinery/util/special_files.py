@@ -1,7 +1,7 @@
-"""Paths that are no ordinary files: pipes, terminals, devices.
+"""Read and write special files such as pipes, terminals and devices.
 
-They are read and written as they are: whatever is renamed over one would take it away from everybody, and who waits for
-the other end of a pipe hears no signal.
+These must be written in place, because an atomic rename would replace them. They are opened without blocking, so that a
+pipe without a peer cannot hang the process.
 """
 
 from __future__ import annotations
@@ -14,8 +14,7 @@ import stat
 from pathlib import Path
 from typing import BinaryIO
 
-TIMEOUT_SECONDS = 10.0
-"""Seconds in which something should come out of a pipe."""
+TIMEOUT_SECONDS = 10.0  # how long to wait for data from a pipe
 _CHUNK_SIZE = 65536
 _PROC_FD_RE = re.compile(r"/proc/\d+(?:/task/\d+)?/fd")
 _MAX_LINKS = 40
@@ -29,15 +28,15 @@ _KINDS = (
 
 
 def special_file_type(path: Path) -> str:
-    """What a path leads to, through links: "a pipe"; "" for an ordinary file and for nothing.
+    """Describe a special file, such as "a pipe", following symlinks. Return "" for a regular or missing file.
 
-    What is open already (`/dev/stdout`, `/dev/fd/3`) is "an open file" even where it is an ordinary one.
+    A descriptor path such as `/dev/stdout` that refers to a regular file is described as "an open file".
     """
     try:
         mode = path.stat().st_mode
     except (OSError, ValueError):
         return ""
-    kinds = [kind for is_it, kind in _KINDS if is_it(mode)]
+    kinds = [kind for matches, kind in _KINDS if matches(mode)]
     return kinds[0] if kinds else "an open file" * _is_fd_path(path)
 
 
@@ -53,36 +52,38 @@ def _is_fd_path(path: Path) -> bool:
 
 
 def open_for_writing(path: Path) -> BinaryIO:
-    """As it is, with what is in it; OSError where it cannot be, also where nobody reads from a pipe."""
+    """Open an existing file for appending. Raise OSError on failure, including for a pipe without a reader."""
     try:
-        handle = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_NONBLOCK | os.O_NOCTTY)
+        fd = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_NONBLOCK | os.O_NOCTTY)
     except OSError as error:
         if error.errno == errno.ENXIO:
-            raise OSError(errno.ENXIO, "nobody reads from it: start the reader first", str(path)) from None
+            raise OSError(errno.ENXIO, "the pipe has no reader: start the reader first", str(path)) from None
         raise
-    os.set_blocking(handle, True)
-    return os.fdopen(handle, "wb")
+    os.set_blocking(fd, True)
+    return os.fdopen(fd, "wb")
 
 
 def read_with_timeout(path: Path) -> bytes:
-    """All that is in a file, or comes out of a pipe.  OSError, also where nothing comes for `TIMEOUT_SECONDS`."""
-    handle = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOCTTY)
+    """Read a file or pipe to the end. Raise OSError on failure or if no data arrives for `TIMEOUT_SECONDS`."""
+    fd = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOCTTY)
     try:
         parts: list[bytes] = []
-        while part := _read_chunk(handle, path):
+        while part := _read_chunk(fd, path):
             parts.append(part)
         return b"".join(parts)
     finally:
-        os.close(handle)
+        os.close(fd)
 
 
-def _read_chunk(handle: int, path: Path) -> bytes:
-    waiting = select.poll()
-    waiting.register(handle, select.POLLIN)
+def _read_chunk(fd: int, path: Path) -> bytes:
+    poller = select.poll()
+    poller.register(fd, select.POLLIN)
     while True:
-        if not waiting.poll(TIMEOUT_SECONDS * 1000):
-            raise OSError(errno.ETIMEDOUT, f"nothing came out of it for {TIMEOUT_SECONDS:.0f}s: who writes?", str(path))
+        if not poller.poll(TIMEOUT_SECONDS * 1000):
+            raise OSError(
+                errno.ETIMEDOUT, f"no data received for {TIMEOUT_SECONDS:.0f}s: check the pipe's writer", str(path)
+            )
         try:
-            return os.read(handle, _CHUNK_SIZE)
+            return os.read(fd, _CHUNK_SIZE)
         except BlockingIOError:
             continue

@@ -1,4 +1,4 @@
-"""What a command says to whoever called it: lines that stay lines, and command no terminal."""
+"""Format command output, escaping characters that could control the terminal."""
 
 from __future__ import annotations
 
@@ -8,21 +8,21 @@ from collections.abc import Sequence
 
 
 def escape_unprintable(text: str) -> str:
-    """Text that stays on its line and commands no terminal: `\\n`, `\\x1b`, `\\u202e` for what does not print."""
+    """Replace newlines, control codes and other unprintable characters with backslash escapes."""
     if text.isprintable():
         return text
     return "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text)
 
 
 def print_stderr(line: str) -> None:
-    """Say something on stderr, if there is one: names in it may come from anywhere."""
+    """Print a line to stderr, escaped because it may contain untrusted names."""
     if sys.stderr is not None:
         print(escape_unprintable(line), file=sys.stderr)
 
 
-def pluralize(number: int, what: str) -> str:
-    """`1 pod`, `2 pods`: of what has an ordinary plural."""
-    return f"{number} {what}" if number == 1 else f"{number} {what}s"
+def pluralize(number: int, noun: str) -> str:
+    """Format a count with a regular noun, as in `1 pod` or `2 pods`."""
+    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
 
 
 def format_table(rows: Sequence[Sequence[str]]) -> list[str]:

@@ -1,4 +1,4 @@
-"""Validation of `metav1.Condition`s, which many kinds have in their status (upstream's `ValidateConditions`)."""
+"""Validate lists of `metav1.Condition`, following upstream's `ValidateConditions`."""
 
 from __future__ import annotations
 
@@ -26,38 +26,38 @@ _MAX_REASON_LENGTH, _MAX_MESSAGE_LENGTH = 1024, 32 * 1024
 
 
 def validate_conditions(conditions: Iterable[JsonObject] | None, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     seen: set[str] = set()
     for index, condition in enumerate(conditions or ()):
-        at, kind = f"{path}[{index}]", condition.get("type", "")
+        item_path, kind = f"{path}[{index}]", condition.get("type", "")
         if kind in seen:
-            found.append(duplicate(f"{at}.type", kind))
+            errors.append(duplicate(f"{item_path}.type", kind))
         seen.add(kind)
-        found += _validate_condition(condition, at)
-    return found
+        errors += _validate_condition(condition, item_path)
+    return errors
 
 
 def _validate_condition(condition: JsonObject, path: str) -> list[FieldError]:
     kind, status = condition.get("type", ""), condition.get("status", "")
-    found = [invalid_value(f"{path}.type", kind, reason) for reason in names.validate_qualified_name(kind)]
+    errors = [invalid_value(f"{path}.type", kind, reason) for reason in names.validate_qualified_name(kind)]
     if status not in _STATUSES:
-        found.append(not_supported(f"{path}.status", status, _STATUSES))
+        errors.append(not_supported(f"{path}.status", status, _STATUSES))
     generation = condition.get("observedGeneration", 0)
     if generation < 0:
-        found.append(invalid_value(f"{path}.observedGeneration", generation, "must be greater than or equal to zero"))
+        errors.append(invalid_value(f"{path}.observedGeneration", generation, "must be greater than or equal to zero"))
     if not condition.get("lastTransitionTime"):
-        found.append(required(f"{path}.lastTransitionTime", "must be set"))
-    return found + _validate_reason(condition.get("reason", ""), condition.get("message", ""), path)
+        errors.append(required(f"{path}.lastTransitionTime", "must be set"))
+    return errors + _validate_reason(condition.get("reason", ""), condition.get("message", ""), path)
 
 
 def _validate_reason(reason: str, message: str, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if not reason:
-        found.append(required(f"{path}.reason", "must be set"))
+        errors.append(required(f"{path}.reason", "must be set"))
     elif not _is_reason(reason):
-        found.append(invalid_value(f"{path}.reason", reason, _REASON_MSG))
+        errors.append(invalid_value(f"{path}.reason", reason, _REASON_MSG))
     if names.byte_length(reason) > _MAX_REASON_LENGTH:
-        found.append(too_long(f"{path}.reason", _MAX_REASON_LENGTH))
+        errors.append(too_long(f"{path}.reason", _MAX_REASON_LENGTH))
     if names.byte_length(message) > _MAX_MESSAGE_LENGTH:
-        found.append(too_long(f"{path}.message", _MAX_MESSAGE_LENGTH))
-    return found
+        errors.append(too_long(f"{path}.message", _MAX_MESSAGE_LENGTH))
+    return errors

@@ -1,7 +1,7 @@
-"""Validation of metadata, the same for every kind: names, labels, annotations, owners, finalizers.
+"""Validate object metadata: names, labels, annotations, owner references and finalizers.
 
-Upstream's generic validation (apimachinery `api/validation/objectmeta.go`) together with the checks of the core API on
-finalizer names.  managedFields are not looked at here: whoever writes them keeps them right.
+Follows apimachinery's `api/validation/objectmeta.go` and the core API's rules for finalizer names. managedFields are
+not validated here.
 """
 
 from __future__ import annotations
@@ -32,11 +32,9 @@ if TYPE_CHECKING:
     from kube32_sim.apimachinery.strategy import ResourceInfo
 
 
-MAX_ANNOTATIONS_SIZE = 256 * 1024
-"""Bytes of all annotation keys and values together."""
+MAX_ANNOTATIONS_SIZE = 256 * 1024  # total bytes of all keys and values
 
-_MAX_CACHED_LENGTH = 150
-"""Labels that are shorter are the same ones again and again, and remembered; their bound is that of the memory."""
+_MAX_CACHED_LENGTH = 150  # longer labels are not cached, so that memory use is bounded
 _STANDARD_FINALIZERS = frozenset(("kubernetes", "orphan", "foregroundDeletion"))
 _ANY_FINALIZER_GROUPS = (
     "admissionregistration.k8s.io",
@@ -50,7 +48,7 @@ _OWNER_KEYS = ("apiVersion", "kind", "name", "uid", "controller", "blockOwnerDel
 _BANNED_OWNERS = frozenset((("v1", "Event"),))
 _IMMUTABLE_FIELDS = ("name", "namespace", "uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds")
 _CHECKED_FIELDS = (*_IMMUTABLE_FIELDS, "labels", "annotations", "ownerReferences", "finalizers")
-"""What an update of metadata is checked for: where none of it changed there is nothing to find."""
+"""Update validation is skipped if none of these fields changed."""
 
 
 _REVALIDATED_KINDS = frozenset(
@@ -76,7 +74,7 @@ _REVALIDATED_KINDS = frozenset(
         ("node.k8s.io", "RuntimeClass"),
     )
 )
-"""Kinds whose update validates their metadata as a new object's once more: causes are repeated then."""
+"""Kinds whose update validation also reruns create validation on the metadata, which duplicates errors."""
 
 _WITHOUT_UPDATE_CHECK = {
     "": {"events": 0, "limitranges": 1, "persistentvolumes": 2},
@@ -101,82 +99,81 @@ IMMUTABLE_MSG = "field is immutable"
 
 
 def validate_metadata(metadata: JsonObject, resource_type: ResourceType, path: str = "metadata") -> list[FieldError]:
-    """Failures of a new object's metadata, in upstream's order."""
-    found = validate_object_metadata(metadata, resource_type.namespaced, resource_type.strategy.validate_name, path)
+    """Return the field errors of a new object's metadata, in upstream's order."""
+    errors = validate_object_metadata(metadata, resource_type.namespaced, resource_type.strategy.validate_name, path)
     if finalizers := metadata.get("finalizers"):
-        found += validate_finalizer_names(finalizers, resource_type, f"{path}.finalizers")
-    return found
+        errors += validate_finalizer_names(finalizers, resource_type, f"{path}.finalizers")
+    return errors
 
 
 def validate_object_metadata(
     metadata: JsonObject, namespaced: bool, validate_name: Callable[..., list[str]], path: str
 ) -> list[FieldError]:
-    """Failures that every metadata can have, also that of an object within another."""
-    found = _validate_identity(metadata, namespaced, validate_name, path)
-    found += _validate_rest(metadata, path)
+    """Apply the generic metadata rules, which also hold for embedded objects."""
+    errors = _validate_identity(metadata, namespaced, validate_name, path)
+    errors += _validate_mutable_fields(metadata, path)
     if finalizers := metadata.get("finalizers"):
-        found += validate_finalizers(finalizers, f"{path}.finalizers")
-    return found
+        errors += validate_finalizers(finalizers, f"{path}.finalizers")
+    return errors
 
 
 def validate_template_metadata(metadata: JsonObject, path: str) -> list[FieldError]:
-    """Failures of a template's labels and annotations (upstream leaves `metadata` out of their paths)."""
-    found: list[FieldError] = []
+    """Validate a template's labels and annotations. As upstream, error paths omit `metadata`."""
+    errors: list[FieldError] = []
     if labels := metadata.get("labels"):
-        found += validate_labels(labels, f"{path}.labels")
+        errors += validate_labels(labels, f"{path}.labels")
     if annotations := metadata.get("annotations"):
-        found += validate_annotations(annotations, f"{path}.annotations")
-    return found
+        errors += validate_annotations(annotations, f"{path}.annotations")
+    return errors
 
 
 def _validate_identity(
     metadata: JsonObject, namespaced: bool, validate_name: Callable[..., list[str]], path: str
 ) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     prefix = metadata.get("generateName")
     if prefix:
-        found += [
+        errors += [
             invalid_value(f"{path}.generateName", prefix, reason) for reason in validate_name(prefix, prefix=True)
         ]
     name = metadata.get("name")
     if name:
-        if wrong := validate_name(name, prefix=False):
-            found += [invalid_value(f"{path}.name", name, reason) for reason in wrong]
+        if reasons := validate_name(name, prefix=False):
+            errors += [invalid_value(f"{path}.name", name, reason) for reason in reasons]
     else:
-        found.append(required(f"{path}.name", "name or generateName is required"))
+        errors.append(required(f"{path}.name", "name or generateName is required"))
     namespace = metadata.get("namespace")
     if not namespaced:
         if namespace:
-            found.append(forbidden_field(f"{path}.namespace", "not allowed on this type"))
+            errors.append(forbidden_field(f"{path}.namespace", "not allowed on this type"))
     elif not namespace:
-        found.append(required(f"{path}.namespace"))
-    elif wrong := validate_dns1123_label(namespace):
-        found += [invalid_value(f"{path}.namespace", namespace, reason) for reason in wrong]
-    return found
+        errors.append(required(f"{path}.namespace"))
+    elif reasons := validate_dns1123_label(namespace):
+        errors += [invalid_value(f"{path}.namespace", namespace, reason) for reason in reasons]
+    return errors
 
 
-def _validate_rest(metadata: JsonObject, path: str) -> list[FieldError]:
-    """Failures of what may also change later: generation, labels, annotations, owners."""
-    found: list[FieldError] = []
+def _validate_mutable_fields(metadata: JsonObject, path: str) -> list[FieldError]:
+    errors: list[FieldError] = []
     generation = metadata.get("generation", 0)
     if generation < 0:
-        found.append(invalid_value(f"{path}.generation", generation, NON_NEGATIVE_MSG))
-    return found + _validate_maps_and_owners(metadata, path)
+        errors.append(invalid_value(f"{path}.generation", generation, NON_NEGATIVE_MSG))
+    return errors + _validate_maps_and_owners(metadata, path)
 
 
 def _validate_maps_and_owners(metadata: JsonObject, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if labels := metadata.get("labels"):
-        found += validate_labels(labels, f"{path}.labels")
+        errors += validate_labels(labels, f"{path}.labels")
     if annotations := metadata.get("annotations"):
-        found += validate_annotations(annotations, f"{path}.annotations")
+        errors += validate_annotations(annotations, f"{path}.annotations")
     if owners := metadata.get("ownerReferences"):
-        found += validate_owner_references(owners, f"{path}.ownerReferences")
-    return found
+        errors += validate_owner_references(owners, f"{path}.ownerReferences")
+    return errors
 
 
 def validate_labels(labels: Mapping[str, str], path: str) -> list[FieldError]:
-    """Failures of label keys and values; each names the whole map, as upstream's do."""
+    """Validate label keys and values. As upstream, errors refer to the path of the whole map."""
     for key, value in labels.items():
         if len(key) + len(value) > _MAX_CACHED_LENGTH or not _is_valid_label(key, value):
             return _label_errors(labels, path)
@@ -184,12 +181,12 @@ def validate_labels(labels: Mapping[str, str], path: str) -> list[FieldError]:
 
 
 def _label_errors(labels: Mapping[str, str], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for key in sorted(labels):
-        found += [invalid_value(path, key, reason) for reason in validate_qualified_name(key)]
+        errors += [invalid_value(path, key, reason) for reason in validate_qualified_name(key)]
         value = labels[key]
-        found += [invalid_value(path, value, reason) for reason in validate_label_value(value)]
-    return found
+        errors += [invalid_value(path, value, reason) for reason in validate_label_value(value)]
+    return errors
 
 
 @lru_cache(4096)
@@ -198,72 +195,76 @@ def _is_valid_label(key: str, value: str) -> bool:
 
 
 def validate_annotations(annotations: Mapping[str, str], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     size = 0
     for key in sorted(annotations):
-        found += [invalid_value(path, key, reason) for reason in validate_qualified_name(key.lower())]
+        errors += [invalid_value(path, key, reason) for reason in validate_qualified_name(key.lower())]
         size += len(key) + len(annotations[key])
-    if size > MAX_ANNOTATIONS_SIZE // 4:  # bytes are at most four times the characters
+    if size > MAX_ANNOTATIONS_SIZE // 4:  # a character takes at most four bytes
         size = sum(byte_length(text) for item in annotations.items() for text in item)
         if size > MAX_ANNOTATIONS_SIZE:
-            found.append(too_long(path, MAX_ANNOTATIONS_SIZE))
-    return found
+            errors.append(too_long(path, MAX_ANNOTATIONS_SIZE))
+    return errors
 
 
 def validate_owner_references(owners: Sequence[JsonObject], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     controller = ""
     for owner in owners:
-        found += _validate_owner(owner, path)
+        errors += _validate_owner(owner, path)
         if owner.get("controller"):
             current = f"{owner.get('kind', '')}/{owner.get('name', '')}"
             if controller:
-                shown = [_format_owner(each) for each in owners]
+                formatted = [_format_owner(item) for item in owners]
                 reason = (
                     "Only one reference can have Controller set to true. "
                     f'Found "true" in references for {controller} and {current}'
                 )
-                found.append(invalid_value(path, shown, reason))
+                errors.append(invalid_value(path, formatted, reason))
             else:
                 controller = current
-    return found
+    return errors
 
 
 def _validate_owner(owner: JsonObject, path: str) -> list[FieldError]:
     api_version = owner.get("apiVersion", "")
-    found = []
+    errors = []
     if not api_version or api_version.count("/") > 1 or api_version.endswith("/"):
-        found.append(invalid_value(f"{path}.apiVersion", api_version, "version must not be empty"))
+        errors.append(invalid_value(f"{path}.apiVersion", api_version, "version must not be empty"))
     for key in ("kind", "name", "uid"):
         if not owner.get(key):
-            found.append(invalid_value(f"{path}.{key}", "", "must not be empty"))
+            errors.append(invalid_value(f"{path}.{key}", "", "must not be empty"))
     if (api_version, owner.get("kind")) in _BANNED_OWNERS:
         group, _, version = api_version.rpartition("/")
         reason = f"{group}/{version}, Kind={owner['kind']} is disallowed from being an owner"
-        found.append(invalid_value(path, _format_owner(owner), reason))
-    return found
+        errors.append(invalid_value(path, _format_owner(owner), reason))
+    return errors
 
 
 def _format_owner(owner: JsonObject) -> JsonObject:
-    """An owner reference with its fields in the order of Go's struct, the four required ones always there."""
+    """Return an owner reference as Go serializes it: in struct order, with all required fields."""
     return {
         key: owner.get(key, "") for key in _OWNER_KEYS if key in owner or key in ("apiVersion", "kind", "name", "uid")
     }
 
 
 def validate_finalizers(finalizers: Sequence[str], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for finalizer in finalizers:
-        found += [invalid_value(path, finalizer, reason) for reason in validate_qualified_name(finalizer)]
+        errors += [invalid_value(path, finalizer, reason) for reason in validate_qualified_name(finalizer)]
     if "orphan" in finalizers and "foregroundDeletion" in finalizers:
         reason = "finalizer orphan and foregroundDeletion cannot be both set"
-        found.append(invalid_value(path, list(finalizers), reason))
-    return found
+        errors.append(invalid_value(path, list(finalizers), reason))
+    return errors
 
 
-def validate_finalizer_names(finalizers: Sequence[str], row: ResourceInfo, path: str) -> list[FieldError]:
+def validate_finalizer_names(finalizers: Sequence[str], resource_type: ResourceInfo, path: str) -> list[FieldError]:
     """Require standard or domain-qualified finalizers, for the resource types where upstream does."""
-    if row.custom is not None or row.group in _ANY_FINALIZER_GROUPS or (row.group, row.kind) == ("", "Event"):
+    if (
+        resource_type.custom is not None
+        or resource_type.group in _ANY_FINALIZER_GROUPS
+        or (resource_type.group, resource_type.kind) == ("", "Event")
+    ):
         return []
     reason = "name is neither a standard finalizer name nor is it fully qualified"
     return [
@@ -291,51 +292,50 @@ def validate_metadata_update(
     subresource: str = "",
     path: str = "metadata",
 ) -> list[FieldError]:
-    """Failures of changed metadata (which has what the server set, as it was).
+    """Validate a metadata update after the server-set fields have been restored.
 
-    Upstream checks an update several times over: once as a new object's metadata and once as a change for every kind,
-    once more in the kind's own validation, and some kinds then validate the whole object.  Every pass adds its causes,
-    so the answer repeats them alike; without `resource_type` it is a single pass.
+    Upstream validates metadata in several passes, and each pass reports its own errors. This function reproduces those
+    duplicates. Without `resource_type`, it runs a single pass.
     """
     if all(new.get(key) == old.get(key) for key in _CHECKED_FIELDS) and new.get("generation", 0) >= old.get(
         "generation", 0
     ):
         return []
-    changed = _validate_changed(new, old, path)
+    update_errors = _validate_changed(new, old, path)
     if resource_type is None:
-        return changed
+        return update_errors
     finalizers = new.get("finalizers") or ()
-    fresh = _validate_rest(new, path) + validate_finalizers(finalizers, f"{path}.finalizers")
+    create_errors = _validate_mutable_fields(new, path) + validate_finalizers(finalizers, f"{path}.finalizers")
     names = validate_finalizer_names(finalizers, resource_type, f"{path}.finalizers")
-    if not (changed or fresh or names):
+    if not (update_errors or create_errors or names):
         return []
     target = f"{resource_type.plural}/{subresource}" if subresource else resource_type.plural
     if (passes := _WITHOUT_UPDATE_CHECK.get(resource_type.group, {}).get(target)) is not None:
-        return [*fresh, *changed, *(fresh + names) * passes]
-    found = [*fresh, *changed, *changed, *names]
+        return [*create_errors, *update_errors, *(create_errors + names) * passes]
+    errors = [*create_errors, *update_errors, *update_errors, *names]
     return (
-        [*found, *fresh, *names]
+        [*errors, *create_errors, *names]
         if (resource_type.group, resource_type.kind) in _REVALIDATED_KINDS and not subresource
-        else found
+        else errors
     )
 
 
 def _validate_changed(new: JsonObject, old: JsonObject, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if "deletionTimestamp" in old:
-        found += _validate_no_new_finalizers(new, old, path)
+        errors += _validate_no_new_finalizers(new, old, path)
     if new.get("generation", 0) < old.get("generation", 0):
-        found.append(invalid_value(f"{path}.generation", new.get("generation", 0), "must not be decremented"))
+        errors.append(invalid_value(f"{path}.generation", new.get("generation", 0), "must not be decremented"))
     for key in _IMMUTABLE_FIELDS:
         if new.get(key) != old.get(key):
-            found.append(invalid_value(f"{path}.{key}", new.get(key), IMMUTABLE_MSG))
-    return found + _validate_maps_and_owners(new, path)
+            errors.append(invalid_value(f"{path}.{key}", new.get(key), IMMUTABLE_MSG))
+    return errors + _validate_maps_and_owners(new, path)
 
 
 def _validate_no_new_finalizers(new: JsonObject, old: JsonObject, path: str) -> list[FieldError]:
     extra = sorted(set(new.get("finalizers") or ()) - set(old.get("finalizers") or ()))
     if not extra:
         return []
-    shown = "[]string{" + ", ".join(go_value(each) for each in extra) + "}"
-    reason = f"no new finalizers can be added if the object is being deleted, found new finalizers {shown}"
+    formatted = "[]string{" + ", ".join(go_value(item) for item in extra) + "}"
+    reason = f"no new finalizers can be added if the object is being deleted, found new finalizers {formatted}"
     return [forbidden_field(f"{path}.finalizers", reason)]

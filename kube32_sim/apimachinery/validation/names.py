@@ -1,16 +1,14 @@
-"""What names, labels and keys may look like.
+"""Validate the syntax of names, labels and keys.
 
-Each function answers the reasons why a value is refused, as upstream words them (apimachinery `util/validation` and
-`api/validate/content`); no reasons: the value is fine.  With `prefix` the value is the start of a generated name, whose
-trailing dash is accepted because letters follow it.
+Each validator returns a list of messages from apimachinery's `util/validation` and `api/validate/content`, which is
+empty if the value is valid. With `prefix`, the value is a generateName and may end in a dash.
 """
 
 from __future__ import annotations
 
 import re
 
-NO_ERRORS: list[str] = []
-"""Shared answer for a good value: callers only read it."""
+NO_ERRORS: list[str] = []  # shared; callers must not modify it
 
 _LABEL = "[a-z0-9]([-a-z0-9]*[a-z0-9])?"
 _SUBDOMAIN = rf"{_LABEL}(\.{_LABEL})*"
@@ -43,9 +41,9 @@ MAX_USER_ID = 2147483647
 
 
 def regex_error(message: str, pattern: str, *examples: str) -> str:
-    """`MESSAGE (e.g. 'A',  or 'B', regex used for validation is 'PATTERN')`, upstream's spaces included."""
-    shown = " or ".join(f"'{example}', " for example in examples)
-    return f"{message} (e.g. {shown}regex used for validation is '{pattern}')"
+    """Append examples and the pattern to a message, reproducing upstream's irregular spacing."""
+    formatted = " or ".join(f"'{example}', " for example in examples)
+    return f"{message} (e.g. {formatted}regex used for validation is '{pattern}')"
 
 
 def max_len_error(length: int) -> str:
@@ -61,12 +59,12 @@ def range_error(low: int, high: int) -> str:
 
 
 def byte_length(value: str) -> int:
-    """How long Go finds a text, whose bounds are in bytes."""
+    """Return the length in UTF-8 bytes, like Go's `len`."""
     return len(value) if value.isascii() else len(value.encode("utf-8", "surrogatepass"))
 
 
 def _mask_trailing_dash(value: str, prefix: bool) -> str:
-    """A prefix may end in a dash: look at it as if a letter followed (upstream's maskTrailingDash)."""
+    """Mask the trailing dash of a name prefix so that it passes validation (upstream's maskTrailingDash)."""
     return f"{value[:-2]}a" if prefix and len(value) > 1 and value.endswith("-") else value
 
 
@@ -130,86 +128,86 @@ _ENV_NAME_MSG = "a valid environment variable name must consist only of printabl
 
 def validate_dns1123_label(value: str, *, prefix: bool = False) -> list[str]:
     value = _mask_trailing_dash(value, prefix)
-    found = [max_len_error(63)] if byte_length(value) > 63 else NO_ERRORS
+    errors = [max_len_error(63)] if byte_length(value) > 63 else NO_ERRORS
     if not _is_label(value):
-        found = [*found, "must not contain dots" if _is_subdomain(value) else _LABEL_MSG]
-    return found
+        errors = [*errors, "must not contain dots" if _is_subdomain(value) else _LABEL_MSG]
+    return errors
 
 
 def validate_dns1123_subdomain(value: str, *, prefix: bool = False) -> list[str]:
     value = _mask_trailing_dash(value, prefix)
-    found = [max_len_error(253)] if byte_length(value) > 253 else NO_ERRORS
+    errors = [max_len_error(253)] if byte_length(value) > 253 else NO_ERRORS
     if not _is_subdomain(value):
-        found = [*found, _SUBDOMAIN_MSG]
-    return found
+        errors = [*errors, _SUBDOMAIN_MSG]
+    return errors
 
 
 def validate_dns1035_label(value: str, *, prefix: bool = False) -> list[str]:
     value = _mask_trailing_dash(value, prefix)
-    found = [max_len_error(63)] if byte_length(value) > 63 else NO_ERRORS
+    errors = [max_len_error(63)] if byte_length(value) > 63 else NO_ERRORS
     if not _is_dns1035(value):
-        found = [*found, _DNS1035_MSG]
-    return found
+        errors = [*errors, _DNS1035_MSG]
+    return errors
 
 
 def validate_path_segment(value: str, *, prefix: bool = False) -> list[str]:
-    """Any name that can stand in a path (RBAC objects, among others)."""
+    """Validate a name that only has to be a safe URL path segment, such as that of an RBAC object."""
     if not prefix and value in (".", ".."):
         return [f"may not be '{value}'"]
     return [f"may not contain '{part}'" for part in ("/", "%") if part in value]
 
 
 def validate_wildcard_subdomain(value: str) -> list[str]:
-    found = [max_len_error(253)] if byte_length(value) > 253 else NO_ERRORS
+    errors = [max_len_error(253)] if byte_length(value) > 253 else NO_ERRORS
     if not _is_wildcard(value):
-        found = [*found, _WILDCARD_MSG]
-    return found
+        errors = [*errors, _WILDCARD_MSG]
+    return errors
 
 
 def validate_qualified_name(value: str) -> list[str]:
-    """A label key: `name`, or `prefix/name` with a DNS subdomain before the slash."""
+    """Validate a qualified name such as a label key: `name` or `dns-subdomain/name`."""
     if _is_plain_key(value):
         return NO_ERRORS
     head, slash, name = value.partition("/")
     if "/" in name:
         return [_KEY_MSG]
-    found: list[str] = []
+    errors: list[str] = []
     if not slash:
         name = head
     elif not head:
-        found.append(f"prefix part {EMPTY_MSG}")
+        errors.append(f"prefix part {EMPTY_MSG}")
     else:
-        found.extend(f"prefix part {reason}" for reason in validate_dns1123_subdomain(head))
+        errors.extend(f"prefix part {reason}" for reason in validate_dns1123_subdomain(head))
     if not name:
-        found.append(f"name part {EMPTY_MSG}")
+        errors.append(f"name part {EMPTY_MSG}")
     elif byte_length(name) > 63:
-        found.append(f"name part {max_bytes_error(63)}")
+        errors.append(f"name part {max_bytes_error(63)}")
     if not _is_key_name(name):
-        found.append(_KEY_NAME_MSG)
-    return found
+        errors.append(_KEY_NAME_MSG)
+    return errors
 
 
 def validate_label_value(value: str) -> list[str]:
-    found = [max_bytes_error(63)] if byte_length(value) > 63 else NO_ERRORS
+    errors = [max_bytes_error(63)] if byte_length(value) > 63 else NO_ERRORS
     if not _is_label_value(value):
-        found = [*found, _LABEL_VALUE_MSG]
-    return found
+        errors = [*errors, _LABEL_VALUE_MSG]
+    return errors
 
 
 def validate_port_name(value: str) -> list[str]:
-    """The IANA service name of a port: at most 15 of `[-a-z0-9]`, at least one letter."""
-    found = []
+    """Validate an IANA service name: at most 15 characters of `[-a-z0-9]`, including a letter."""
+    errors = []
     if byte_length(value) > 15:
-        found.append(max_len_error(15))
+        errors.append(max_len_error(15))
     if not _is_port_name(value):
-        found.append("must contain only alpha-numeric characters (a-z, 0-9), and hyphens (-)")
+        errors.append("must contain only alpha-numeric characters (a-z, 0-9), and hyphens (-)")
     if not _has_letter(value):
-        found.append("must contain at least one letter (a-z)")
+        errors.append("must contain at least one letter (a-z)")
     if "--" in value:
-        found.append("must not contain consecutive hyphens")
+        errors.append("must not contain consecutive hyphens")
     if value.startswith("-") or value.endswith("-"):
-        found.append("must not begin or end with a hyphen")
-    return found
+        errors.append("must not begin or end with a hyphen")
+    return errors
 
 
 def validate_port_number(value: int) -> list[str]:
@@ -217,10 +215,10 @@ def validate_port_number(value: int) -> list[str]:
 
 
 def validate_config_map_key(value: str) -> list[str]:
-    found = [max_len_error(253)] if byte_length(value) > 253 else NO_ERRORS
+    errors = [max_len_error(253)] if byte_length(value) > 253 else NO_ERRORS
     if not _is_config_key(value):
-        return [*found, _CONFIG_KEY_MSG]
-    return [*found, *validate_no_chdir_prefix(value)]
+        return [*errors, _CONFIG_KEY_MSG]
+    return [*errors, *validate_no_chdir_prefix(value)]
 
 
 def validate_no_chdir_prefix(value: str) -> list[str]:

@@ -1,9 +1,8 @@
-"""Decoding: what Go's JSON decoding into a typed object and encoding back makes of a JSON value.
+"""Normalize a JSON value as a round trip through its Go type would.
 
-`decode` is all that others need.  Nulls and unknown fields go, wrong types are refused with Go's words, zero values
-that Go would omit are omitted, quantities, times and base64 get their canonical text; the order of fields stays.
-`fast` does it for values with nothing wrong in them, `diagnose` for all others; `types` and `gotypes` say what the
-types are.
+Nulls, unknown fields and omitempty zero values are dropped, and wrong types are rejected with Go's messages.
+Quantities, timestamps and base64 are canonicalized. Field order is preserved. `fast` handles well-formed input and
+`diagnose` handles the rest; `types` and `gotypes` describe the Go types.
 """
 
 from __future__ import annotations
@@ -17,7 +16,6 @@ from kube32_sim.apimachinery.serializer.decode.diagnose import DecodeAbortedErro
 from kube32_sim.apimachinery.serializer.decode.types import GoType
 from kube32_sim.apimachinery.types import JsonObject
 
-#: Go's words for nesting that its decoder does not follow.
 MAX_DEPTH_MSG = "exceeded max depth"
 
 
@@ -26,53 +24,56 @@ class DecodeError(ValueError):
 
 
 class InexactNumberError(Exception):
-    """Asked for by `exact`: a number's own text is needed; decode again with `leaves.ExactNumber`s."""
+    """A number's original text is needed. Parse the body with `jsontext.loads_exact` and decode again."""
 
 
 def decode_value(
     value: Any, schema_key: str, *, exact: bool = False, converting: bool = False
 ) -> tuple[JsonObject, list[str]]:
-    """A new object made of `value`, and the paths of its unknown fields; raises DecodeError.
+    """Decode `value` and return the new object and the paths of its unknown fields.
 
-    Top-level apiVersion and kind stay where they are.  The input is not changed, and shared with the result only
-    inside fields without a schema (RawExtension and the like).  exact: raise Unexact where floats are not enough.
-    converting: errors are worded as for the result of a strategic merge patch.
+    Args:
+        value: Parsed JSON. It is not modified, but the result may share schemaless fields such as RawExtension.
+        schema_key: Name of the OpenAPI definition.
+        exact: Raise `InexactNumberError` if the result depends on how a float was written.
+        converting: Use the error messages that upstream gives for the result of a strategic merge patch.
+
+    Raises:
+        DecodeError: The value does not match the schema.
     """
     try:
-        made: JsonObject = fast.struct_decoder(schema_key)(value)
+        decoded: JsonObject = fast.struct_decoder(schema_key)(value)
     except fast.SlowPathRequiredError:
         return _decode_slow(value, schema_key, exact, DiagnosticDecoder(converting))
     except RecursionError:
         raise DecodeError(MAX_DEPTH_MSG) from None
-    return made, []
+    return decoded, []
 
 
-def _decode_slow(
-    value: Any, schema_key: str, exact: bool, diagnosis: DiagnosticDecoder
-) -> tuple[JsonObject, list[str]]:
+def _decode_slow(value: Any, schema_key: str, exact: bool, decoder: DiagnosticDecoder) -> tuple[JsonObject, list[str]]:
     error: str | None = None
-    made: Any = {}
+    decoded: Any = {}
     try:
-        made = diagnosis.decode(GoType("struct", go_type_name(schema_key), schema_key), value)
-    except DecodeAbortedError as stopped:
-        error = str(stopped)
+        decoded = decoder.decode(GoType("struct", go_type_name(schema_key), schema_key), value)
+    except DecodeAbortedError as aborted:
+        error = str(aborted)
     except RecursionError:
         raise DecodeError(MAX_DEPTH_MSG) from None
-    if exact and diagnosis.inexact:
+    if exact and decoder.inexact:
         raise InexactNumberError
-    error = error or diagnosis.error
+    error = error or decoder.error
     if error is not None:
         raise DecodeError(error)
-    return made, list(diagnosis.unknown)
+    return decoded, list(decoder.unknown)
 
 
 def zero_value(schema_key: str) -> JsonObject:
-    """What Go writes for an object with nothing in it: `{"metadata": {}, "spec": {}, "status": {"replicas": 0}}`."""
+    """Return Go's serialization of an empty object, such as `{"metadata": {}, "spec": {}, "status": {}}`."""
     return decode_value({}, schema_key)[0]
 
 
 def decode(value: Any, schema_key: str, go_kind: str, version: str = "v1") -> tuple[JsonObject, list[str]]:
-    """`decode_value`, with errors as the 400 that a request body gets.  version: with its group, as in apiVersion."""
+    """Decode like `decode_value`, but raise errors as a 400 `ApiError`. `version` is the apiVersion."""
     try:
         return decode_value(value, schema_key)
     except DecodeError as error:
@@ -80,5 +81,5 @@ def decode(value: Any, schema_key: str, go_kind: str, version: str = "v1") -> tu
 
 
 def decode_error(kind: str, version: str, as_kind: str, reason: str) -> ApiError:
-    """400 for a body of `kind` where `as_kind` is wanted.  version: of the body, without its group."""
+    """Return a 400 for a body of `kind` that cannot be decoded as `as_kind`."""
     return bad_request(f'{kind} in version "{version.rpartition("/")[2]}" cannot be handled as a {as_kind}: {reason}')

@@ -1,7 +1,7 @@
-"""The thorough decoder: the same result as `fast`, with paths, unknown fields and Go's error messages.
+"""The slow-path decoder, which also reports unknown fields and Go's error messages.
 
-Follows Go's encoding/json: a value of the wrong type is remembered and decoding goes on, the first such error counts;
-a type with a parser of its own (a quantity, a time) ends decoding at once, and its error comes before the others.
+As in Go's encoding/json, decoding continues after a type mismatch and the first one is reported. An error in a type
+with a custom unmarshaler, such as a quantity or time, aborts decoding and takes precedence.
 """
 
 from __future__ import annotations
@@ -12,23 +12,23 @@ from typing import Any
 from kube32_sim.apimachinery.serializer.decode import leaves
 from kube32_sim.apimachinery.serializer.decode.types import GoStruct, GoType, struct_for
 
-#: sigs.k8s.io/json reports no more than these.
+# The limit of sigs.k8s.io/json.
 MAX_UNKNOWN_FIELDS = 100
 
-#: How apimachinery's converter names what it cannot make, and what it cannot make it from.
+# The names that apimachinery's converter uses for target and source types in its errors.
 _CONVERTER_KINDS = {"list": "slice", "bytes": "slice", "map": "map", "struct": "struct"}
 _GO_KINDS = {"bool": "bool", "number": "int64", "string": "string", "array": "slice", "object": "map"}
 
-#: What Go would convert an integer, or else a float, to; the converter refuses that in other words than the rest.
+# The kinds to which Go can convert an integer and a float, respectively. These get a different error message.
 _CONVERTIBLE = (("string", "int", "float"), ("int", "float"))
 
 
 class DecodeAbortedError(Exception):
-    """Decoding ended at once; the message is Go's."""
+    """A custom unmarshaler rejected a value. The message matches Go."""
 
 
 def json_type_name(value: Any) -> str:
-    """A JSON value's type as Go's messages name it."""
+    """Return the name that Go's error messages use for a JSON value's type."""
     if isinstance(value, bool):
         return "bool"
     if isinstance(value, int | float):
@@ -39,9 +39,9 @@ def json_type_name(value: Any) -> str:
 
 
 class DiagnosticDecoder:
-    """One decoding.  error: the first type error.  unknown: paths of unknown fields, in input order.
+    """Single-use decoder that records the first type error in `error` and unknown field paths in `unknown`.
 
-    converting: errors are worded as for the result of a strategic merge patch.
+    With `converting`, errors match those that upstream gives for the result of a strategic merge patch.
     """
 
     def __init__(self, converting: bool = False) -> None:
@@ -55,74 +55,75 @@ class DiagnosticDecoder:
         self._silent = 0
 
     def decode(self, go_type: GoType, value: Any) -> Any:
-        """What Go writes back for a value."""
+        """Return `value` as Go would serialize it after decoding it into `go_type`."""
         if value is None:
-            return self._zero(go_type)
+            return self._zero_value(go_type)
         try:
             return _DECODERS[go_type.kind](self, go_type, value)
         except leaves.InvalidScalarError as error:
             raise DecodeAbortedError(str(error)) from None
 
-    def _zero(self, go_type: GoType) -> Any:
-        return self._object(struct_for(go_type.key), {}) if go_type.kind == "struct" else go_type.zero
+    def _zero_value(self, go_type: GoType) -> Any:
+        return self._decode_fields(struct_for(go_type.key), {}) if go_type.kind == "struct" else go_type.zero
 
-    def _record_type_error(self, go_type: GoType, value: Any, exactly: bool = False) -> None:
-        """Remember a type error.  exactly: the message quotes the number."""
+    def _record_type_error(self, go_type: GoType, value: Any, quote_number: bool = False) -> None:
         if self.error is None:
             self.error = (
-                self._conversion(go_type, value) if self._converting else self._unmarshalling(go_type, value, exactly)
+                self._conversion_message(go_type, value)
+                if self._converting
+                else self._unmarshal_message(go_type, value, quote_number)
             )
 
-    def _unmarshalling(self, go_type: GoType, value: Any, exactly: bool) -> str:
-        what = json_type_name(value)
-        if exactly and what == "number":
+    def _unmarshal_message(self, go_type: GoType, value: Any, quote_number: bool) -> str:
+        source = json_type_name(value)
+        if quote_number and source == "number":
             self.inexact = self.inexact or value.__class__ is float
-            what = f"number {leaves.format_number(value)}"
-        where = f"Go struct field {self._struct}.{'.'.join(self._fields)}" if self._fields else "Go value"
-        return f"json: cannot unmarshal {what} into {where} of type {go_type.go}"
+            source = f"number {leaves.format_number(value)}"
+        target = f"Go struct field {self._struct}.{'.'.join(self._fields)}" if self._fields else "Go value"
+        return f"json: cannot unmarshal {source} into {target} of type {go_type.go_name}"
 
-    def _conversion(self, go_type: GoType, value: Any) -> str:
-        """The words of apimachinery's converter, which a strategic merge patch's result goes through."""
-        given = json_type_name(value)
+    def _conversion_message(self, go_type: GoType, value: Any) -> str:
+        """Format a type error like apimachinery's converter, which decodes strategic merge patch results."""
+        json_type = json_type_name(value)
         if go_type.kind in _CONVERTER_KINDS:
-            return f"cannot restore {_CONVERTER_KINDS[go_type.kind]} from {_GO_KINDS[given]}"
-        if given == "number" and go_type.kind in _CONVERTIBLE[isinstance(value, float)]:
-            return f"cannot convert {'float64' if isinstance(value, float) else 'int64'} to {go_type.go}"
-        return f"unrecognized type: {go_type.kind if go_type.kind in ('string', 'bool') else go_type.go}"
+            return f"cannot restore {_CONVERTER_KINDS[go_type.kind]} from {_GO_KINDS[json_type]}"
+        if json_type == "number" and go_type.kind in _CONVERTIBLE[isinstance(value, float)]:
+            return f"cannot convert {'float64' if isinstance(value, float) else 'int64'} to {go_type.go_name}"
+        return f"unrecognized type: {go_type.kind if go_type.kind in ('string', 'bool') else go_type.go_name}"
 
     def decode_struct(self, go_type: GoType, value: Any) -> Any:
         if not isinstance(value, dict):
             self._record_type_error(go_type, value)
-            return self._zero(go_type)
-        return self._object(struct_for(go_type.key), value)
+            return self._zero_value(go_type)
+        return self._decode_fields(struct_for(go_type.key), value)
 
-    def _object(self, struct: GoStruct, value: dict[str, Any]) -> dict[str, Any]:
-        made: dict[str, Any] = {}
+    def _decode_fields(self, struct: GoStruct, value: dict[str, Any]) -> dict[str, Any]:
+        decoded: dict[str, Any] = {}
         outer = self._struct
         for name, item in value.items():
             entry = struct.field(name)
             if entry is None:
-                self._report(name)
+                self._record_unknown(name)
             elif item is not None:
                 self._struct = struct.name
                 self._fields.append(name)
-                typed = self._at(f".{name}" if self._path else name, entry.type, item)
+                typed = self._decode_at(f".{name}" if self._path else name, entry.type, item)
                 self._fields.pop()
                 if typed or (entry.keep_zero and typed is not None):
-                    made[name] = typed
+                    decoded[name] = typed
         self._struct = outer
-        for name, kind in struct.always:
-            if name not in made:
-                made[name] = self._zero(kind)
-        return made
+        for name, kind in struct.always_written_fields:
+            if name not in decoded:
+                decoded[name] = self._zero_value(kind)
+        return decoded
 
-    def _at(self, step: str, go_type: GoType, value: Any) -> Any:
+    def _decode_at(self, step: str, go_type: GoType, value: Any) -> Any:
         self._path.append(step)
-        made = self.decode(go_type, value)
+        decoded = self.decode(go_type, value)
         self._path.pop()
-        return made
+        return decoded
 
-    def _report(self, name: str) -> None:
+    def _record_unknown(self, name: str) -> None:
         if not self._silent and len(self.unknown) < MAX_UNKNOWN_FIELDS:
             self.unknown["".join([*self._path, f".{name}" if self._path else name])] = None
 
@@ -130,13 +131,13 @@ class DiagnosticDecoder:
         if not isinstance(value, list):
             self._record_type_error(go_type, value)
             return None
-        return [self._at(f"[{index}]", _elem(go_type), item) for index, item in enumerate(value)]
+        return [self._decode_at(f"[{index}]", _elem(go_type), item) for index, item in enumerate(value)]
 
     def decode_map(self, go_type: GoType, value: Any) -> Any:
         if not isinstance(value, dict):
             self._record_type_error(go_type, value)
             return None
-        return {name: self._at(f".{name}", _elem(go_type), item) for name, item in value.items()}
+        return {name: self._decode_at(f".{name}", _elem(go_type), item) for name, item in value.items()}
 
     def decode_string(self, go_type: GoType, value: Any) -> Any:
         if isinstance(value, str):
@@ -154,7 +155,7 @@ class DiagnosticDecoder:
         limit = 2 ** (go_type.bits - 1)
         if isinstance(value, int) and not isinstance(value, bool) and -limit <= value < limit:
             return value
-        self._record_type_error(go_type, value, exactly=True)
+        self._record_type_error(go_type, value, quote_number=True)
         return None
 
     def decode_float(self, go_type: GoType, value: Any) -> Any:
@@ -180,26 +181,26 @@ class DiagnosticDecoder:
         return leaves.normalize_quantity(value)
 
     def decode_time(self, go_type: GoType, value: Any) -> Any:
-        return leaves.normalize_time(self._text(value))
+        return leaves.normalize_time(self._require_string(value))
 
     def decode_microtime(self, go_type: GoType, value: Any) -> Any:
-        return leaves.normalize_microtime(self._text(value))
+        return leaves.normalize_microtime(self._require_string(value))
 
-    def _text(self, value: Any) -> str:
+    def _require_string(self, value: Any) -> str:
         if isinstance(value, str):
             return value
-        raise self._abort("string", value)
+        raise self._abort_error("string", value)
 
-    def _abort(self, of: str, value: Any, exactly: bool = False) -> DecodeAbortedError:
-        """A type error in a type with a parser of its own: nothing comes after it."""
-        return DecodeAbortedError(self._unmarshalling(GoType("", of), value, exactly))
+    def _abort_error(self, go_name: str, value: Any, quote_number: bool = False) -> DecodeAbortedError:
+        """Return the fatal error for a type mismatch inside a custom unmarshaler."""
+        return DecodeAbortedError(self._unmarshal_message(GoType("", go_name), value, quote_number))
 
     def decode_int_or_string(self, go_type: GoType, value: Any) -> Any:
         if isinstance(value, str):
             return value
         if isinstance(value, int) and not isinstance(value, bool) and -(2**31) <= value < 2**31:
             return value
-        raise self._abort("int32", value, exactly=True)
+        raise self._abort_error("int32", value, quote_number=True)
 
     def decode_raw(self, go_type: GoType, value: Any) -> Any:
         return leaves.strip_exact_numbers(value)
@@ -209,30 +210,30 @@ class DiagnosticDecoder:
             return value
         if not isinstance(value, dict):
             raise DecodeAbortedError("boolean or JSON schema expected")
-        return self._schema(go_type, value)
+        return self._decode_schema(go_type, value)
 
     def decode_schema_or_array(self, go_type: GoType, value: Any) -> Any:
         if isinstance(value, list):
-            return [self._schema(go_type, item) for item in value]
-        return self._schema(go_type, value) if isinstance(value, dict) else None
+            return [self._decode_schema(go_type, item) for item in value]
+        return self._decode_schema(go_type, value) if isinstance(value, dict) else None
 
     def decode_schema_or_strings(self, go_type: GoType, value: Any) -> Any:
         if isinstance(value, list):
             return [self.decode_string(GoType("string", "string"), item) for item in value]
-        return self._schema(go_type, value) if isinstance(value, dict) else None
+        return self._decode_schema(go_type, value) if isinstance(value, dict) else None
 
-    def _schema(self, go_type: GoType, value: Any) -> Any:
-        """A JSON schema in a field with a parser of its own, which drops unknown fields without a word."""
+    def _decode_schema(self, go_type: GoType, value: Any) -> Any:
+        """Decode JSONSchemaProps inside a custom unmarshaler, which silently drops unknown fields."""
         key = go_type.key.rsplit(".", 1)[0] + ".JSONSchemaProps"
         self._silent += 1
-        made = self.decode_struct(GoType("struct", "v1.JSONSchemaProps", key), value)
+        decoded = self.decode_struct(GoType("struct", "v1.JSONSchemaProps", key), value)
         self._silent -= 1
-        return made
+        return decoded
 
 
 def _elem(go_type: GoType) -> GoType:
     if go_type.elem is None:
-        raise TypeError(f"{go_type.go} has no elements")
+        raise TypeError(f"{go_type.go_name} has no elements")
     return go_type.elem
 
 

@@ -1,7 +1,7 @@
-"""The quick decoder: one closure a struct, for values in which nothing is wrong.
+"""The fast-path decoder for well-formed values, compiled into one closure per struct.
 
-It makes a new object with Go's omissions and canonical texts.  Whatever is unusual (an unknown field, a wrong type, a
-null in a list) raises `SlowPathRequiredError`, and `diagnose` then does the same work slowly, with paths and messages.
+Anything unusual, such as an unknown field, a wrong type or a null in a list, raises `SlowPathRequiredError` so that the
+caller can fall back to `diagnose`.
 """
 
 from __future__ import annotations
@@ -17,25 +17,24 @@ Decoder = Callable[[Any], Any]
 
 
 class SlowPathRequiredError(Exception):
-    """Not a value the quick decoder takes; says nothing about whether it is right."""
+    """The fast path cannot handle a value, which may still be valid."""
 
 
 class _NoClass:
-    """The class of no value: fields with it are always left to their decoder."""
+    """Sentinel class that matches no value, so that the field's decoder always runs."""
 
 
-#: What a struct's decoder knows of a field: values of exactly this class are taken as they are; whether zero values
-#: are written; the decoder for other classes.
+# (class whose values need no decoding, whether to keep zero values, decoder for other classes)
 _FieldDecoder = tuple[type, bool, Decoder]
 
 _struct_decoders: dict[str, Decoder] = {}
 
 
 def struct_decoder(key: str) -> Decoder:
-    found = _struct_decoders.get(key)
-    if found is None:
-        found = _struct_decoders[key] = _compile_struct(struct_for(key))
-    return found
+    decoder = _struct_decoders.get(key)
+    if decoder is None:
+        decoder = _struct_decoders[key] = _compile_struct(struct_for(key))
+    return decoder
 
 
 def _compile_struct(struct: GoStruct) -> Decoder:
@@ -46,54 +45,54 @@ def _compile_struct(struct: GoStruct) -> Decoder:
         nonlocal always
         if value.__class__ is not dict:
             raise SlowPathRequiredError
-        made: dict[str, Any] = {}
+        decoded: dict[str, Any] = {}
         for name, item in value.items():
             exact, keep, inner = entries[name]
             if item.__class__ is exact:
                 if item or keep:
-                    made[name] = item
+                    decoded[name] = item
             elif item is not None:
                 typed = inner(item)
                 if typed or (keep and typed is not None):
-                    made[name] = typed
+                    decoded[name] = typed
         if always is None:
             always = _always_written_fields(struct)
-        for name, zero, make in always:
-            if name not in made:
-                made[name] = zero if make is None else make({})
-        return made
+        for name, zero, build_zero in always:
+            if name not in decoded:
+                decoded[name] = zero if build_zero is None else build_zero({})
+        return decoded
 
     return decode
 
 
 class _FieldDecoders(dict[str, _FieldDecoder]):
-    """The fields of a struct, each compiled when it is first seen."""
+    """The decoders of a struct's fields, compiled on first use."""
 
     def __init__(self, struct: GoStruct) -> None:
         super().__init__()
-        self._of = struct
+        self._struct = struct
 
     def __missing__(self, name: str) -> _FieldDecoder:
-        found = self._of.field(name)
-        if found is None:
+        field = self._struct.field(name)
+        if field is None:
             raise SlowPathRequiredError
-        entry = self[name] = _compile_field(found)
+        entry = self[name] = _compile_field(field)
         return entry
 
 
 def _always_written_fields(struct: GoStruct) -> list[tuple[str, Any, Decoder | None]]:
     return [
-        (name, kind.zero, struct_decoder(kind.key) if kind.kind == "struct" else None) for name, kind in struct.always
+        (name, kind.zero, struct_decoder(kind.key) if kind.kind == "struct" else None)
+        for name, kind in struct.always_written_fields
     ]
 
 
-def _compile_field(of: GoField) -> _FieldDecoder:
-    exact: type = {"string": str, "bool": bool}.get(of.type.kind, _NoClass)
-    return exact, of.keep_zero, decoder_for(of.type)
+def _compile_field(field: GoField) -> _FieldDecoder:
+    exact: type = {"string": str, "bool": bool}.get(field.type.kind, _NoClass)
+    return exact, field.keep_zero, decoder_for(field.type)
 
 
 def decoder_for(go_type: GoType) -> Decoder:
-    """The decoder of a type."""
     if go_type.kind == "struct":
         return struct_decoder(go_type.key)
     if go_type.kind == "list" and go_type.elem is not None:
@@ -113,7 +112,7 @@ def _list_decoder(elem: GoType) -> Decoder:
     exact = _EXACT.get(elem.kind)
     inner = decoder_for(elem)
 
-    def same(value: Any) -> Any:
+    def copy_items(value: Any) -> Any:
         if value.__class__ is not list:
             raise SlowPathRequiredError
         for item in value:
@@ -121,19 +120,19 @@ def _list_decoder(elem: GoType) -> Decoder:
                 raise SlowPathRequiredError
         return value[:]
 
-    def each(value: Any) -> Any:
+    def decode_items(value: Any) -> Any:
         if value.__class__ is not list:
             raise SlowPathRequiredError
         return [inner(item) for item in value]
 
-    return same if exact is not None else each
+    return copy_items if exact is not None else decode_items
 
 
 def _map_decoder(elem: GoType) -> Decoder:
     exact = _EXACT.get(elem.kind)
     inner = decoder_for(elem)
 
-    def same(value: Any) -> Any:
+    def copy_items(value: Any) -> Any:
         if value.__class__ is not dict:
             raise SlowPathRequiredError
         for item in value.values():
@@ -141,12 +140,12 @@ def _map_decoder(elem: GoType) -> Decoder:
                 raise SlowPathRequiredError
         return value.copy()
 
-    def each(value: Any) -> Any:
+    def decode_items(value: Any) -> Any:
         if value.__class__ is not dict:
             raise SlowPathRequiredError
         return {name: inner(item) for name, item in value.items()}
 
-    return same if exact is not None else each
+    return copy_items if exact is not None else decode_items
 
 
 def _decode_int32(value: Any) -> Any:
@@ -161,19 +160,19 @@ def _decode_int64(value: Any) -> Any:
     raise SlowPathRequiredError
 
 
-def _string_decoder(parse: Callable[[str], Any], cached: int = 0) -> Decoder:
-    """A leaf with a text form.  cached: how many results to keep, for texts that come again and again."""
-    short = lru_cache(cached)(parse) if cached else parse
+def _string_decoder(parse: Callable[[str], Any], cache_size: int = 0) -> Decoder:
+    """Build a decoder for a string-encoded scalar, optionally caching its results."""
+    parse_cached = lru_cache(cache_size)(parse) if cache_size else parse
 
-    def leaf(value: Any) -> Any:
+    def decode(value: Any) -> Any:
         if value.__class__ is not str:
             raise SlowPathRequiredError
         try:
-            return short(value) if len(value) < _MAX_CACHED_LENGTH else parse(value)
+            return parse_cached(value) if len(value) < _MAX_CACHED_LENGTH else parse(value)
         except leaves.InvalidScalarError:
             raise SlowPathRequiredError from None
 
-    return leaf
+    return decode
 
 
 def _decode_int_or_string(value: Any) -> Any:
@@ -196,7 +195,6 @@ _SCHEMA = "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaPr
 
 
 def _decode_schema(value: Any) -> Any:
-    """Where a schema may be, or something rarer."""
     return struct_decoder(_SCHEMA)(value)
 
 
@@ -204,14 +202,14 @@ def _decode_schema_or_bool(value: Any) -> Any:
     return value if value.__class__ is bool else _decode_schema(value)
 
 
-#: Longer texts are not kept, so that what is kept is bounded.
+# Longer strings are not cached, so that memory use is bounded.
 _MAX_CACHED_LENGTH = 40
 _EXACT: dict[str, type] = {"string": str, "bool": bool}
 _INTS: dict[int, Decoder] = {32: _decode_int32, 64: _decode_int64}
 _LEAVES: dict[str, Decoder] = {
-    "quantity": _string_decoder(leaves.normalize_quantity, cached=4096),
+    "quantity": _string_decoder(leaves.normalize_quantity, cache_size=4096),
     "intorstring": _decode_int_or_string,
-    "time": _string_decoder(leaves.normalize_time, cached=4096),
+    "time": _string_decoder(leaves.normalize_time, cache_size=4096),
     "microtime": _string_decoder(leaves.normalize_microtime),
     "bytes": _string_decoder(leaves.normalize_base64),
     "float": _decode_float,

@@ -1,9 +1,8 @@
-"""What the Go types of k8s.io/api do and the OpenAPI definitions do not say: which fields are pointers.
+"""Details of the k8s.io/api Go types that the OpenAPI definitions omit, mainly which fields are pointers.
 
-A pointer keeps a zero value when an object is written back (`replicas: 0`), a plain optional field loses it
-(`hostNetwork: false`); an optional struct that is no pointer is always written, at least as `{}` (`status: {}`).
-Everything here is keyed by kind and field name; what the tables do not name follows the rule stated above each.
-Only zero values and the wording of type errors depend on them.
+A pointer keeps its zero value when serialized (`replicas: 0`), but a plain optional field is omitted (`hostNetwork:
+false`). A non-pointer struct is always serialized (`status: {}`). Each table lists exceptions by kind and field name.
+They affect only zero values and the wording of type errors.
 """
 
 from __future__ import annotations
@@ -12,16 +11,16 @@ from collections.abc import Mapping
 
 
 def _parse_table(text: str) -> Mapping[str, frozenset[str]]:
-    """Lines of `Kind: field …`; several kinds may share a line, and a group stands before a kind as in `core.Event`."""
-    found: dict[str, frozenset[str]] = {}
+    """Parse lines of the form `Kind …: field …`. A kind can be qualified by group, as in `core.Event`."""
+    table: dict[str, frozenset[str]] = {}
     for line in text.strip().splitlines():
         kinds, _, fields = line.partition(":")
         for kind in kinds.split():
-            found[kind] = found.get(kind, frozenset()) | frozenset(fields.split())
-    return found
+            table[kind] = table.get(kind, frozenset()) | frozenset(fields.split())
+    return table
 
 
-#: Optional structs that are no pointers.  Besides these: metadata everywhere, and spec and status of whole objects.
+# Optional non-pointer structs, in addition to all metadata and to the spec and status of top-level objects.
 VALUE_STRUCTS = _parse_table("""
 DaemonSetSpec StatefulSetSpec: updateStrategy
 DeploymentSpec: strategy
@@ -44,20 +43,20 @@ CustomResourceDefinitionStatus: acceptedNames
 APIGroup: preferredVersion
 """)
 
-#: Required structs that are pointers all the same: nothing is written where they are missing.
+# Required structs that are pointers, and are therefore omitted when missing.
 POINTER_STRUCTS = _parse_table("""
 DaemonSetSpec DeploymentSpec ReplicaSetSpec StatefulSetSpec: selector
 ScaleIOVolumeSource ScaleIOPersistentVolumeSource: secretRef
 IPAddressSpec: parentRef
 """)
 
-#: Quantities that are no pointers: `"0"` is written where they are missing.
+# Non-pointer quantities, serialized as `"0"` when missing.
 VALUE_QUANTITIES = _parse_table("""
 ResourceFieldSelector: divisor
 Counter DeviceCapacity: value
 """)
 
-#: Times that are no pointers: `null` is written where they are missing (not of metadata, which Go leaves out).
+# Non-pointer times, serialized as `null` when missing. Go omits those in metadata.
 VALUE_TIMES = _parse_table("""
 PodCondition JobCondition PersistentVolumeClaimCondition: lastProbeTime lastTransitionTime
 NodeCondition: lastHeartbeatTime lastTransitionTime
@@ -73,7 +72,7 @@ EventSeries: lastObservedTime
 VolumeError: time
 """)
 
-#: Lists that are written even where nothing is in them: as `null`, for storage does not tell empty from missing.
+# Lists that are serialized as `null` when empty, because storage does not distinguish empty from missing.
 ALWAYS_WRITTEN_LISTS = _parse_table("""
 ContainerImage: names
 CSINodeDriver: topologyKeys
@@ -86,14 +85,13 @@ Role ClusterRole: rules
 HorizontalPodAutoscalerStatus: currentMetrics
 """)
 
-#: Lists that mean something else when they are empty than when they are missing: no default, or another message.
-#: Validation or defaults deal with each, so that none is stored empty.
+# Lists for which empty and missing differ in defaulting or validation. They are never stored empty.
 KEEP_EMPTY_LISTS = _parse_table("""
 HPAScalingRules: policies
 IngressSpec SuccessPolicy: rules
 """)
 
-#: Numbers and strings that are written even where they are missing, though the definitions call them optional.
+# Numbers and strings that are always serialized, although the definitions mark them optional.
 ALWAYS_WRITTEN = _parse_table("""
 core.Event: reportingComponent reportingInstance
 NodeRuntimeHandler: name
@@ -104,14 +102,14 @@ StatefulSetSpec: serviceName
 StatefulSetStatus: availableReplicas
 """)
 
-#: Required numbers, strings and booleans that are pointers or may be left out.
+# Required scalars that are pointers or omitempty.
 POINTER_REQUIRED = _parse_table("""
 MutatingWebhook ValidatingWebhook: sideEffects
 HTTPIngressPath: pathType
 TokenReviewSpec: token
 """)
 
-#: Optional booleans that are no pointers: `false` is not written.
+# Optional non-pointer booleans: `false` is omitted.
 VALUE_BOOLS = _parse_table("""
 AWSElasticBlockStoreVolumeSource AzureFilePersistentVolumeSource AzureFileVolumeSource: readOnly
 CSIPersistentVolumeSource CephFSPersistentVolumeSource CephFSVolumeSource CinderPersistentVolumeSource: readOnly
@@ -138,7 +136,7 @@ JSONSchemaProps: x-kubernetes-embedded-resource x-kubernetes-int-or-string
 APIServiceSpec: insecureSkipTLSVerify
 """)
 
-#: Optional numbers that are no pointers: `0` is not written.
+# Optional non-pointer numbers: `0` is omitted.
 VALUE_INTS = _parse_table("""
 ValidatingAdmissionPolicyStatus: observedGeneration
 DaemonSetSpec DeploymentSpec ReplicaSetSpec StatefulSetSpec ReplicationControllerSpec: minReadySeconds
@@ -171,7 +169,7 @@ Status: code
 StatusDetails: retryAfterSeconds
 """)
 
-#: Optional strings that are pointers: `""` is written.
+# Optional string pointers: `""` is kept.
 POINTER_STRINGS = _parse_table("""
 AppArmorProfile SeccompProfile: localhostProfile
 AzureDiskVolumeSource: cachingMode fsType kind
@@ -253,7 +251,7 @@ WebhookClientConfig: url
 WindowsSecurityContextOptions: gmsaCredentialSpec gmsaCredentialSpecName runAsUserName
 """)
 
-#: Types with a name of their own, as type errors print them: `Kind.field` -> Go type.
+# Named Go types for use in type errors, by `Kind.field`.
 NAMED_TYPES: Mapping[str, str] = dict(
     line.split()
     for line in """

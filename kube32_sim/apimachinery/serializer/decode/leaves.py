@@ -1,7 +1,4 @@
-"""Values with a text form of their own: quantities, times, base64.
-
-Each function takes the JSON value and gives what Go writes back, or raises Refused with Go's message.
-"""
+"""Normalize quantities, timestamps and base64 as Go does, raising `InvalidScalarError` for invalid input."""
 
 from __future__ import annotations
 
@@ -14,19 +11,19 @@ _ALPHABET = frozenset("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz01234
 
 
 class InvalidScalarError(ValueError):
-    """A value that the type's own parser does not take; the message is Go's."""
+    """An invalid quantity, timestamp or base64 string. The message matches Go."""
 
 
 class ExactNumber(float):
-    """A JSON number that remembers how it was written, for messages and quantities."""
+    """A JSON number that retains its source text, for error messages and quantities."""
 
     __slots__ = ("text",)
     text: str
 
     def __new__(cls, text: str) -> ExactNumber:
-        made = super().__new__(cls, text)
-        made.text = text
-        return made
+        number = super().__new__(cls, text)
+        number.text = text
+        return number
 
 
 def format_number(value: Any) -> str:
@@ -34,7 +31,7 @@ def format_number(value: Any) -> str:
 
 
 def strip_exact_numbers(value: Any) -> Any:
-    """A value of any shape with its numbers as plain floats again."""
+    """Recursively replace each `ExactNumber` with a plain float."""
     if isinstance(value, dict):
         return {name: strip_exact_numbers(item) for name, item in value.items()}
     if isinstance(value, list):
@@ -43,7 +40,7 @@ def strip_exact_numbers(value: Any) -> Any:
 
 
 def normalize_quantity(value: Any) -> str:
-    """A quantity from a JSON string or number."""
+    """Return the canonical form of a quantity given as a JSON string or number."""
     if value.__class__ is str:
         text = value.strip() if value else value
     elif isinstance(value, int | float) and not isinstance(value, bool):
@@ -71,7 +68,7 @@ def normalize_microtime(value: str) -> str | None:
 
 
 def normalize_base64(value: str) -> str:
-    """Base64 as Go's StdEncoding reads it (line ends are skipped) and writes it."""
+    """Validate and re-encode base64 like Go's StdEncoding, which ignores line breaks."""
     try:
         binascii.a2b_base64(value, strict_mode=True)
     except ValueError:
@@ -84,7 +81,7 @@ def encode_base64(data: bytes) -> str:
 
 
 def _is_canonical_tail(value: str) -> bool:
-    """Whether the bits that the padding leaves over are zero, so that encoding gives the same text again."""
+    """Return whether the unused bits before the padding are zero, so that re-encoding changes nothing."""
     return not value.endswith("=") or _reencode_base64(value[-4:]) == value[-4:]
 
 
@@ -93,39 +90,39 @@ def _reencode_base64(value: str) -> str:
 
 
 def _base64_slow(value: str) -> str:
-    kept = [
-        (at, char)
-        for at, char in enumerate(value.encode("utf-8", "surrogatepass").decode("latin-1"))
+    chars = [
+        (offset, char)
+        for offset, char in enumerate(value.encode("utf-8", "surrogatepass").decode("latin-1"))
         if char not in "\r\n"
     ]
-    at = _find_illegal_byte(kept)
-    if at is not None:
-        raise InvalidScalarError(f"illegal base64 data at input byte {at}")
-    return _reencode_base64("".join(char for _, char in kept))
+    offset = _find_illegal_byte(chars)
+    if offset is not None:
+        raise InvalidScalarError(f"illegal base64 data at input byte {offset}")
+    return _reencode_base64("".join(char for _, char in chars))
 
 
-def _find_illegal_byte(kept: list[tuple[int, str]]) -> int | None:
-    """Where Go's decoder stops: at the offending byte, or at the end of a quantum cut short."""
-    for start in range(0, len(kept), 4):
-        quantum = kept[start : start + 4]
-        for place, (at, char) in enumerate(quantum):
+def _find_illegal_byte(chars: list[tuple[int, str]]) -> int | None:
+    """Return the byte offset that Go's base64 decoder reports as illegal, or None if the input is valid."""
+    for start in range(0, len(chars), 4):
+        quantum = chars[start : start + 4]
+        for position, (offset, char) in enumerate(quantum):
             if char in _ALPHABET:
                 continue
-            if char != "=" or place < 2:
-                return at
-            return _find_padding_error(kept, start, place, quantum)
+            if char != "=" or position < 2:
+                return offset
+            return _find_padding_error(chars, start, position, quantum)
         if len(quantum) < 4:
             return quantum[0][0] if quantum else None
     return None
 
 
 def _find_padding_error(
-    kept: list[tuple[int, str]], start: int, place: int, quantum: list[tuple[int, str]]
+    chars: list[tuple[int, str]], start: int, position: int, quantum: list[tuple[int, str]]
 ) -> int | None:
     end = start + 4
-    if place == 2:
+    if position == 2:
         if len(quantum) < 4:
-            return kept[-1][0] + 1
+            return chars[-1][0] + 1
         if quantum[3][1] != "=":
             return quantum[3][0]
-    return kept[end][0] if len(kept) > end else None
+    return chars[end][0] if len(chars) > end else None

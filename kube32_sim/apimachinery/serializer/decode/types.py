@@ -1,7 +1,4 @@
-"""The Go types behind the OpenAPI definitions, as a graph of `GoType`s that both decoders walk.
-
-Built lazily, one struct at a time: a struct's fields are looked at when a value of that struct is first seen.
-"""
+"""Lazily derive the Go types that both decoders use from the OpenAPI definitions."""
 
 from __future__ import annotations
 
@@ -14,8 +11,8 @@ from kube32_sim.apimachinery import schema
 from kube32_sim.apimachinery.serializer.decode import gotypes
 from kube32_sim.apimachinery.types import JsonObject
 
-_NONE: frozenset[str] = frozenset()
-#: Definitions that are no plain structs, by their last name.
+_NO_FIELDS: frozenset[str] = frozenset()
+# Definitions with custom unmarshalers, by unqualified name.
 _LEAVES = {
     "Quantity": "quantity",
     "IntOrString": "intorstring",
@@ -38,40 +35,38 @@ _ZEROS: Mapping[str, Any] = {
     "quantity": "0",
     "intorstring": 0,
 }
-#: Leaves that are structs in Go, and where they are no pointers.
-_VALUES: Mapping[str, Mapping[str, frozenset[str]]] = {
+# Scalars that are structs in Go, mapped to the table of their non-pointer fields.
+_NON_POINTER_TABLES: Mapping[str, Mapping[str, frozenset[str]]] = {
     "quantity": gotypes.VALUE_QUANTITIES,
     "time": gotypes.VALUE_TIMES,
     "microtime": gotypes.VALUE_TIMES,
 }
-#: Kinds whose zero value Go writes where the field is required.
+# Kinds whose zero value Go serializes if the field is required.
 _SCALARS = ("string", "bool", "int", "float", "bytes", "intorstring")
 
 
 @dataclass(frozen=True, slots=True)
 class GoType:
-    """kind: which decoding.  go: how Go prints the type.  key: the definition of a struct.  elem: of a list or map."""
+    """A Go type. `kind` selects the decoder, `go_name` appears in errors, and `key` names its definition."""
 
     kind: str
-    go: str
+    go_name: str
     key: str = ""
     elem: GoType | None = None
     bits: int = 0
 
     @property
     def zero(self) -> Any:
-        """What null decodes to inside a list or map (structs are made by their decoder)."""
+        """The value that null decodes to inside a list or map. Not used for structs."""
         return _ZEROS.get(self.kind)
 
 
-_MANAGED_FIELDS = "managedFields"
-"""A list that says something when it is empty: that they are to be forgotten.  No write stores it as it is."""
+_MANAGED_FIELDS = "managedFields"  # an empty list must survive decoding, because it requests a reset
 
 
 @dataclass(frozen=True, slots=True)
 class GoField:
-    """keep_zero: whether a zero value is written.  always_written: whether the field is written even where it is
-    missing."""
+    """A struct field, and whether it is serialized when zero (`keep_zero`) or missing (`always_written`)."""
 
     type: GoType
     keep_zero: bool
@@ -86,99 +81,101 @@ class GoStruct:
     name: str
     schemas: Mapping[str, JsonObject]
     required: frozenset[str]
-    whole: bool
-    seen: dict[str, GoField] = field(default_factory=dict)
+    top_level: bool
+    field_cache: dict[str, GoField] = field(default_factory=dict)
 
     def field(self, name: str) -> GoField | None:
-        found = self.seen.get(name)
-        if found is None and name in self.schemas:
-            found = self.seen[name] = self._field(name, self.schemas[name])
-        return found
+        entry = self.field_cache.get(name)
+        if entry is None and name in self.schemas:
+            entry = self.field_cache[name] = self._build_field(name, self.schemas[name])
+        return entry
 
     @cached_property
-    def always(self) -> tuple[tuple[str, GoType], ...]:
-        """The fields that Go writes whatever their value."""
-        found = ((name, self.field(name)) for name in self.schemas if name not in ("apiVersion", "kind"))
-        return tuple((name, entry.type) for name, entry in found if entry is not None and entry.always_written)
+    def always_written_fields(self) -> tuple[tuple[str, GoType], ...]:
+        """The fields that Go serializes regardless of their value."""
+        entries = ((name, self.field(name)) for name in self.schemas if name not in ("apiVersion", "kind"))
+        return tuple((name, entry.type) for name, entry in entries if entry is not None and entry.always_written)
 
-    def _field(self, name: str, described: JsonObject) -> GoField:
-        kind = type_of(described, gotypes.NAMED_TYPES.get(f"{self.name}.{name}", ""))
+    def _build_field(self, name: str, definition: JsonObject) -> GoField:
+        kind = type_of(definition, gotypes.NAMED_TYPES.get(f"{self.name}.{name}", ""))
         if kind.kind == "struct":
             value = self._is_value_struct(name, kind)
             return GoField(kind, keep_zero=True, always_written=value)
         if kind.kind in ("list", "map"):
-            keep = name == _MANAGED_FIELDS or name in self._in(gotypes.KEEP_EMPTY_LISTS)
-            return GoField(kind, keep_zero=keep, always_written=name in self._in(gotypes.ALWAYS_WRITTEN_LISTS))
-        if kind.kind in _SCALARS and name in self.required and name not in self._in(gotypes.POINTER_REQUIRED):
+            keep = name == _MANAGED_FIELDS or name in self._listed_in(gotypes.KEEP_EMPTY_LISTS)
+            return GoField(kind, keep_zero=keep, always_written=name in self._listed_in(gotypes.ALWAYS_WRITTEN_LISTS))
+        if kind.kind in _SCALARS and name in self.required and name not in self._listed_in(gotypes.POINTER_REQUIRED):
             return GoField(kind, keep_zero=True, always_written=True)
-        if name in self._in(gotypes.ALWAYS_WRITTEN):
+        if name in self._listed_in(gotypes.ALWAYS_WRITTEN):
             return GoField(kind, keep_zero=True, always_written=True)
-        always = name in self._in(_VALUES.get(kind.kind, {}))
+        always = name in self._listed_in(_NON_POINTER_TABLES.get(kind.kind, {}))
         return GoField(kind, keep_zero=self._keeps_zero(name, kind), always_written=always)
 
     def _is_value_struct(self, name: str, kind: GoType) -> bool:
         if name in self.required:
-            return name not in self._in(gotypes.POINTER_STRUCTS)
-        if kind.go in ("v1.ObjectMeta", "v1.ListMeta"):
+            return name not in self._listed_in(gotypes.POINTER_STRUCTS)
+        if kind.go_name in ("v1.ObjectMeta", "v1.ListMeta"):
             return True
-        return (self.whole and name in ("spec", "status")) or name in self._in(gotypes.VALUE_STRUCTS)
+        return (self.top_level and name in ("spec", "status")) or name in self._listed_in(gotypes.VALUE_STRUCTS)
 
     def _keeps_zero(self, name: str, kind: GoType) -> bool:
         if kind.kind == "bool":
-            return name not in self._in(gotypes.VALUE_BOOLS)
+            return name not in self._listed_in(gotypes.VALUE_BOOLS)
         if kind.kind == "int":
-            return name not in self._in(gotypes.VALUE_INTS)
+            return name not in self._listed_in(gotypes.VALUE_INTS)
         if kind.kind == "string":
-            return name in self._in(gotypes.POINTER_STRINGS)
+            return name in self._listed_in(gotypes.POINTER_STRINGS)
         return kind.kind != "bytes"
 
-    def _in(self, table: Mapping[str, frozenset[str]]) -> frozenset[str]:
-        """The field names that a table has for this struct."""
-        return table.get(self.name, _NONE) | table.get(f"{self.group}.{self.name}", _NONE)
+    def _listed_in(self, table: Mapping[str, frozenset[str]]) -> frozenset[str]:
+        """Return the field names that `table` lists for this struct."""
+        return table.get(self.name, _NO_FIELDS) | table.get(f"{self.group}.{self.name}", _NO_FIELDS)
 
     @property
     def group(self) -> str:
-        """`core` of `io.k8s.api.core.v1.Event`."""
+        """The group segment of the key, such as `core` in `io.k8s.api.core.v1.Event`."""
         return self.key.split(".")[-3]
 
 
 @cache
 def struct_for(key: str) -> GoStruct:
-    described = schema.definition(key)
+    definition = schema.definition(key)
     return GoStruct(
         key=key,
         name=key.rsplit(".", 1)[-1],
-        schemas=described.get("properties", {}),
-        required=frozenset(described.get("required", ())),
-        whole="x-kubernetes-group-version-kind" in described,
+        schemas=definition.get("properties", {}),
+        required=frozenset(definition.get("required", ())),
+        top_level="x-kubernetes-group-version-kind" in definition,
     )
 
 
-def type_of(described: JsonObject, named: str = "") -> GoType:
-    """The type of a property; `named`: its own name in Go, where it has one."""
-    key = schema.ref_key(described)
+def type_of(definition: JsonObject, go_name: str = "") -> GoType:
+    """Return the Go type of a property. `go_name` is set if the property has a named type."""
+    key = schema.ref_key(definition)
     if key is not None:
         return _referenced_type(key)
-    kind = schema.json_type(described)
+    kind = schema.json_type(definition)
     if kind == "string":
-        return GoType("bytes", "[]uint8") if described.get("format") == "byte" else GoType("string", named or "string")
+        return (
+            GoType("bytes", "[]uint8") if definition.get("format") == "byte" else GoType("string", go_name or "string")
+        )
     if kind == "boolean":
         return GoType("bool", "bool")
     if kind == "number":
         return GoType("float", "float64")
     if kind == "integer":
-        bits = 32 if described.get("format") == "int32" else 64
+        bits = 32 if definition.get("format") == "int32" else 64
         return GoType("int", f"int{bits}", bits=bits)
-    return _composite_type(kind, described, named)
+    return _composite_type(kind, definition, go_name)
 
 
-def _composite_type(kind: str | None, described: JsonObject, named: str) -> GoType:
+def _composite_type(kind: str | None, definition: JsonObject, go_name: str) -> GoType:
     if kind == "array":
-        inner = type_of(described["items"], named.removeprefix("[]"))
-        return GoType("list", named or f"[]{inner.go}", elem=inner)
-    if kind == "object" and "additionalProperties" in described:
-        inner = type_of(described["additionalProperties"])
-        return GoType("map", named or f"map[string]{inner.go}", elem=inner)
+        inner = type_of(definition["items"], go_name.removeprefix("[]"))
+        return GoType("list", go_name or f"[]{inner.go_name}", elem=inner)
+    if kind == "object" and "additionalProperties" in definition:
+        inner = type_of(definition["additionalProperties"])
+        return GoType("map", go_name or f"map[string]{inner.go_name}", elem=inner)
     return GoType("raw", "interface {}")
 
 

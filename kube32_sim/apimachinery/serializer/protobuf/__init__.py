@@ -1,8 +1,6 @@
-"""Bodies in Kubernetes' protobuf form, which kubectl and Go clients send: `decode`, and `encode` the other way.
+"""Decode and encode the Kubernetes protobuf format that kubectl and Go clients use.
 
-`list_encoder` writes long lists item by item, `encode_event` what a watch sends.  `messages` knows the wire format,
-`decoder` and `encoder` turn messages into JSON objects and back, `envelope` is what is around every body.  The protobuf
-runtime is imported when the first such body comes.
+The protobuf runtime is imported on first use to keep startup fast.
 """
 
 from __future__ import annotations
@@ -18,10 +16,9 @@ _PREVIEW_BYTES = 30
 
 
 def decode(data: bytes, expected: tuple[str, str] = ("", "")) -> tuple[str, str, JsonObject]:
-    """(apiVersion, kind, object) of a body; the object has its apiVersion and kind too.
+    """Decode a request body into (apiVersion, kind, object), raising a 400 if it is invalid.
 
-    expected: the apiVersion and kind that the request is about, for bodies that name none and for messages.
-    ApiError 400 for anything that cannot be read.
+    `expected` is the request's (apiVersion, kind), used in error messages and as a default for the body's.
     """
     from google.protobuf.message import DecodeError
 
@@ -31,7 +28,7 @@ def decode(data: bytes, expected: tuple[str, str] = ("", "")) -> tuple[str, str,
     try:
         api_version, kind, raw = unwrap(data)
     except (DecodeError, ValueError) as error:
-        raise _unrecognized_error(data, expected[1], _reason(error)) from None
+        raise _unrecognized_error(data, expected[1], _error_message(error)) from None
     api_version, kind = api_version or expected[0], kind or expected[1]
     try:
         value = read_object(api_version, kind, raw)
@@ -39,14 +36,14 @@ def decode(data: bytes, expected: tuple[str, str] = ("", "")) -> tuple[str, str,
         return api_version, kind, value
     except (DecodeError, ValueError, RecursionError) as error:
         if not kind:
-            raise _unrecognized_error(data, "", _reason(error)) from None
+            raise _unrecognized_error(data, "", _error_message(error)) from None
         version = api_version.rpartition("/")[2]
-        reason = f'{kind} in version "{version}" cannot be handled as a {expected[1] or kind}: {_reason(error)}'
+        reason = f'{kind} in version "{version}" cannot be handled as a {expected[1] or kind}: {_error_message(error)}'
         raise bad_request(reason) from None
 
 
-def _reason(error: Exception) -> str:
-    """The message of an error, without the runtime's name for the message type."""
+def _error_message(error: Exception) -> str:
+    """Return an error's message without the runtime's internal name for the message type."""
     if isinstance(error, RecursionError):
         return "exceeded max depth"
     runtime, separator, text = str(error).rpartition("': ")
@@ -54,15 +51,15 @@ def _reason(error: Exception) -> str:
 
 
 def _unrecognized_error(data: bytes, kind: str, reason: str) -> ApiError:
-    of = f" (must be of type {kind})" if kind else ""
-    shown = f"{data[:_PREVIEW_BYTES].hex()} ..." if len(data) > _PREVIEW_BYTES else data.hex() or "<empty>"
+    type_hint = f" (must be of type {kind})" if kind else ""
+    preview = f"{data[:_PREVIEW_BYTES].hex()} ..." if len(data) > _PREVIEW_BYTES else data.hex() or "<empty>"
     if kind in SENSITIVE_KINDS:
-        shown = REDACTED
-    return bad_request(f"the object provided is unrecognized{of}: {reason} ({shown})")
+        preview = REDACTED
+    return bad_request(f"the object provided is unrecognized{type_hint}: {reason} ({preview})")
 
 
 def encode(api_version: str, kind: str, obj: JsonObject) -> bytes:
-    """The body of an object; ValueError for a kind without a message, and where a value does not fit its field."""
+    """Encode an object in an envelope. Raise ValueError for an unknown kind or a mistyped value."""
     from kube32_sim.apimachinery.serializer.protobuf.envelope import wrap
     from kube32_sim.apimachinery.serializer.protobuf.messages import message_for
 
@@ -73,21 +70,21 @@ def encode(api_version: str, kind: str, obj: JsonObject) -> bytes:
 
 
 def serialize(message: str, obj: JsonObject) -> bytes:
-    """An object as a message of that name; ValueError where a value does not fit its field."""
+    """Encode an object as the named message, without an envelope. Raise ValueError for a mistyped value."""
     from kube32_sim.apimachinery.serializer.protobuf.encoder import write
     from kube32_sim.apimachinery.serializer.protobuf.messages import message_class
 
-    made: Any = message_class(message)()
+    proto: Any = message_class(message)()
     try:
-        write(message, made, obj)
+        write(message, proto, obj)
     except (TypeError, AttributeError) as error:
         raise ValueError(str(error)) from None
-    data: bytes = made.SerializeToString()
+    data: bytes = proto.SerializeToString()
     return data
 
 
 def encode_event(kind: str, obj: bytes) -> bytes:
-    """A frame of a watch in protobuf: four bytes that say how long, then a WatchEvent around an object's body."""
+    """Wrap an encoded object in a WatchEvent, prefixed with its four-byte length."""
     from kube32_sim.apimachinery.serializer.protobuf.messages import META, message_class
 
     event: Any = message_class(f"{META}.WatchEvent")()

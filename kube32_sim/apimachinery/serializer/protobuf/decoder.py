@@ -1,7 +1,6 @@
-"""From messages to the JSON form that Kubernetes gives them.
+"""Convert protobuf messages to their Kubernetes JSON form.
 
-Every message has a reader, compiled when it is first needed.  What was on the wire is in the result, zero values and
-empty strings too: which of those Go would leave out is for the JSON decoder to say, which runs after this.
+The result contains every field that was on the wire. The JSON decoder runs afterwards and drops zero values.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 def read_object(api_version: str, kind: str, data: bytes) -> JsonObject:
-    """The object in an envelope, with apiVersion and kind first; raises ValueError or DecodeError if invalid."""
+    """Decode an envelope's payload into a JSON object. Raise ValueError or DecodeError if it is invalid."""
     if not kind:
         raise ValueError("Object 'Kind' is missing in the protobuf body")
     if not api_version:
@@ -41,16 +40,16 @@ def read_object(api_version: str, kind: str, data: bytes) -> JsonObject:
     message = message_for(api_version, kind)
     if message is None:
         raise ValueError(f'no kind "{kind}" is registered for version "{api_version}"')
-    made: JsonObject = reader_for(message)(message_class(message).FromString(data))
-    return {"apiVersion": api_version, "kind": kind, **made}
+    obj: JsonObject = reader_for(message)(message_class(message).FromString(data))
+    return {"apiVersion": api_version, "kind": kind, **obj}
 
 
 def reader_for(kind: str) -> Reader:
-    """What makes JSON of a value of a scalar type or of a message.  It answers None for what JSON leaves out."""
-    found = _readers.get(kind)
-    if found is None:
-        found = _readers[kind] = _struct_reader(kind)
-    return found
+    """Return the function that converts a scalar or message to JSON, or to None if JSON omits it."""
+    reader = _readers.get(kind)
+    if reader is None:
+        reader = _readers[kind] = _struct_reader(kind)
+    return reader
 
 
 def _struct_reader(message: str) -> Reader:
@@ -59,21 +58,21 @@ def _struct_reader(message: str) -> Reader:
     def read(value: Any) -> dict[str, Any]:
         if not entries:
             entries.update((field.number, _field_reader(field)) for field in fields_of(message))
-        made: dict[str, Any] = {}
+        obj: dict[str, Any] = {}
         for descriptor, raw in value.ListFields():
             name, convert = entries[descriptor.number]
             item = convert(raw)
             if name is None:
-                made.update(item)
+                obj.update(item)
             elif item is not None:
-                made[name] = item
-        return made
+                obj[name] = item
+        return obj
 
     return read
 
 
 def _field_reader(field: Field) -> tuple[str | None, Reader]:
-    """The name in JSON, None for an embedded struct, and what makes the value."""
+    """Return a field's JSON name (None for an embedded struct) and its reader."""
     read = reader_for(field.type)
     if field.shape == "list":
         return field.name, list if read is _identity else lambda items: [
@@ -85,7 +84,7 @@ def _field_reader(field: Field) -> tuple[str | None, Reader]:
 
 
 def _check_item_limit(items: Any) -> Any:
-    """An empty message takes two bytes: a body of 3 MB could hold more than anybody has."""
+    """Reject oversized lists. An empty message takes two bytes, so a 3 MB body could hold 1.5 million."""
     if len(items) > MAX_VALUES:
         raise ValueError(f"exceeded max number of values: {MAX_VALUES}")
     return items
@@ -96,7 +95,7 @@ def _identity(value: Any) -> Any:
 
 
 def _read_double(value: float) -> float | int:
-    """Go writes a whole number without a fraction."""
+    """Convert whole numbers to int, because Go serializes them without a fraction."""
     if not math.isfinite(value):
         raise ValueError(f"unsupported value: {value}")
     return int(value) if value.is_integer() and abs(value) < 2**53 else value
@@ -107,23 +106,23 @@ def _read_base64(value: bytes) -> str:
 
 
 def _to_datetime(value: Any) -> datetime | None:
-    """The time in a message; None for Go's zero time, which is an empty message."""
+    """Convert a time message. Return None for an empty one, which is Go's zero time."""
     if not value.ListFields():
         return None
     try:
         return _EPOCH + timedelta(seconds=value.f1, microseconds=value.f2 // 1000)
     except OverflowError:
-        raise ValueError("a time outside of the years 1 to 9999") from None
+        raise ValueError("timestamp is outside of the years 1 to 9999") from None
 
 
 def _read_time(value: Any) -> str | None:
-    moment = _to_datetime(value)
-    return None if moment is None else moment.replace(microsecond=0, tzinfo=None).isoformat() + "Z"
+    timestamp = _to_datetime(value)
+    return None if timestamp is None else timestamp.replace(microsecond=0, tzinfo=None).isoformat() + "Z"
 
 
 def _read_micro_time(value: Any) -> str | None:
-    moment = _to_datetime(value)
-    return None if moment is None else moment.replace(tzinfo=None).isoformat(timespec="microseconds") + "Z"
+    timestamp = _to_datetime(value)
+    return None if timestamp is None else timestamp.replace(tzinfo=None).isoformat(timespec="microseconds") + "Z"
 
 
 def _read_duration(value: Any) -> str:
@@ -147,14 +146,14 @@ def _read_json(value: Any) -> Any:
 
 
 def _read_raw(value: Any) -> Any:
-    """An embedded object: JSON, or protobuf in an envelope of its own."""
+    """Decode a RawExtension, which holds either JSON or protobuf in its own envelope."""
     if value.f1.startswith(PREFIX):
         return read_object(*unwrap(value.f1))
     return _read_json(value)
 
 
 def _read_items(value: Any) -> list[Any]:
-    """A message that only wraps a list of strings."""
+    """Unwrap a message that contains only a list of strings."""
     return list(value.f1)
 
 

@@ -1,7 +1,4 @@
-"""From Kubernetes' JSON form to messages: the other way round of `decoder`.
-
-Fields that a message does not have are left out, as are nulls.
-"""
+"""Convert Kubernetes JSON objects to protobuf messages, skipping nulls and unknown fields."""
 
 from __future__ import annotations
 
@@ -15,13 +12,12 @@ import orjson
 from kube32_sim.apimachinery.serializer.protobuf.messages import EXTENSIONS, META, RUNTIME, Field, fields_of
 from kube32_sim.apimachinery.util.durations import parse_duration
 
-Writer = Callable[[Any, Any], None]
-"""(message to fill, JSON value)"""
+Writer = Callable[[Any, Any], None]  # takes the message to populate and the JSON value
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 def write(kind: str, message: Any, value: Any) -> None:
-    """Fill an empty message; ValueError or TypeError where the value does not fit."""
+    """Populate an empty message. Raise ValueError or TypeError if the value does not match its type."""
     writer = _writers.get(kind)
     if writer is not None:
         writer(message, value)
@@ -35,7 +31,7 @@ def write(kind: str, message: Any, value: Any) -> None:
 
 
 def _flatten_fields(message: str) -> list[Field]:
-    """The fields of an embedded struct, and of structs embedded in it."""
+    """Return a message's fields, with embedded structs expanded recursively."""
     fields = []
     for field in fields_of(message):
         fields += _flatten_fields(field.type) if field.shape == "embedded" else [field]
@@ -81,9 +77,9 @@ def _write_time(message: Any, value: str) -> None:
 
 
 def _write_micro_time(message: Any, value: str) -> None:
-    moment = datetime.fromisoformat(value)
+    timestamp = datetime.fromisoformat(value)
     _write_time(message, value)
-    message.f2 = moment.microsecond * 1000
+    message.f2 = timestamp.microsecond * 1000
 
 
 def _write_duration(message: Any, value: str) -> None:

@@ -1,4 +1,4 @@
-"""The envelope around every protobuf body: the bytes `k8s\\0`, then a `runtime.Unknown` that names the kind inside."""
+"""The envelope of a protobuf body: a magic prefix, then a `runtime.Unknown` with the kind and payload."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _UNKNOWN = f"{RUNTIME}.Unknown"
 
 
 def unwrap(data: bytes) -> tuple[str, str, bytes]:
-    """(apiVersion, kind, message); ValueError or the runtime's DecodeError for what is no envelope."""
+    """Return (apiVersion, kind, payload). Raise ValueError or DecodeError if the envelope is invalid."""
     if not data:
         raise ValueError("empty data")
     if not data.startswith(PREFIX):

@@ -1,4 +1,4 @@
-"""A list in protobuf, written item by item: what is around the items can be said once their size is known."""
+"""Encode a list as protobuf one item at a time, adding the framing once the total size is known."""
 
 from __future__ import annotations
 
@@ -8,12 +8,11 @@ from kube32_sim.apimachinery.serializer.protobuf.messages import fields_of, mess
 from kube32_sim.apimachinery.serializer.protobuf.wire import put_varint
 from kube32_sim.apimachinery.types import JsonObject
 
-_DELIMITED = 2
-"""The wire type of what says its length first."""
+_LENGTH_DELIMITED = 2
 
 
 class ListWriter:
-    """head: the list without its items, with apiVersion and kind.  ValueError for a kind without a message."""
+    """Incremental list encoder. `head` is the list without its items; an unknown kind raises ValueError."""
 
     def __init__(self, head: JsonObject) -> None:
         self._api_version = head.get("apiVersion", "")
@@ -23,17 +22,17 @@ class ListWriter:
             raise ValueError(f'no kind "{self._kind}" is registered for version "{self._api_version}"')
         items = next(field for field in fields_of(message) if field.name == "items")
         self._item = items.type
-        self._tag = put_varint(items.number << 3 | _DELIMITED)
+        self._tag = put_varint(items.number << 3 | _LENGTH_DELIMITED)
         self._head = serialize(message, head)
 
     def encode_item(self, obj: JsonObject) -> bytes:
-        """An item as it stands in the list."""
+        """Encode one item, including its field tag and length."""
         data = serialize(self._item, obj)
         return self._tag + put_varint(len(data)) + data
 
     def framing(self, size: int) -> tuple[bytes, bytes]:
-        """What comes before and after items of that many bytes in all."""
-        mark = b"\0" * 8
-        whole = wrap(self._api_version, self._kind, mark)
-        before, _, after = whole.partition(put_varint(len(mark)) + mark)
+        """Return the prefix and suffix for encoded items that total `size` bytes."""
+        placeholder = b"\0" * 8
+        envelope = wrap(self._api_version, self._kind, placeholder)
+        before, _, after = envelope.partition(put_varint(len(placeholder)) + placeholder)
         return before + put_varint(len(self._head) + size) + self._head, after

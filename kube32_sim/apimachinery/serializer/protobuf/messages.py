@@ -1,7 +1,6 @@
-"""The messages of Kubernetes' wire format, from the table `fields.json`: field numbers, names and types.
+"""Build protobuf message classes on demand from the field table in `fields.json`.
 
-From the table come descriptors for the `protobuf` runtime, made when a kind is first met, for it and the messages in it
-only.  Descriptors know fields by number alone (`f3`); what a field is called in JSON is said by `Field.name`.
+Descriptors name fields by number (`f3`). `Field.name` holds the JSON name.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ META = "k8s.io.apimachinery.pkg.apis.meta.v1"
 RUNTIME = "k8s.io.apimachinery.pkg.runtime"
 EXTENSIONS = "k8s.io.apiextensions_apiserver.pkg.apis.apiextensions.v1"
 
-#: Groups whose messages are not in the package `k8s.io.api.` and the group's first word.
+# Package overrides. The default is `k8s.io.api.` followed by the group's first label.
 _PACKAGES = {
     "": "k8s.io.api.core",
     "apidiscovery.k8s.io": "k8s.io.api.apidiscovery",
@@ -49,10 +48,10 @@ _COMMON_KINDS = frozenset(
         "WatchEvent",
     }
 )
-#: Kinds of discovery that say no group, and some of them no version either.
+# Discovery kinds that have no group, and sometimes no version.
 _UNGROUPED = frozenset({"APIGroup", "APIGroupList", "APIResourceList", "APIVersions"})
 
-#: Structs that Go embeds: a message of their own on the wire, but in JSON their fields stand beside the others.
+# Embedded Go structs, which are nested messages in protobuf but inlined in JSON.
 _EMBEDDED = frozenset(
     {
         "deviceConfiguration",
@@ -66,7 +65,7 @@ _EMBEDDED = frozenset(
         "volumeSource",
     }
 )
-#: Names that differ in JSON, by the last part of the message's name ("" for all messages) and the name in the table.
+# JSON names that differ from the protobuf name, by (message, field). The message "" matches all messages.
 _JSON_NAMES = {
     ("", "Expression"): "expression",
     ("", "Name"): "name",
@@ -84,7 +83,7 @@ _JSON_NAMES = {
     ("JSONSchemaProps", "xKubernetesValidations"): "x-kubernetes-validations",
 }
 
-#: Old versions of kinds that are still taken or given; their message is that of the new one.
+# Old versions that are still supported and share the message of the current version.
 _ALIASES = {
     ("policy/v1beta1", "Eviction"): "k8s.io.api.policy.v1.Eviction",
     ("meta.k8s.io/v1beta1", "PartialObjectMetadata"): f"{META}.PartialObjectMetadata",
@@ -95,7 +94,7 @@ Shape = Literal["one", "list", "map", "embedded"]
 
 @dataclass(frozen=True, slots=True)
 class Field:
-    """name: in JSON.  type: of the value, of an item, of a map's values: a scalar type or a message's full name."""
+    """A message field. `name` is its JSON name; `type` is the scalar or message type of its values."""
 
     number: int
     name: str
@@ -131,7 +130,7 @@ def _build_field(message: str, number: int, name: str, kind: str) -> Field:
 
 
 def message_for(api_version: str, kind: str) -> str | None:
-    """The message that carries a kind, where there is one."""
+    """Return the full name of a kind's protobuf message, if it has one."""
     group, _, version = api_version.rpartition("/")
     package = _PACKAGES.get(group) or (f"k8s.io.api.{group.partition('.')[0]}" if group in _GROUPS else None)
     message = f"{package}.{version}.{kind}"
@@ -143,26 +142,25 @@ def message_for(api_version: str, kind: str) -> str | None:
 
 
 _classes: dict[str, type[Message]] = {}
-_descriptor_lock = Lock()
-"""Large answers are encoded in threads."""
+_descriptor_lock = Lock()  # large responses are encoded in worker threads
 
 
 def message_class(message: str) -> type[Message]:
-    found = _classes.get(message)
-    if found is None:
+    cls = _classes.get(message)
+    if cls is None:
         from google.protobuf.message_factory import GetMessageClass
 
         with _descriptor_lock:
             if message not in _get_registry().described:
                 _get_registry().describe(message)
-            found = _classes[message] = GetMessageClass(
+            cls = _classes[message] = GetMessageClass(
                 _get_registry().pool.FindMessageTypeByName(_flatten_name(message))
             )
-    return found
+    return cls
 
 
 class _DescriptorRegistry:
-    """The descriptors made so far.  One file for each kind asked for, with the messages no file has yet."""
+    """A descriptor pool that adds one file per requested kind, containing the messages that are still missing."""
 
     def __init__(self) -> None:
         from google.protobuf.descriptor_pool import DescriptorPool
@@ -175,7 +173,7 @@ class _DescriptorRegistry:
         from google.protobuf.descriptor_pb2 import Edition, FileDescriptorProto
 
         file = FileDescriptorProto(name=f"{message}.proto", dependency=self._names)
-        # As Go has it: presence of scalars is kept, and strings are UTF-8 (proto2 would let other bytes pass).
+        # Edition 2023 tracks the presence of scalars and, unlike proto2, requires strings to be UTF-8.
         file.syntax, file.edition = "editions", Edition.EDITION_2023
         missing = [message]
         while missing:
@@ -198,32 +196,32 @@ def _flatten_name(message: str) -> str:
 
 
 def _describe(file: FileDescriptorProto, message: str) -> None:
-    described = file.message_type.add(name=_flatten_name(message))
+    descriptor = file.message_type.add(name=_flatten_name(message))
     for field in fields_of(message):
         if field.shape == "map":
-            _describe_map(described, field)
+            _describe_map(descriptor, field)
         else:
-            _add_field(described, field.number, f"f{field.number}", field.type, repeated=field.shape == "list")
+            _add_field(descriptor, field.number, f"f{field.number}", field.type, repeated=field.shape == "list")
 
 
-def _describe_map(described: DescriptorProto, field: Field) -> None:
-    """A map is a list of entries on the wire."""
-    entry = described.nested_type.add(name=f"F{field.number}Entry")
+def _describe_map(descriptor: DescriptorProto, field: Field) -> None:
+    """Describe a map field as the repeated entry message that represents it on the wire."""
+    entry = descriptor.nested_type.add(name=f"F{field.number}Entry")
     entry.options.map_entry = True
     _add_field(entry, 1, "key", "string")
     _add_field(entry, 2, "value", field.type)
-    added = _add_field(described, field.number, f"f{field.number}", "", repeated=True)
-    added.type_name = f".{described.name}.{entry.name}"
+    added = _add_field(descriptor, field.number, f"f{field.number}", "", repeated=True)
+    added.type_name = f".{descriptor.name}.{entry.name}"
 
 
-def _add_field(described: DescriptorProto, number: int, name: str, kind: str, *, repeated: bool = False) -> Any:
-    from google.protobuf.descriptor_pb2 import FieldDescriptorProto as Described
+def _add_field(descriptor: DescriptorProto, number: int, name: str, kind: str, *, repeated: bool = False) -> Any:
+    from google.protobuf.descriptor_pb2 import FieldDescriptorProto
 
-    added = described.field.add(number=number, name=name)
-    added.label = Described.LABEL_REPEATED if repeated else Described.LABEL_OPTIONAL
+    added = descriptor.field.add(number=number, name=name)
+    added.label = FieldDescriptorProto.LABEL_REPEATED if repeated else FieldDescriptorProto.LABEL_OPTIONAL
     if kind and "." not in kind:
-        added.type = Described.Type.Value(f"TYPE_{kind.upper()}")
+        added.type = FieldDescriptorProto.Type.Value(f"TYPE_{kind.upper()}")
     else:
-        added.type = Described.TYPE_MESSAGE
+        added.type = FieldDescriptorProto.TYPE_MESSAGE
         added.type_name = f".{_flatten_name(kind)}"
     return added

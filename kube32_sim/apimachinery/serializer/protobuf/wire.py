@@ -8,14 +8,12 @@ from __future__ import annotations
 import struct
 
 _UINT64_MODULUS = 1 << 64
-_FIXED = {1: 8, 5: 4}
-"""Wire types of a fixed size, in bytes."""
-_CONTINUATION_BIT = 0x80
-"""Where nothing is left to read: the varint says so."""
+_FIXED_SIZES = {1: 8, 5: 4}  # wire type -> size in bytes
+_CONTINUATION_BIT = 0x80  # also substituted for a missing length byte, so that `_read_varint` reports the error
 
 
 class Message:
-    """The fields of one message, each with all its values in their order: numbers, or bytes that are yet to be read."""
+    """A parsed message that maps each field number to its values: integers or undecoded bytes."""
 
     __slots__ = ("_fields",)
 
@@ -23,7 +21,7 @@ class Message:
         self._fields = fields
 
     def present(self) -> list[int]:
-        """The numbers of the fields that are there."""
+        """Return the numbers of the fields that are present."""
         return list(self._fields)
 
     def has(self, number: int) -> bool:
@@ -33,21 +31,21 @@ class Message:
         return self._fields.get(number, [])
 
     def number(self, number: int) -> int:
-        """The last value of a varint field, 0 if there is none; ValueError where it is none."""
+        """Return a varint field's last value, or 0 if absent. Raise ValueError for another wire type."""
         values = self.values(number)
         if not values:
             return 0
         if isinstance(values[-1], int):
             return values[-1]
-        raise ValueError(f"field {number} is no number")
+        raise ValueError(f"field {number} is not a number")
 
     def raw(self, number: int) -> bytes:
-        """The last value of a field of bytes, none if there is none; ValueError where it is a number."""
+        """Return a bytes field's last value, or empty bytes if absent. Raise ValueError for a varint."""
         values = self.values(number)
         return _require_bytes(values[-1], number) if values else b""
 
     def raws(self, number: int) -> list[bytes]:
-        """All values of a repeated field of bytes."""
+        """Return all values of a repeated bytes field."""
         return [_require_bytes(value, number) for value in self.values(number)]
 
     def text(self, number: int) -> str:
@@ -57,41 +55,41 @@ class Message:
         return [raw.decode() for raw in self.raws(number)]
 
     def messages(self, number: int) -> list[Message]:
-        """All values of a repeated field of messages."""
+        """Parse all values of a repeated message field."""
         return [read(raw) for raw in self.raws(number)]
 
 
 def _require_bytes(value: int | bytes, number: int) -> bytes:
     if isinstance(value, bytes):
         return value
-    raise ValueError(f"field {number} is a number")
+    raise ValueError(f"field {number} is a number, expected bytes")
 
 
 def read(data: bytes) -> Message:
-    """The fields of a serialized message; ValueError for bytes that are none."""
+    """Parse a serialized message, raising ValueError if it is malformed."""
     fields: dict[int, list[int | bytes]] = {}
-    at, end = 0, len(data)
-    while at < end:
-        tag = data[at]
-        at += 1
+    offset, end = 0, len(data)
+    while offset < end:
+        tag = data[offset]
+        offset += 1
         if tag > 0x7F:
-            tag, at = _read_varint(data, at - 1)
+            tag, offset = _read_varint(data, offset - 1)
         kind = tag & 7
         value: int | bytes
         if kind == 2:
-            size = data[at] if at < end else _CONTINUATION_BIT
-            at += 1
+            size = data[offset] if offset < end else _CONTINUATION_BIT
+            offset += 1
             if size > 0x7F:
-                size, at = _read_varint(data, at - 1)
-            value, at = data[at : at + size], at + size
+                size, offset = _read_varint(data, offset - 1)
+            value, offset = data[offset : offset + size], offset + size
         elif kind == 0:
-            value, at = _read_varint(data, at)
-        elif kind in _FIXED:
-            value, at = data[at : at + _FIXED[kind]], at + _FIXED[kind]
+            value, offset = _read_varint(data, offset)
+        elif kind in _FIXED_SIZES:
+            value, offset = data[offset : offset + _FIXED_SIZES[kind]], offset + _FIXED_SIZES[kind]
         else:
-            raise ValueError(f"a field of wire type {kind}")
-        if at > end:
-            raise ValueError("a message that ends early")
+            raise ValueError(f"unsupported wire type {kind}")
+        if offset > end:
+            raise ValueError("unexpected end of message")
         number = tag >> 3
         if number in fields:
             fields[number].append(value)
@@ -100,44 +98,43 @@ def read(data: bytes) -> Message:
     return Message(fields)
 
 
-def _read_varint(data: bytes, at: int) -> tuple[int, int]:
-    """The number that starts there, and where it ends."""
-    if at < len(data) and data[at] < 0x80:
-        return data[at], at + 1
+def _read_varint(data: bytes, offset: int) -> tuple[int, int]:
+    """Return the varint at `offset` and the offset that follows it."""
+    if offset < len(data) and data[offset] < 0x80:
+        return data[offset], offset + 1
     result = shift = 0
-    while at < len(data):
-        byte = data[at]
-        at += 1
+    while offset < len(data):
+        byte = data[offset]
+        offset += 1
         result |= (byte & 0x7F) << shift
         if byte < 0x80:
-            return result % _UINT64_MODULUS, at
+            return result % _UINT64_MODULUS, offset
         shift += 7
-    raise ValueError("a message that ends early")
+    raise ValueError("unexpected end of message")
 
 
 def to_signed(number: int) -> int:
-    """A varint of an int64 field: negative numbers come as their two's complement."""
+    """Interpret a varint as a two's complement int64."""
     return number - _UINT64_MODULUS if number >= _UINT64_MODULUS >> 1 else number
 
 
 def decode_double(raw: bytes) -> float:
-    """The value of a double field."""
     if len(raw) != 8:
-        raise ValueError("a double that is not of eight bytes")
+        raise ValueError("a double must be eight bytes long")
     return float(struct.unpack("<d", raw)[0])
 
 
 def read_varints(message: Message, number: int) -> list[int]:
-    """A repeated field of numbers, which come packed or one by one."""
+    """Return the values of a repeated varint field, whether packed or not."""
     numbers: list[int] = []
     for value in message.values(number):
         if isinstance(value, int):
             numbers.append(value)
             continue
-        at = 0
-        while at < len(value):
-            one, at = _read_varint(value, at)
-            numbers.append(one)
+        offset = 0
+        while offset < len(value):
+            item, offset = _read_varint(value, offset)
+            numbers.append(item)
     return numbers
 
 
@@ -153,7 +150,7 @@ def put_varint(number: int) -> bytes:
 
 
 def put_number(number: int, value: int) -> bytes:
-    """A varint field."""
+    """Encode a varint field."""
     return put_varint(number << 3) + put_varint(value)
 
 
@@ -162,6 +159,6 @@ def put_double(number: int, value: float) -> bytes:
 
 
 def put_bytes(number: int, value: bytes | str) -> bytes:
-    """A field of bytes, text or a message."""
+    """Encode a length-delimited field: bytes, a string or a nested message."""
     raw = value.encode() if isinstance(value, str) else value
     return put_varint(number << 3 | 2) + put_varint(len(raw)) + raw
