@@ -14,7 +14,7 @@ __all__ = ["run"]
 
 
 def __getattr__(name: str) -> Any:
-    """Import replays when they are asked for: a scheduler starts without them."""
+    """Import `run` lazily, because the live scheduler does not need it."""
     if name == "run":
         from kube32_sim.kestrel.operations import run
 

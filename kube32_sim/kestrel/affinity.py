@@ -1,8 +1,8 @@
-"""Affinity, anti-affinity and its symmetry, from counts that every bind and unbind keeps true.
+"""Evaluate pod affinity and symmetric anti-affinity from counts updated on every bind and unbind.
 
-No pod is ever looked for: pods with the same labels share one `LabelSet`, terms with the same match one
-`SelectorEntry`, and both count their pods per zone and node (`TopologyCounts`).  Which label sets a match selects is
-found by its rarest label, once.
+Pods are never scanned. Pods with equal labels share a `LabelSet`, and terms with equal selectors share a
+`SelectorEntry`. Both count their pods by zone and node. A selector is matched against label sets once, using its rarest
+label.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ REASON_EXISTING_ANTI_AFFINITY = "node(s) didn't satisfy existing pods anti-affin
 
 
 class TopologyCounts:
-    """How many bound pods of one sort there are, by zone and node.  zones: without zones and nodes that have none."""
+    """Counts of bound pods by zone and node. Zones and nodes without pods are omitted."""
 
     __slots__ = ("total", "zones")
 
@@ -52,7 +52,7 @@ class TopologyCounts:
                 self.add(zone, node, count)
 
     def any_in_domain(self, topology: str, node: Node) -> bool:
-        """Whether there is one in the node's domain."""
+        """Return whether a counted pod is in the node's topology domain."""
         nodes = self.zones.get(node.zone)
         return nodes is not None and (topology == ZONE or node.name in nodes)
 
@@ -61,7 +61,7 @@ class TopologyCounts:
 
 
 class SelectorEntry:
-    """Of one match.  hosts: of the pods that it selects.  repelling: by topology, of the pods that keep these away."""
+    """A label selector, with counts of the pods that match it and of those with anti-affinity to it."""
 
     __slots__ = ("anti_affinity_counts", "counts", "match")
 
@@ -72,7 +72,7 @@ class SelectorEntry:
 
 
 class LabelSet:
-    """Equal labels.  hosts: of the pods that have them.  selected_by: the matches that select them."""
+    """A distinct set of labels, with counts of the pods that have it and the selectors that match it."""
 
     __slots__ = ("counts", "labels", "selected_by")
 
@@ -84,30 +84,26 @@ class LabelSet:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class AffinityTerm:
-    """An affinity term of a pod.  matches_self: whether the pod's own labels match it, so that a first pod may
-    start."""
+    """A pod affinity term. `matches_self` is true if the pod's own labels match the term."""
 
     topology: str
     selected: SelectorEntry
     matches_self: bool
 
     def depends_only_on(self, node: Node) -> bool:
-        """Whether all that the term can find in the node's domain is on the node itself."""
-        hosts = self.selected.counts.zones.get(node.zone, {})
-        return node.name in hosts and (self.topology == NODE or len(hosts) == 1)
+        """Return whether the node has matching pods and no other node in its domain does."""
+        counts = self.selected.counts.zones.get(node.zone, {})
+        return node.name in counts and (self.topology == NODE or len(counts) == 1)
 
     @property
     def satisfied_anywhere(self) -> bool:
-        """The first-replica exception: nobody bound anywhere is matched, and the pod matches its own term."""
+        """Whether the first-replica exception applies: the term matches the pod itself but no bound pod."""
         return self.matches_self and not self.selected.counts.total
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class PodAffinityInfo:
-    """What a pod's labels and terms mean among the pods of a cluster; pods with the same ones share it.
-
-    affinity_terms: affinity terms.  anti_affinity_terms: anti-affinity terms, as (topology, pods they are about).
-    """
+    """A pod's indexed labels and terms, shared by all pods that have the same ones."""
 
     label_set: LabelSet
     affinity_terms: tuple[AffinityTerm, ...]
@@ -116,10 +112,9 @@ class PodAffinityInfo:
 
 @dataclass(frozen=True, slots=True)
 class AffinityFilter:
-    """Where the affinity rules let a pod go, at this moment.
+    """The affinity constraints that currently apply to a pod.
 
-    blocked: domains that are closed, and the reason; needed: domains of which the node has to be one.  affinity_info:
-    the pod's relations.
+    `blocked` holds (topology, pods to avoid, reason), and `required` holds (topology, pods to co-locate with).
     """
 
     affinity_info: PodAffinityInfo
@@ -127,127 +122,132 @@ class AffinityFilter:
     required: list[tuple[str, TopologyCounts]]
 
     def reason(self, node: Node) -> str:
-        """Why a node will not do, or "" where it will."""
-        for topology, hosts in self.required:
-            if not hosts.any_in_domain(topology, node):
+        """Return the reason for rejecting a node, or "" if it passes."""
+        for topology, counts in self.required:
+            if not counts.any_in_domain(topology, node):
                 return REASON_AFFINITY
-        for topology, hosts, reason in self.blocked:
-            if hosts.any_in_domain(topology, node):
+        for topology, counts, reason in self.blocked:
+            if counts.any_in_domain(topology, node):
                 return reason
         return ""
 
     def conflicts_with(self, other: PodAffinityInfo) -> bool:
-        """Whether a pod with these relations closes its own node, either way."""
-        rivals, admirers = self.affinity_info.anti_affinity_terms, self.affinity_info.label_set.selected_by
-        return any(rival in other.label_set.selected_by for _, rival in rivals) or any(
-            rival in admirers for _, rival in other.anti_affinity_terms
+        """Return whether either pod has an anti-affinity term that matches the other."""
+        anti_terms, matching_selectors = (
+            self.affinity_info.anti_affinity_terms,
+            self.affinity_info.label_set.selected_by,
+        )
+        return any(selector in other.label_set.selected_by for _, selector in anti_terms) or any(
+            selector in matching_selectors for _, selector in other.anti_affinity_terms
         )
 
 
 class AffinityIndex:
-    """Who is bound where, as far as affinity asks.
+    """Index of bound pods by label set and selector.
 
-    Label sets and terms that it has met once it keeps, so that a replay costs memory for what is different in it.
+    Entries are never evicted, so memory grows with the number of distinct label sets and terms.
     """
 
     def __init__(self) -> None:
-        self._relations: dict[tuple[Labels, tuple[Term, ...], tuple[Term, ...]], PodAffinityInfo] = {}
+        self._infos: dict[tuple[Labels, tuple[Term, ...], tuple[Term, ...]], PodAffinityInfo] = {}
         self._label_sets: dict[Labels, LabelSet] = {}
         self._by_label: dict[tuple[str, str], list[LabelSet]] = {}
-        self._selected: dict[Labels, SelectorEntry] = {}
-        self._selecting: dict[tuple[str, str] | None, list[SelectorEntry]] = {}
+        self._selectors: dict[Labels, SelectorEntry] = {}
+        self._selectors_by_label: dict[tuple[str, str] | None, list[SelectorEntry]] = {}
 
-    def relations(self, spec: PodSpec) -> PodAffinityInfo:
+    def get_info(self, spec: PodSpec) -> PodAffinityInfo:
+        """Return the shared affinity information for a pod spec, indexing it on first use."""
         key = (spec.labels, spec.affinity_terms, spec.anti_terms)
-        found = self._relations.get(key)
-        if found is None:
-            label_set = self._label_set(spec.labels)
-            bonds = (
-                AffinityTerm(term.topology, self._select(term.match), selector_matches(term.match, label_set.labels))
+        info = self._infos.get(key)
+        if info is None:
+            label_set = self._intern_labels(spec.labels)
+            terms = (
+                AffinityTerm(
+                    term.topology, self._intern_selector(term.match), selector_matches(term.match, label_set.labels)
+                )
                 for term in spec.affinity_terms
             )
-            rivals = tuple((term.topology, self._select(term.match)) for term in spec.anti_terms)
-            found = self._relations[key] = PodAffinityInfo(label_set, tuple(bonds), rivals)
-        return found
+            anti_terms = tuple((term.topology, self._intern_selector(term.match)) for term in spec.anti_terms)
+            info = self._infos[key] = PodAffinityInfo(label_set, tuple(terms), anti_terms)
+        return info
 
-    def _label_set(self, labels: Labels) -> LabelSet:
-        found = self._label_sets.get(labels)
-        if found is None:
-            found = self._label_sets[labels] = LabelSet(labels)
+    def _intern_labels(self, labels: Labels) -> LabelSet:
+        label_set = self._label_sets.get(labels)
+        if label_set is None:
+            label_set = self._label_sets[labels] = LabelSet(labels)
             for item in labels:
-                self._by_label.setdefault(item, []).append(found)
+                self._by_label.setdefault(item, []).append(label_set)
             for key in (None, *labels):
-                near = self._selecting.get(key, ())
-                found.selected_by += (one for one in near if selector_matches(one.match, found.labels))
-        return found
+                candidates = self._selectors_by_label.get(key, ())
+                label_set.selected_by += (
+                    entry for entry in candidates if selector_matches(entry.match, label_set.labels)
+                )
+        return label_set
 
-    def _select(self, match: Labels) -> SelectorEntry:
-        found = self._selected.get(match)
-        if found is None:
-            found = self._selected[match] = SelectorEntry(match)
-            rarest = min(match, key=lambda item: len(self._selecting.get(item, ())), default=None)
-            self._selecting.setdefault(rarest, []).append(found)
+    def _intern_selector(self, match: Labels) -> SelectorEntry:
+        entry = self._selectors.get(match)
+        if entry is None:
+            entry = self._selectors[match] = SelectorEntry(match)
+            rarest = min(match, key=lambda item: len(self._selectors_by_label.get(item, ())), default=None)
+            self._selectors_by_label.setdefault(rarest, []).append(entry)
             for label_set in self._candidates(match):
                 if selector_matches(match, label_set.labels):
-                    label_set.selected_by.append(found)
-                    found.counts.merge(label_set.counts)
-        return found
+                    label_set.selected_by.append(entry)
+                    entry.counts.merge(label_set.counts)
+        return entry
 
     def _candidates(self, match: Labels) -> Iterable[LabelSet]:
-        """Label sets among which are all that a match selects."""
+        """Return a superset of the label sets that a selector matches."""
         if not match:
             return self._label_sets.values()
         return min((self._by_label.get(item, []) for item in match), key=len)
 
-    # a pod comes and goes
-
-    def add(self, relations: PodAffinityInfo, node: Node) -> None:
+    def add(self, affinity_info: PodAffinityInfo, node: Node) -> None:
         zone, name = node.zone, node.name
-        relations.label_set.counts.add(zone, name)
-        for selected in relations.label_set.selected_by:
+        affinity_info.label_set.counts.add(zone, name)
+        for selected in affinity_info.label_set.selected_by:
             selected.counts.add(zone, name)
-        for topology, rival in relations.anti_affinity_terms:
-            rival.anti_affinity_counts[topology].add(zone, name)
+        for topology, selector in affinity_info.anti_affinity_terms:
+            selector.anti_affinity_counts[topology].add(zone, name)
 
-    def remove(self, relations: PodAffinityInfo, node: Node) -> None:
+    def remove(self, affinity_info: PodAffinityInfo, node: Node) -> None:
         zone, name = node.zone, node.name
-        relations.label_set.counts.remove(zone, name)
-        for selected in relations.label_set.selected_by:
+        affinity_info.label_set.counts.remove(zone, name)
+        for selected in affinity_info.label_set.selected_by:
             selected.counts.remove(zone, name)
-        for topology, rival in relations.anti_affinity_terms:
-            rival.anti_affinity_counts[topology].remove(zone, name)
+        for topology, selector in affinity_info.anti_affinity_terms:
+            selector.anti_affinity_counts[topology].remove(zone, name)
 
 
-def build_affinity_filter(relations: PodAffinityInfo) -> AffinityFilter | None:
-    """The rules that now restrict where a pod may go; None where there are none."""
+def build_affinity_filter(affinity_info: PodAffinityInfo) -> AffinityFilter | None:
+    """Return the affinity constraints that currently restrict a pod, or None if there are none."""
     blocked = [
-        (topology, rival.counts, REASON_ANTI_AFFINITY)
-        for topology, rival in relations.anti_affinity_terms
-        if rival.counts.total
+        (topology, selector.counts, REASON_ANTI_AFFINITY)
+        for topology, selector in affinity_info.anti_affinity_terms
+        if selector.counts.total
     ]
-    for selected in relations.label_set.selected_by:
-        for topology, hosts in selected.anti_affinity_counts.items():
-            if hosts.total:
-                blocked.append((topology, hosts, REASON_EXISTING_ANTI_AFFINITY))
-    needed = [(bond.topology, bond.selected.counts) for bond in relations.affinity_terms if not bond.satisfied_anywhere]
-    return AffinityFilter(relations, blocked, needed) if blocked or needed else None
+    for selected in affinity_info.label_set.selected_by:
+        for topology, counts in selected.anti_affinity_counts.items():
+            if counts.total:
+                blocked.append((topology, counts, REASON_EXISTING_ANTI_AFFINITY))
+    required = [
+        (term.topology, term.selected.counts) for term in affinity_info.affinity_terms if not term.satisfied_anywhere
+    ]
+    return AffinityFilter(affinity_info, blocked, required) if blocked or required else None
 
 
-def affinity_ok(relations: PodAffinityInfo, node: Node) -> bool:
-    """Whether a node's domains hold what the pod's affinity terms want, and nobody whom an anti-affinity term bars."""
-    rules = build_affinity_filter(relations)
+def affinity_ok(affinity_info: PodAffinityInfo, node: Node) -> bool:
+    """Return whether placing the pod on the node satisfies all affinity and anti-affinity terms."""
+    rules = build_affinity_filter(affinity_info)
     return rules is None or not rules.reason(node)
 
 
-def affinity_sensitive_nodes(pod: AffinityFilter) -> set[str]:
-    """Nodes where removing pods of the node itself can change what the affinity rules say of it.
-
-    Anywhere else it cannot: what blocks or satisfies the domain is, at least in part, on other nodes.
-    """
-    swayed: set[str] = set()
-    for topology, hosts in [(topology, hosts) for topology, hosts, _ in pod.blocked] + pod.required:
+def affinity_sensitive_nodes(affinity: AffinityFilter) -> set[str]:
+    """Return the nodes whose affinity result can change when their own pods are evicted."""
+    sensitive: set[str] = set()
+    for topology, counts in [(topology, counts) for topology, counts, _ in affinity.blocked] + affinity.required:
         if topology == NODE:
-            swayed.update(hosts.nodes())
+            sensitive.update(counts.nodes())
         else:
-            swayed.update(next(iter(nodes)) for nodes in hosts.zones.values() if len(nodes) == 1)
-    return swayed
+            sensitive.update(next(iter(nodes)) for nodes in counts.zones.values() if len(nodes) == 1)
+    return sensitive

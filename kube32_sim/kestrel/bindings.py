@@ -1,8 +1,4 @@
-"""Which pods are on which nodes, and everything that is derived from it.
-
-A pod enters a node in `enter` and leaves it in `leave`, whatever the reason: there the nodes' figures, the affinity
-counts and the pods of the node are kept true together.
-"""
+"""Track pod bindings, keeping free resources and affinity counts consistent with them."""
 
 from __future__ import annotations
 
@@ -16,35 +12,32 @@ from kube32_sim.kestrel.policies import SchedulingPolicy
 
 @dataclass(slots=True, eq=False)
 class Pod:
-    """A pod that a cluster knows: bound where it has a node, else pending.
-
-    relations: what its labels and terms mean among the cluster's pods.  seq: order of first binds; 0 before the first.
-    """
+    """A bound pod, or a pending one if `node` is None. `seq` is the order of first binding, or 0."""
 
     name: str
     spec: PodSpec
-    relations: PodAffinityInfo
+    affinity_info: PodAffinityInfo
     seq: int = 0
     node: Node | None = None
 
 
 def cheapest_first(pod: Pod) -> tuple[int, int]:
-    """Order in which preemption removes pods: lowest priority first, of those the newest."""
+    """Return the sort key for choosing victims: lowest priority first, then newest."""
     return pod.spec.priority, -pod.seq
 
 
 def highest_priority_first(pod: Pod) -> tuple[int, int]:
-    """Order in which pods get their place back or a new one: highest priority first, of those the oldest."""
+    """Return the sort key for rescheduling: highest priority first, then oldest."""
     return -pod.spec.priority, pod.seq
 
 
 def eviction_order(pod: Pod) -> tuple[int, int]:
-    """Order in which victims go: lowest priority first, of those the oldest."""
+    """Return the sort key for evicting victims: lowest priority first, then oldest."""
     return pod.spec.priority, pod.seq
 
 
 class Bindings:
-    """table: the nodes, with what pods leave free.  affinity: who is bound where, as far as affinity asks."""
+    """The pods bound to each node, with the node table and affinity index derived from them."""
 
     def __init__(self, policy: SchedulingPolicy) -> None:
         self.table = NodeTable(policy)
@@ -57,9 +50,9 @@ class Bindings:
         self._pods_on[node.name] = {}
 
     def put_node(self, node: Node) -> None:
-        """Add a node with all that it has free, or let it take the place, and the pods, of the one of its name.
+        """Add or replace a node, subtracting the requests of its bound pods from `node.free`.
 
-        The zone has to be the same: of another one the pods have to leave first.
+        To change a node's zone, unbind its pods first.
         """
         pods = self._pods_on.setdefault(node.name, {}).values()
         for pod in pods:
@@ -70,28 +63,28 @@ class Bindings:
         self.table.put(node)
 
     def drop_node(self, name: str) -> None:
-        """Of a node that no pod is on."""
+        """Remove a node, which must have no pods."""
         assert not self._pods_on.pop(name)
         self._sorted_pods.pop(name, None)
         self.table.drop(name)
 
     def pods_on(self, node: str) -> dict[str, Pod]:
-        """The pods bound to a node, by name."""
+        """Return the pods bound to a node, by name."""
         return self._pods_on[node]
 
     def lowest_priority_first(self, node: str) -> list[Pod]:
-        """The same in the order in which preemption removes them; not to be changed."""
-        found = self._sorted_pods.get(node)
-        if found is None:
-            found = self._sorted_pods[node] = sorted(self._pods_on[node].values(), key=cheapest_first)
-        return found
+        """Return a node's pods in victim selection order. The list is cached and must not be modified."""
+        pods = self._sorted_pods.get(node)
+        if pods is None:
+            pods = self._sorted_pods[node] = sorted(self._pods_on[node].values(), key=cheapest_first)
+        return pods
 
-    def enter(self, pod: Pod, node: Node) -> None:
+    def bind(self, pod: Pod, node: Node) -> None:
         pod.node = node
         self._pods_on[node.name][pod.name] = pod
         self._sorted_pods.pop(node.name, None)
-        self.affinity.add(pod.relations, node)
-        self.table.take(node, pod.spec.request.amounts)
+        self.affinity.add(pod.affinity_info, node)
+        self.table.reserve(node, pod.spec.request.amounts)
 
     def unbind(self, pod: Pod) -> None:
         node = pod.node
@@ -99,5 +92,5 @@ class Bindings:
         pod.node = None
         del self._pods_on[node.name][pod.name]
         self._sorted_pods.pop(node.name, None)
-        self.affinity.remove(pod.relations, node)
+        self.affinity.remove(pod.affinity_info, node)
         self.table.release(node, pod.spec.request.amounts)

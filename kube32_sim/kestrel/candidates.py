@@ -1,8 +1,8 @@
-"""What preempting costs at least, asked of all nodes at once.
+"""Compute lower bounds on the preemption cost of all nodes at once.
 
-A row a node, as in `columns`; in it the node's pods, cheapest first, with running sums of what removing them frees.
-The first place where the sums are enough is the last pod that would have to go.  It is the dearest victim (nothing is
-removed after it, and it cannot be given back), so its priority is exact unless affinity wants still more removed.
+Each row holds a node's pods in victim order, with running sums of their requests. The first column whose sums free
+enough is the highest-priority victim, which cannot be reprieved. Its priority is exact unless affinity requires more
+evictions.
 """
 
 from __future__ import annotations
@@ -20,15 +20,14 @@ from kube32_sim.kestrel.models import PreemptionCost
 
 Matrix = NDArray[np.int64]
 MAX_CELLS = 2**22
-"""So many places are kept at most.  Of a node with more pods than its row holds the cheapest are known: they do for a
-bound, as whoever else has to go is no cheaper."""
-MIN_WIDTH_LIMIT = 64
-"""So many pods of each node are known at least, or four times as many as nodes have on average."""
-EMPTY_PRIORITY = np.iinfo(np.int64).max
-"""The priority in the places of a row behind its last pod: no pod may preempt there."""
+"""Size limit of each matrix. A truncated row keeps its lowest-priority pods, which still give a lower bound."""
+MIN_WIDTH_LIMIT = 64  # rows can grow to this width or four times the average pod count, within MAX_CELLS
+EMPTY_PRIORITY = np.iinfo(np.int64).max  # pads each row; no pod can preempt it
 
 
 class CandidateIndex:
+    """Matrices of pod priorities and requests, with one row per node."""
+
     _priority: Matrix
     _sums: list[Matrix]
     _sizes: list[Matrix]
@@ -41,10 +40,8 @@ class CandidateIndex:
         self._position = -1
         self._layout = -1
         self._width = self._max_width = 0
-        self._large: set[str] = set()
-        self._known: set[str] = set()
-
-    # keeping it true
+        self._overflowing: set[str] = set()
+        self._indexed_nodes: set[str] = set()
 
     def _refresh(self) -> None:
         table = self._bindings.table
@@ -53,33 +50,33 @@ class CandidateIndex:
             self._build(8)
         elif self._position != table.position:
             for name in changed:
-                self._write(self._columns.rows[name], name)
+                self._write_row(self._columns.rows[name], name)
         self._position = table.position
 
     def _insert_rows(self, changed: Iterable[str]) -> bool:
-        """As `NodeColumns` does: rows for a few nodes that are new."""
+        """Insert rows for a few new nodes. Return False if a full rebuild is needed."""
         layout, rows = self._columns.layout, self._columns.rows
         if self._layout == layout:
             return True
-        added = sorted(rows[name] for name in changed if name in rows and name not in self._known)
+        added = sorted(rows[name] for name in changed if name in rows and name not in self._indexed_nodes)
         if len(added) > MAX_INSERTED_ROWS or layout - self._layout != len(added):
             return False
         self._layout = layout
-        self._known.update(self._columns.names[row] for row in added)
-        places = [row - before for before, row in enumerate(added)]
-        self._priority = np.insert(self._priority, places, EMPTY_PRIORITY, axis=0)
-        self._truncated = np.insert(self._truncated, places, False)
+        self._indexed_nodes.update(self._columns.names[row] for row in added)
+        positions = [row - before for before, row in enumerate(added)]
+        self._priority = np.insert(self._priority, positions, EMPTY_PRIORITY, axis=0)
+        self._truncated = np.insert(self._truncated, positions, False)
         for matrices in (self._sums, self._sizes, self._largest):
-            matrices[:] = [np.insert(matrix, places, 0, axis=0) for matrix in matrices]
+            matrices[:] = [np.insert(matrix, positions, 0, axis=0) for matrix in matrices]
         return True
 
     def _build(self, width: int) -> None:
         self._layout = self._columns.layout
-        self._known = set(self._columns.names)
-        names, resources = self._columns.names, self._bindings.table.profile.fitted
+        self._indexed_nodes = set(self._columns.names)
+        names, resources = self._columns.names, self._bindings.table.policy.fitted
         counts = [len(self._bindings.pods_on(name)) for name in names]
-        crowded = max(MIN_WIDTH_LIMIT, 4 * sum(counts) // len(names))
-        self._max_width = max(1, min(crowded, MAX_CELLS // len(names)))
+        width_limit = max(MIN_WIDTH_LIMIT, 4 * sum(counts) // len(names))
+        self._max_width = max(1, min(width_limit, MAX_CELLS // len(names)))
         self._width = min(max(width, *counts), self._max_width)
         shape = (len(names), self._width)
         self._priority = np.full(shape, EMPTY_PRIORITY, np.int64)
@@ -87,11 +84,11 @@ class CandidateIndex:
         self._sizes = [np.zeros(shape, np.int64) for _ in resources]
         self._largest = [np.zeros(shape, np.int64) for _ in resources]
         self._truncated = np.zeros(len(names), np.bool_)
-        self._large.clear()
+        self._overflowing.clear()
         for row, name in enumerate(names):
-            self._write(row, name)
+            self._write_row(row, name)
 
-    def _write(self, row: int, name: str) -> None:
+    def _write_row(self, row: int, name: str) -> None:
         pods = self._bindings.lowest_priority_first(name)
         if self._width < len(pods) and self._width < self._max_width:
             self._build(2 * len(pods))
@@ -101,39 +98,37 @@ class CandidateIndex:
         count = len(pods)
         priorities = [pod.spec.priority for pod in pods]
         if pods and not in_safe_range((priorities[0], priorities[-1])):
-            self._large.add(name)
+            self._overflowing.add(name)
             return
-        self._large.discard(name)
+        self._overflowing.discard(name)
         self._priority[row, count:] = EMPTY_PRIORITY
         self._priority[row, :count] = priorities
-        for place, (sizes, sums, largest) in enumerate(zip(self._sizes, self._sums, self._largest, strict=True)):
-            amounts = [pod.spec.request.amounts[place] for pod in pods]
+        for index, (sizes, sums, largest) in enumerate(zip(self._sizes, self._sums, self._largest, strict=True)):
+            amounts = [pod.spec.request.amounts[index] for pod in pods]
             sizes[row, :count] = amounts
             sums[row, :count] = list(accumulate(amounts))
             largest[row, :count] = list(accumulate(amounts, max))
 
-    # asking
-
     def supports(self, pod: Pod) -> bool:
-        """Catch up, and tell whether preemption by a pod can be asked here: all numbers are small enough."""
+        """Refresh the index, and return whether all priorities are safe for 64-bit arithmetic."""
         self._refresh()
-        return not self._large and in_safe_range((pod.spec.priority,))
+        return not self._overflowing and in_safe_range((pod.spec.priority,))
 
-    def lower_bounds(self, pod: Pod, rules: AffinityFilter | None, swayed: set[str]) -> Iterator[PreemptionCost]:
-        """The least that nodes would cost, cheapest first; nodes that are not named cannot help."""
+    def lower_bounds(self, pod: Pod, rules: AffinityFilter | None, sensitive: set[str]) -> Iterator[PreemptionCost]:
+        """Yield lower bounds in ascending order, omitting nodes on which preemption cannot help."""
         priority, request = pod.spec.priority, pod.spec.request
-        hopeful = self._priority[:, 0] < priority
-        if hopeful.any():
-            hopeful &= self._columns.static_ok(request)
+        eligible = self._priority[:, 0] < priority
+        if eligible.any():
+            eligible &= self._columns.static_ok(request)
             if rules is not None:
-                hopeful &= ~self._columns.unresolvable_mask(rules)
-        rows = np.flatnonzero(hopeful)
+                eligible &= ~self._columns.unresolvable_mask(rules)
+        rows = np.flatnonzero(eligible)
         if not len(rows):
             return iter(())
         enough = self._priority[rows] < priority
-        lacking = [(place, minimum - self._columns.free[place][rows]) for place, minimum, _ in request.checks]
-        for place, lack in lacking:
-            enough &= self._sums[place][rows] >= lack[:, np.newaxis]
+        deficits = [(index, minimum - self._columns.free[index][rows]) for index, minimum, _ in request.checks]
+        for index, deficit in deficits:
+            enough &= self._sums[index][rows] >= deficit[:, np.newaxis]
         last = enough.argmax(1)
         found = enough[np.arange(len(rows)), last]
         unknown = self._truncated[rows] & ~found & (self._priority[rows, -1] < priority)
@@ -141,19 +136,19 @@ class CandidateIndex:
         chosen = np.flatnonzero(found | unknown)
         rows, last = rows[chosen], last[chosen]
         counts = np.ones(len(rows), np.int64)
-        for place, lack in lacking:
-            left = lack[chosen]
-            counts[(counts < 2) & (self._sizes[place][rows, last] < left)] = 2
-            # So many of the largest there are would do, and no fewer.
-            largest = np.maximum(self._largest[place][rows, last], 1)
-            np.maximum(counts, -(-left // largest), out=counts)
+        for index, deficit in deficits:
+            remaining = deficit[chosen]
+            counts[(counts < 2) & (self._sizes[index][rows, last] < remaining)] = 2
+            # Even if every victim were as large as the largest, this many would be needed.
+            largest = np.maximum(self._largest[index][rows, last], 1)
+            np.maximum(counts, -(-remaining // largest), out=counts)
         counts[unknown[chosen]] = 1
-        if swayed:
-            counts[self._columns.mask_of(swayed)[rows]] = 1
-        return self._in_order(self._priority[rows, last], counts, rows)
+        if sensitive:
+            counts[self._columns.mask_of(sensitive)[rows]] = 1
+        return self._iter_sorted(self._priority[rows, last], counts, rows)
 
-    def _in_order(self, priorities: Matrix, counts: Matrix, rows: NDArray[np.intp]) -> Iterator[PreemptionCost]:
-        """Sorted only as far as it is asked for: mostly the cheapest few decide."""
+    def _iter_sorted(self, priorities: Matrix, counts: Matrix, rows: NDArray[np.intp]) -> Iterator[PreemptionCost]:
+        """Yield costs in ascending order, sorting lazily because the first few usually decide."""
         if not len(rows):
             return
         names = self._columns.names
@@ -162,6 +157,6 @@ class CandidateIndex:
         first = (priorities == lowest) & (counts == fewest)
         for row in rows[first]:
             yield PreemptionCost(int(lowest), int(fewest), names[row])
-        for place in np.lexsort((rows, counts, priorities)):
-            if not first[place]:
-                yield PreemptionCost(int(priorities[place]), int(counts[place]), names[rows[place]])
+        for index in np.lexsort((rows, counts, priorities)):
+            if not first[index]:
+                yield PreemptionCost(int(priorities[index]), int(counts[index]), names[rows[index]])

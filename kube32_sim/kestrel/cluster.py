@@ -1,7 +1,4 @@
-"""The state of a replay: nodes, bound and pending pods, the event log; filter, score, bind, evict, requeue, retry.
-
-`bindings` keeps what follows from where pods are, `selection` and `preemption` decide; here it happens.
-"""
+"""Hold the state of a Kestrel run, and apply the decisions of `selection` and `preemption` to it."""
 
 from __future__ import annotations
 
@@ -17,20 +14,20 @@ from kube32_sim.kestrel.selection import NodePicker
 
 
 class SubmitResult(NamedTuple):
-    """What became of a submit.  victims: in the order of their eviction; each has its new node, or none."""
+    """The selected node and the victims in eviction order. A rescheduled victim has its new node set."""
 
     node: Node
     victims: tuple[Pod, ...] = ()
 
 
 class Cluster:
-    """table, affinity, chooser: to ask, not to change.  pods: bound and pending ones, by name.  log: a line an event.
+    """Nodes, bound and pending pods, and the event log. Attributes are read-only for callers.
 
-    Preconditions of its methods (a name is free, a pod exists) are the caller's to check.
+    Callers must check preconditions, such as that a name is unused or a pod exists.
     """
 
     def __init__(self, policy: SchedulingPolicy = KESTREL) -> None:
-        self.profile = policy
+        self.policy = policy
         self._bindings = Bindings(policy)
         self.table = self._bindings.table
         self.affinity = self._bindings.affinity
@@ -42,40 +39,36 @@ class Cluster:
         self._binds = 0
         self._preemption = PreemptionEvaluator(self._bindings, self.picker)
 
-    # what there is
-
     def pods_on(self, node: str) -> Mapping[str, Pod]:
-        """The pods bound to a node, by name."""
+        """Return the pods bound to a node, by name."""
         return self._bindings.pods_on(node)
 
     def pending(self) -> list[Pod]:
-        """Evicted pods that wait for a place: by priority, then by age."""
+        """Return the evicted pods that are waiting for a node, by priority and then age."""
         return sorted(self._pending.values(), key=highest_priority_first)
-
-    # what happens
 
     def add_node(self, node: Node) -> None:
         self._bindings.add_node(node)
 
-    def enter(self, name: str, spec: PodSpec, node: Node) -> None:
-        """Take in a pod that is on a node already, whatever the filters say of it; seq follows the order of calls."""
-        pod = self.pods[name] = Pod(name, spec, self.affinity.relations(spec))
+    def add_bound_pod(self, name: str, spec: PodSpec, node: Node) -> None:
+        """Add a pod that is already bound, bypassing the filters."""
+        pod = self.pods[name] = Pod(name, spec, self.affinity.get_info(spec))
         self._bind(pod, node)
 
     def submit(self, name: str, spec: PodSpec) -> SubmitResult | None:
-        """Bind a new pod, evicting others where it has to and may; None, and no trace, where it fits nowhere."""
-        pod = Pod(name, spec, self.affinity.relations(spec))
+        """Bind a new pod, preempting if necessary and allowed. Return None, changing nothing, if it cannot fit."""
+        pod = Pod(name, spec, self.affinity.get_info(spec))
         node = self.find(pod)
         if node is not None:
             self.pods[name] = pod
             self._bind(pod, node)
             return SubmitResult(node)
-        if not (self.profile.preemption and spec.preempts):
+        if not (self.policy.preemption and spec.preempts):
             return None
-        found = self._preemption.preempt_for(pod)
-        if found is None:
+        candidate = self._preemption.preempt_for(pod)
+        if candidate is None:
             return None
-        node, victims = found
+        node, victims = candidate
         self.pods[name] = pod
         return SubmitResult(node, self._preempt(pod, node, victims))
 
@@ -88,7 +81,7 @@ class Cluster:
         self.log.append(f"delete {pod.name}")
 
     def retry_pending(self) -> list[tuple[str, str]]:
-        """One pass over the pending pods in their order; answers (pod, node) of those that have a place now."""
+        """Try each pending pod once, and return the (pod, node) names of those that were bound."""
         placed = []
         for pod in self.pending():
             node = self.find(pod)
@@ -99,23 +92,21 @@ class Cluster:
         return placed
 
     def find(self, pod: Pod) -> Node | None:
-        """The best feasible node, as things are: filter, then score."""
-        found = self.picker.choose(
-            pod.spec.request, build_affinity_filter(pod.relations) if self.profile.affinity else None
+        """Return the feasible node with the highest score, or None."""
+        best = self.picker.choose(
+            pod.spec.request, build_affinity_filter(pod.affinity_info) if self.policy.affinity else None
         )
-        return None if found is None else found[1]
-
-    # how it happens
+        return None if best is None else best[1]
 
     def _bind(self, pod: Pod, node: Node) -> None:
         if not pod.seq:
             self._binds += 1
             pod.seq = self._binds
-        self._bindings.enter(pod, node)
+        self._bindings.bind(pod, node)
         self.log.append(f"bind {pod.name} {node.name}")
 
     def _preempt(self, pod: Pod, node: Node, victims: Iterable[Pod]) -> tuple[Pod, ...]:
-        """Evict, bind, and place the victims again where they fit without evicting others; answers them."""
+        """Evict the victims, bind the pod, and reschedule the victims without preemption. Return the victims."""
         victims = sorted(victims, key=eviction_order)
         for victim in victims:
             self._bindings.unbind(victim)
@@ -123,9 +114,9 @@ class Cluster:
         self.evictions += len(victims)
         self._bind(pod, node)
         for victim in sorted(victims, key=highest_priority_first):
-            place = self.find(victim)
-            if place is not None:
-                self._bind(victim, place)
+            new_node = self.find(victim)
+            if new_node is not None:
+                self._bind(victim, new_node)
             else:
                 self._pending[victim.name] = victim
                 self.log.append(f"pending {victim.name}")

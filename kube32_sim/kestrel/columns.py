@@ -1,7 +1,7 @@
-"""The nodes' figures as columns of numbers: one request is asked of all nodes at once.
+"""Filter and score all nodes at once with NumPy arrays.
 
-Rows are in the order of names, so that the first of the best rows is the one that `score.rank_key` puts first.  Numbers
-are 64-bit integers; where they might not do, nothing is asked here (`NodeColumns.supports`).
+Rows are sorted by node name, so `argmax` breaks ties like `score.rank_key`. Values are 64-bit integers; callers must
+check `NodeColumns.supports` to rule out overflow.
 """
 
 from __future__ import annotations
@@ -27,16 +27,13 @@ from kube32_sim.kestrel.nodes import NodeTable
 from kube32_sim.kestrel.score import mean, percent_of
 
 MAX_SAFE_AMOUNT = 2**54
-"""The difference of two figures up to this can be multiplied by 100 in 64 bits, and two of those be added.
+"""Largest amount for which the sum of two differences, each multiplied by 100, fits in 64 bits.
 
-Where a request does not fit, what would be left may be anything below 0; such nodes are struck out by their mask.
-`candidates` adds up what pods take on one node, which is no more than its capacity.
+The running sums in `candidates` are also safe, because they do not exceed a node's capacity.
 """
 INFEASIBLE_SCORE = np.iinfo(np.int64).min
-MAX_INSERTED_ROWS = 8
-"""So many nodes at a time are given rows between the others; for more, all rows are made anew."""
-MAX_CACHED_MASKS = 512
-"""For how many selectors and tolerations together, and for how many labels, the answers of all nodes are kept."""
+MAX_INSERTED_ROWS = 8  # adding more nodes at once rebuilds all rows
+MAX_CACHED_MASKS = 512  # limit for each of the static filter and label mask caches
 
 Mask = NDArray[np.bool_]
 IntArray = NDArray[np.int64]
@@ -47,31 +44,28 @@ def in_safe_range(amounts: Iterable[int]) -> bool:
 
 
 class NodeColumns:
-    """names: of the rows.  rows: by name.  free: a column for each fitted resource."""
+    """A columnar copy of a node table. `free` has one array for each fitted resource."""
 
-    _zone_of: NDArray[np.intp]
+    _zone_ids: NDArray[np.intp]
     _capacity: list[IntArray]
     _barred: Mask
-    _taints_of: NDArray[np.intp]
-    _with_label: dict[tuple[str, str], Mask]
+    _taint_ids: NDArray[np.intp]
+    _label_masks: dict[tuple[str, str], Mask]
     _static_masks: dict[tuple[Any, ...], Mask]
 
     def __init__(self, table: NodeTable) -> None:
         self._table = table
-        self._profile = table.profile
+        self._policy = table.policy
         self._position = -1
         self.layout = -1
         self.names: list[str] = []
         self.rows: dict[str, int] = {}
         self.free: list[IntArray] = []
-        self._last: IntArray = np.zeros(0, np.int64)
-        """What nodes scored when one was chosen last."""
-        self._large: set[str] = set()
-
-    # keeping it true
+        self._last_scores: IntArray = np.zeros(0, np.int64)
+        self._overflowing: set[str] = set()
 
     def refresh(self) -> None:
-        """Catch up with the table."""
+        """Apply the changes made to the node table since the last refresh."""
         table = self._table
         if table.position == self._position:
             return
@@ -81,11 +75,11 @@ class NodeColumns:
         else:
             nodes, rows = table.nodes, self.rows
             for name in changed:
-                self._write(rows[name], nodes[name])
+                self._write_row(rows[name], nodes[name])
         self._position = table.position
 
     def _insert_rows(self, changed: Iterable[str]) -> bool:
-        """Rows for nodes that are new among those that changed; False where more than a few came, or some went."""
+        """Insert rows for a few new nodes. Return False if a full rebuild is needed."""
         table = self._table
         if self.layout == table.layout:
             return True
@@ -93,191 +87,191 @@ class NodeColumns:
         if len(added) > MAX_INSERTED_ROWS or table.layout - self.layout != len(added):
             return False
         self.layout = table.layout
-        places = [bisect_left(self.names, name) for name in added]
+        positions = [bisect_left(self.names, name) for name in added]
         zones = [self._zones.setdefault(table.nodes[name].zone, len(self._zones)) for name in added]
-        self._zone_of = np.insert(self._zone_of, places, zones)
-        self.free = [np.insert(column, places, 0) for column in self.free]
-        self._capacity = [np.insert(column, places, 1) for column in self._capacity]
-        self._barred = np.insert(self._barred, places, False)
-        self._taints_of = np.insert(self._taints_of, places, 0)
-        self._with_label = {item: np.insert(mask, places, False) for item, mask in self._with_label.items()}
+        self._zone_ids = np.insert(self._zone_ids, positions, zones)
+        self.free = [np.insert(column, positions, 0) for column in self.free]
+        self._capacity = [np.insert(column, positions, 1) for column in self._capacity]
+        self._barred = np.insert(self._barred, positions, False)
+        self._taint_ids = np.insert(self._taint_ids, positions, 0)
+        self._label_masks = {item: np.insert(mask, positions, False) for item, mask in self._label_masks.items()}
         self._static_masks.clear()
         for name in added:
             row = bisect_left(self.names, name)
             self.names.insert(row, name)
-            self._facts.insert(row, ())
+            self._attributes.insert(row, ())
         self.rows = {name: row for row, name in enumerate(self.names)}
         return True
 
     def _build(self) -> None:
         nodes = [node for _, node in sorted(self._table.nodes.items())]
         self.layout = self._table.layout
-        self._large = set()
+        self._overflowing = set()
         self.names = [node.name for node in nodes]
         self.rows = {name: row for row, name in enumerate(self.names)}
-        self._zones = {zone: place for place, zone in enumerate({node.zone for node in nodes})}
-        self._zone_of = np.array([self._zones[node.zone] for node in nodes], np.intp)
-        self.free = [np.zeros(len(nodes), np.int64) for _ in self._profile.fitted]
-        self._capacity = [np.ones(len(nodes), np.int64) for _ in self._profile.scored]
-        self._without: dict[str, Node] = {}
+        self._zones = {zone: index for index, zone in enumerate({node.zone for node in nodes})}
+        self._zone_ids = np.array([self._zones[node.zone] for node in nodes], np.intp)
+        self.free = [np.zeros(len(nodes), np.int64) for _ in self._policy.fitted]
+        self._capacity = [np.ones(len(nodes), np.int64) for _ in self._policy.scored]
+        self._zero_capacity: dict[str, Node] = {}
         self._barred = np.zeros(len(nodes), np.bool_)
         self._taints: dict[tuple[Taint, ...], int] = {}
-        self._taints_of = np.zeros(len(nodes), np.intp)
-        self._with_label = {}
+        self._taint_ids = np.zeros(len(nodes), np.intp)
+        self._label_masks = {}
         self._static_masks = {}
-        self._facts: list[tuple[Any, ...]] = [()] * len(nodes)
+        self._attributes: list[tuple[Any, ...]] = [()] * len(nodes)
         for row, node in enumerate(nodes):
-            self._write(row, node)
+            self._write_row(row, node)
 
-    def _write(self, row: int, node: Node) -> None:
+    def _write_row(self, row: int, node: Node) -> None:
         if not (in_safe_range(node.free) and in_safe_range(node.capacity)):
-            self._large.add(node.name)
+            self._overflowing.add(node.name)
             return
-        self._large.discard(node.name)
+        self._overflowing.discard(node.name)
         for column, amount in zip(self.free, node.free, strict=True):
             column[row] = amount
-        facts = (node.barred, node.labels, node.taints, node.capacity)
-        if facts != self._facts[row]:
-            self._facts[row] = facts
-            self._write_facts(row, node)
+        attributes = (node.barred, node.labels, node.taints, node.capacity)
+        if attributes != self._attributes[row]:
+            self._attributes[row] = attributes
+            self._write_attributes(row, node)
 
-    def _write_facts(self, row: int, node: Node) -> None:
-        self._without.pop(node.name, None)
-        for column, place in zip(self._capacity, self._profile.scored_indexes, strict=True):
-            column[row] = max(node.capacity[place], 1)
-            if node.capacity[place] <= 0:
-                self._without[node.name] = node
+    def _write_attributes(self, row: int, node: Node) -> None:
+        self._zero_capacity.pop(node.name, None)
+        for column, index in zip(self._capacity, self._policy.scored_indexes, strict=True):
+            column[row] = max(node.capacity[index], 1)
+            if node.capacity[index] <= 0:
+                self._zero_capacity[node.name] = node
         self._barred[row] = bool(node.barred)
-        self._taints_of[row] = self._taints.setdefault(node.taints, len(self._taints))
-        for (key, value), mask in self._with_label.items():
+        self._taint_ids[row] = self._taints.setdefault(node.taints, len(self._taints))
+        for (key, value), mask in self._label_masks.items():
             mask[row] = node.labels.get(key) == value
         self._static_masks.clear()
 
-    # asking
-
     def supports(self, request: Request) -> bool:
-        """Whether a request can be asked here: all numbers are small enough."""
-        return not self._large and in_safe_range(request.amounts)
+        """Return whether the request and all nodes are safe for 64-bit arithmetic."""
+        return not self._overflowing and in_safe_range(request.amounts)
 
-    def choose(self, request: Request, barrier: AffinityFilter | None = None) -> tuple[int, Node] | None:
-        """(score, node) of the best node for a request; None where it fits nowhere."""
-        scores = self._last = self._scores_of_feasible(request, barrier)
+    def choose(self, request: Request, affinity: AffinityFilter | None = None) -> tuple[int, Node] | None:
+        """Return the highest score and its node, or None if no node is feasible."""
+        scores = self._last_scores = self._scores_of_feasible(request, affinity)
         row = int(scores.argmax())
         best = int(scores[row])
         return None if best == INFEASIBLE_SCORE else (best, self._table.nodes[self.names[row]])
 
-    def second(self) -> tuple[int, str] | None:
-        """(score, name) of the node after the best one; only once after `choose` has found one."""
-        scores = self._last
+    def runner_up(self) -> tuple[int, str] | None:
+        """Return the second-best score and node name. Call at most once after a successful `choose`."""
+        scores = self._last_scores
         scores[int(scores.argmax())] = INFEASIBLE_SCORE
         row = int(scores.argmax())
         return None if scores[row] == INFEASIBLE_SCORE else (int(scores[row]), self.names[row])
 
-    def tied(self, request: Request, score: int, barrier: AffinityFilter | None = None) -> list[str]:
-        """The feasible nodes of a score, sorted."""
-        return [self.names[row] for row in np.flatnonzero(self._scores_of_feasible(request, barrier) == score)]
+    def nodes_with_score(self, request: Request, score: int, affinity: AffinityFilter | None = None) -> list[str]:
+        """Return the sorted names of the feasible nodes that have this score."""
+        return [self.names[row] for row in np.flatnonzero(self._scores_of_feasible(request, affinity) == score)]
 
-    def _scores_of_feasible(self, request: Request, barrier: AffinityFilter | None) -> IntArray:
-        """Of each node, INFEASIBLE_SCORE where it is not feasible."""
-        bad = self._static(request).copy()
-        if barrier is not None:
-            self._apply_affinity(bad, barrier)
-        for place, minimum, _ in request.checks:
-            bad |= self.free[place] < minimum
+    def _scores_of_feasible(self, request: Request, affinity: AffinityFilter | None) -> IntArray:
+        """Return each node's score, or INFEASIBLE_SCORE if a filter rejects it."""
+        rejected = self._static_rejections(request).copy()
+        if affinity is not None:
+            self._apply_affinity(rejected, affinity)
+        for index, minimum, _ in request.checks:
+            rejected |= self.free[index] < minimum
         scores = self._scores(request)
-        scores[bad] = INFEASIBLE_SCORE
+        scores[rejected] = INFEASIBLE_SCORE
         return scores
 
     def _scores(self, request: Request) -> IntArray:
-        (first, second), amounts = self._profile.scored_indexes, request.amounts
-        left = self.free[first] - amounts[first], self.free[second] - amounts[second]
-        scores: IntArray = mean(percent_of(left[0], self._capacity[0]), percent_of(left[1], self._capacity[1]))
-        for name, node in self._without.items():
-            scores[self.rows[name]] = mean(*free_percentages(self._profile, request, node))
+        (first, second), amounts = self._policy.scored_indexes, request.amounts
+        remaining = self.free[first] - amounts[first], self.free[second] - amounts[second]
+        scores: IntArray = mean(
+            percent_of(remaining[0], self._capacity[0]), percent_of(remaining[1], self._capacity[1])
+        )
+        for name, node in self._zero_capacity.items():
+            scores[self.rows[name]] = mean(*free_percentages(self._policy, request, node))
         return scores
 
-    def reasons(self, request: Request, barrier: AffinityFilter | None = None) -> Counter[str]:
-        """How many nodes fail, by the reason: that of the first filter that a node fails."""
+    def reasons(self, request: Request, affinity: AffinityFilter | None = None) -> Counter[str]:
+        """Count the rejected nodes by the reason of their first failing filter."""
         reasons = Counter(self._table.barred)
-        left = ~self._barred
+        remaining = ~self._barred
         for reason, fails in self._static_filters(request):
-            reasons[reason] += int(np.count_nonzero(left & fails))
-            left &= ~fails
-        for place, minimum, reason in request.checks:
-            short = left & (self.free[place] < minimum)
-            reasons[reason] += int(np.count_nonzero(short))
-            left &= ~short
-        if barrier is not None:
+            reasons[reason] += int(np.count_nonzero(remaining & fails))
+            remaining &= ~fails
+        for index, minimum, reason in request.checks:
+            insufficient = remaining & (self.free[index] < minimum)
+            reasons[reason] += int(np.count_nonzero(insufficient))
+            remaining &= ~insufficient
+        if affinity is not None:
             nodes = self._table.nodes
-            reasons.update(barrier.reason(nodes[self.names[row]]) for row in np.flatnonzero(left))
+            reasons.update(affinity.reason(nodes[self.names[row]]) for row in np.flatnonzero(remaining))
         return Counter({reason: count for reason, count in reasons.items() if reason and count})
 
     def static_ok(self, request: Request) -> Mask:
-        mask: Mask = ~self._static(request)
+        mask: Mask = ~self._static_rejections(request)
         return mask
 
-    def _static(self, request: Request) -> Mask:
-        """Which nodes fail the filters that do not depend on the pods on them; kept, not to be changed."""
+    def _static_rejections(self, request: Request) -> Mask:
+        """Return the cached, read-only mask of nodes that fail a filter regardless of their pods."""
         key = request[2:]
-        found = self._static_masks.get(key)
-        if found is None:
+        mask = self._static_masks.get(key)
+        if mask is None:
             if len(self._static_masks) >= MAX_CACHED_MASKS:
                 self._static_masks.clear()
-            found = self._barred.copy()
+            mask = self._barred.copy()
             for _, fails in self._static_filters(request):
-                found |= fails
-            self._static_masks[key] = found
-        return found
+                mask |= fails
+            self._static_masks[key] = mask
+        return mask
 
     def _static_filters(self, request: Request) -> Iterator[tuple[str, Mask]]:
-        """(reason, which nodes fail) of `filters.static_reason`, in its order, but for nodes that are barred."""
+        """Yield (reason, rejected nodes) in the order of `filters.static_reason`, ignoring `Node.barred`."""
         if request.node_name:
             yield REASON_NODE_NAME, ~self.mask_of(name for name in [request.node_name] if name in self.rows)
         for item in request.selector:
             yield REASON_NODE_SELECTOR, ~self._label_mask(item)
-        if self._profile.taints and self._taints.keys() != {()}:
+        if self._policy.taints and self._taints.keys() != {()}:
             fails = [find_untolerated_taint(taints, request.tolerations) is not None for taints in self._taints]
-            yield REASON_TAINT, np.array(fails, np.bool_)[self._taints_of]
+            yield REASON_TAINT, np.array(fails, np.bool_)[self._taint_ids]
 
     def _label_mask(self, item: tuple[str, str]) -> Mask:
-        found = self._with_label.get(item)
-        if found is None:
-            if len(self._with_label) >= MAX_CACHED_MASKS:
-                self._with_label.clear()
-            found = self._with_label[item] = self.mask_of(self._table.label_candidates([item]))
-        return found
+        mask = self._label_masks.get(item)
+        if mask is None:
+            if len(self._label_masks) >= MAX_CACHED_MASKS:
+                self._label_masks.clear()
+            mask = self._label_masks[item] = self.mask_of(self._table.label_candidates([item]))
+        return mask
 
-    def _apply_affinity(self, bad: Mask, barrier: AffinityFilter) -> None:
-        for topology, hosts, _ in barrier.blocked:
+    def _apply_affinity(self, rejected: Mask, affinity: AffinityFilter) -> None:
+        for topology, counts, _ in affinity.blocked:
             if topology == ZONE:
-                bad |= self._in_zones(hosts.zones)
+                rejected |= self._in_zones(counts.zones)
             else:
-                bad[self._rows_of(hosts.nodes())] = True
-        self._apply_required_affinity(bad, barrier)
+                rejected[self._rows_of(counts.nodes())] = True
+        self._apply_required_affinity(rejected, affinity)
 
-    def _apply_required_affinity(self, bad: Mask, barrier: AffinityFilter) -> None:
-        for topology, hosts in barrier.required:
+    def _apply_required_affinity(self, rejected: Mask, affinity: AffinityFilter) -> None:
+        for topology, counts in affinity.required:
             if topology == ZONE:
-                bad |= ~self._in_zones(hosts.zones)
+                rejected |= ~self._in_zones(counts.zones)
             else:
-                bad |= ~self.mask_of(hosts.nodes())
+                rejected |= ~self.mask_of(counts.nodes())
 
-    def unresolvable_mask(self, barrier: AffinityFilter) -> Mask:
-        """Nodes closed by pods that are not all on the node itself: removing pods there does not open them."""
-        bad = np.zeros(len(self.names), np.bool_)
-        for topology, hosts, _ in barrier.blocked:
+    def unresolvable_mask(self, affinity: AffinityFilter) -> Mask:
+        """Return the mask of nodes that fail affinity even if their own pods are evicted."""
+        rejected = np.zeros(len(self.names), np.bool_)
+        for topology, counts, _ in affinity.blocked:
             if topology == ZONE:
-                closed = self._in_zones(hosts.zones)
-                alone = [self.rows[next(iter(nodes))] for nodes in hosts.zones.values() if len(nodes) == 1]
-                closed[alone] = False
-                bad |= closed
-        self._apply_required_affinity(bad, barrier)
-        return bad
+                blocked = self._in_zones(counts.zones)
+                sole_blockers = [self.rows[next(iter(nodes))] for nodes in counts.zones.values() if len(nodes) == 1]
+                blocked[sole_blockers] = False
+                rejected |= blocked
+        self._apply_required_affinity(rejected, affinity)
+        return rejected
 
     def _in_zones(self, zones: Mapping[str, object]) -> Mask:
         flags = np.zeros(len(self._zones), np.bool_)
         flags[[self._zones[zone] for zone in zones]] = True
-        mask: Mask = flags[self._zone_of]
+        mask: Mask = flags[self._zone_ids]
         return mask
 
     def mask_of(self, names: Iterable[str]) -> Mask:

@@ -1,8 +1,4 @@
-"""The filters that look at one node and one request, in their order, and the words for what fails.
-
-Selector and taints (`static_ok`) do not change with the pods on a node; what fits does.  `affinity` has the rules about
-other pods.  Words are kube-scheduler's.
-"""
+"""Filter and score a single node, using kube-scheduler's messages. See `affinity` for inter-pod rules."""
 
 from __future__ import annotations
 
@@ -19,12 +15,12 @@ NO_NODES_MESSAGE = "no nodes available to schedule pods"
 
 
 def selector_matches(match: Labels, labels: Mapping[str, str]) -> bool:
-    """Whether labels contain every pair of a match; an empty match matches everything."""
+    """Return whether the labels contain every pair in `match`. An empty selector matches everything."""
     return all(labels.get(key) == value for key, value in match)
 
 
 def tolerates(toleration: Toleration, taint: Taint) -> bool:
-    """Exists with an empty key covers every key; a taint or toleration without a value has the value ""."""
+    """Return whether a toleration matches a taint. `Exists` with an empty key matches every key."""
     if toleration.effect and toleration.effect != taint.effect:
         return False
     if toleration.operator == "Exists":
@@ -33,7 +29,7 @@ def tolerates(toleration: Toleration, taint: Taint) -> bool:
 
 
 def find_untolerated_taint(taints: Iterable[Taint], tolerations: tuple[Toleration, ...]) -> Taint | None:
-    """The first taint that none of the tolerations covers."""
+    """Return the first taint that no toleration matches, or None."""
     for taint in taints:
         if not any(tolerates(toleration, taint) for toleration in tolerations):
             return taint
@@ -41,7 +37,7 @@ def find_untolerated_taint(taints: Iterable[Taint], tolerations: tuple[Toleratio
 
 
 def static_reason(policy: SchedulingPolicy, request: Request, node: Node) -> str:
-    """Why a node will not do whatever runs on it, or ""; `Columns` has the same filters for all nodes at once."""
+    """Return the reason for rejecting a node regardless of its pods, or "". `NodeColumns` mirrors this."""
     if node.barred:
         return node.barred
     if request.node_name and request.node_name != node.name:
@@ -58,29 +54,31 @@ def static_ok(policy: SchedulingPolicy, request: Request, node: Node) -> bool:
 
 
 def insufficient_reason(request: Request, node: Node) -> str:
-    """What a node has too little of for a request, or "" where it fits; an exact fit is one."""
+    """Return the reason for the first resource that the node lacks, or "" if the request fits."""
     free = node.free
-    for place, minimum, reason in request.checks:
-        if minimum > free[place]:
+    for index, minimum, reason in request.checks:
+        if minimum > free[index]:
             return reason
     return ""
 
 
 def evaluate(policy: SchedulingPolicy, request: Request, node: Node) -> int | str:
-    """The score of a node for a request, or the reason of the first filter that it fails."""
+    """Return the node's score, or the reason of its first failing filter."""
     reason = static_reason(policy, request, node) or insufficient_reason(request, node)
     return reason or mean(*free_percentages(policy, request, node))
 
 
 def free_percentages(policy: SchedulingPolicy, request: Request, node: Node) -> tuple[int, int]:
-    """What would be left of the two scored resources with the pod on the node."""
+    """Return the percentages of the two scored resources that would remain free after binding."""
     first, second = policy.scored_indexes
-    free, taken, capacity = node.free, request.amounts, node.capacity
-    return percent(free[first] - taken[first], capacity[first]), percent(free[second] - taken[second], capacity[second])
+    free, requested, capacity = node.free, request.amounts, node.capacity
+    return percent(free[first] - requested[first], capacity[first]), percent(
+        free[second] - requested[second], capacity[second]
+    )
 
 
 def format_fit_error(reasons: Mapping[str, int], nodes: int) -> str:
-    """kube-scheduler's message for a pod that fits nowhere; reasons: how many of the nodes failed for which."""
+    """Format kube-scheduler's message for an unschedulable pod from node counts by reason."""
     if not nodes:
         return NO_NODES_MESSAGE
     counted = sorted(f"{count} {reason}" for reason, count in reasons.items() if count)

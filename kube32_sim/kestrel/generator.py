@@ -1,6 +1,6 @@
-"""Workloads that are described by a few numbers: the nodes and pods of the bulk operations, and fingerprints.
+"""Generate the nodes and pods of bulk operations, and fingerprint their results.
 
-The generator of pseudo-random numbers is part of the description: a workload is the same everywhere, for ever.
+The Kestrel contract fixes the random number generator, so workloads are reproducible on every platform.
 """
 
 from __future__ import annotations
@@ -18,12 +18,12 @@ _MULTIPLIER, _INCREMENT = 6364136223846793005, 1442695040888963407
 
 
 class InvalidParamsError(ValueError):
-    """Parameters of a bulk operation that are none; the message names the field."""
+    """The parameters of a bulk operation are invalid. The message names the field."""
 
 
 @dataclass(frozen=True, slots=True)
 class NodeParams:
-    """count nodes `<prefix>-<i>` of cpu millicores and mem MiB, in turn in one of the zones."""
+    """Parameters of `bulk_nodes`. `cpu` is in millicores, `mem` in MiB; zones are assigned round-robin."""
 
     prefix: str
     count: int
@@ -34,7 +34,7 @@ class NodeParams:
 
 @dataclass(frozen=True, slots=True)
 class PodParams:
-    """count pods `<prefix>-<i>`, drawn from seed: of so many groups, up to cpu millicores and mem MiB."""
+    """Parameters of `bulk_submit`. `cpu` (millicores) and `mem` (MiB) are the maximum requests."""
 
     prefix: str
     count: int
@@ -53,29 +53,29 @@ def parse_node_params(value: Any) -> NodeParams:
 def parse_pod_params(value: Any) -> PodParams:
     _validate_fields(value, {"count": 0, "seed": 0, "groups": 1, "cpu": 1, "mem": 1}, "priorities")
     priorities = value["priorities"]
-    if type(priorities) is not list or not priorities or not all(type(one) is int for one in priorities):
-        raise InvalidParamsError("priorities: not a list of at least one int")
+    if type(priorities) is not list or not priorities or not all(type(priority) is int for priority in priorities):
+        raise InvalidParamsError("priorities: must be a non-empty list of integers")
     return PodParams(**{**value, "priorities": tuple(priorities)})
 
 
-def _validate_fields(value: Any, least: dict[str, int], *others: str) -> None:
-    if type(value) is not dict or value.keys() != {"prefix", *least, *others}:
-        raise InvalidParamsError(f"not an object of exactly {', '.join(('prefix', *least, *others))}")
+def _validate_fields(value: Any, minimums: dict[str, int], *others: str) -> None:
+    if type(value) is not dict or value.keys() != {"prefix", *minimums, *others}:
+        raise InvalidParamsError(f"must be an object with exactly the keys {', '.join(('prefix', *minimums, *others))}")
     if type(value["prefix"]) is not str or not value["prefix"]:
-        raise InvalidParamsError("prefix: not a non-empty string")
-    for name, bound in least.items():
-        if type(value[name]) is not int or value[name] < bound:
-            raise InvalidParamsError(f"{name}: not an int of at least {bound}")
+        raise InvalidParamsError("prefix: must be a non-empty string")
+    for name, minimum in minimums.items():
+        if type(value[name]) is not int or value[name] < minimum:
+            raise InvalidParamsError(f"{name}: must be an integer of at least {minimum}")
 
 
 def generate_nodes(params: NodeParams) -> Iterator[Node]:
-    room = (params.cpu, params.mem)
+    capacity = (params.cpu, params.mem)
     for index in range(params.count):
-        yield Node(f"{params.prefix}-{index}", f"zone-{index % params.zones}", {}, (), room, room)
+        yield Node(f"{params.prefix}-{index}", f"zone-{index % params.zones}", {}, (), capacity, capacity)
 
 
 def generate_pods(params: PodParams) -> Iterator[tuple[str, PodSpec]]:
-    """(name, spec) of each pod.  Four draws a pod: its group, cpu, mem, and which of the priorities."""
+    """Yield each pod's name and spec, drawing its group, CPU, memory and priority in that order."""
     draw = LcgRandom(params.seed).draw
     groups = GroupTerms(params.prefix)
     for index in range(params.count):
@@ -86,7 +86,7 @@ def generate_pods(params: PodParams) -> Iterator[tuple[str, PodSpec]]:
 
 
 class LcgRandom:
-    """A linear congruential generator of 64 bits, of which the upper 31 are used."""
+    """A 64-bit linear congruential generator that uses the upper 31 bits of its state."""
 
     def __init__(self, seed: int) -> None:
         self._state = (seed * _SEED_MULTIPLIER + _SEED_INCREMENT) & _UINT64_MASK
@@ -97,25 +97,25 @@ class LcgRandom:
 
 
 class GroupTerms:
-    """What the pods of a group have in common: one label, and by the group's number no term or one about itself."""
+    """Cache of the label and the optional self-referencing term that the pods of each group share."""
 
     def __init__(self, prefix: str) -> None:
         self._prefix = prefix
         self._cache: dict[int, tuple[Labels, tuple[Term, ...], tuple[Term, ...]]] = {}
 
     def for_group(self, group: int) -> tuple[Labels, tuple[Term, ...], tuple[Term, ...]]:
-        """(labels, affinity terms, anti-affinity terms)."""
-        found = self._cache.get(group)
-        if found is None:
-            own = (("app", f"{self._prefix}-g{group}"),)
-            anti = {1: (Term(own, ZONE),), 2: (Term(own, NODE),)}.get(group % 4, ())
-            affinity = (Term(own, ZONE),) if group % 4 == 3 else ()
-            found = self._cache[group] = (own, affinity, anti)
-        return found
+        """Return a group's labels, affinity terms and anti-affinity terms."""
+        terms = self._cache.get(group)
+        if terms is None:
+            labels = (("app", f"{self._prefix}-g{group}"),)
+            anti = {1: (Term(labels, ZONE),), 2: (Term(labels, NODE),)}.get(group % 4, ())
+            affinity = (Term(labels, ZONE),) if group % 4 == 3 else ()
+            terms = self._cache[group] = (labels, affinity, anti)
+        return terms
 
 
 def fingerprint(values: Iterable[tuple[str, str]]) -> str:
-    """Lower-case hex SHA-256 of a line `<pod>=<value>` for each (pod, value), in order."""
+    """Return the hex SHA-256 digest of the lines `<pod>=<value>`."""
     digest = hashlib.sha256()
     for pod, value in values:
         digest.update(f"{pod}={value}\n".encode("utf-8", "surrogatepass"))

@@ -1,7 +1,4 @@
-"""What Kestrel speaks of: nodes, pods, and the parts of what a pod asks for.
-
-Plain records.  `specs` makes them from specs, the simulator's scheduler and the preview from Kubernetes objects.
-"""
+"""Define Kestrel's records for nodes, pods and resource requests."""
 
 from __future__ import annotations
 
@@ -9,23 +6,23 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
-Amounts = tuple[int, ...]
-"""One number for each of a profile's fitted resources, in its order."""
-Labels = tuple[tuple[str, str], ...]
-"""Key-value pairs, sorted: what labels have to contain, or labels as a key of dicts."""
+Amounts = tuple[int, ...]  # one amount per resource, in the order of `SchedulingPolicy.fitted`
+Labels = tuple[tuple[str, str], ...]  # sorted key-value pairs: hashable labels or a selector
 
 NODE, ZONE = "node", "zone"
 TOPOLOGIES = (NODE, ZONE)
 
 
 class Taint(NamedTuple):
+    """A node taint."""
+
     key: str
     value: str
     effect: str
 
 
 class Toleration(NamedTuple):
-    """operator: Equal or Exists.  effect: "" for every effect."""
+    """A pod toleration. The operator is Equal or Exists, and an empty effect matches all effects."""
 
     key: str
     operator: str
@@ -34,15 +31,14 @@ class Toleration(NamedTuple):
 
 
 class Term(NamedTuple):
-    """An affinity or anti-affinity term: the pods whose labels contain `match`, in the same node or zone."""
+    """An affinity or anti-affinity term: a label selector and a topology (node or zone)."""
 
     match: Labels
     topology: str
 
 
 class ResourceCheck(NamedTuple):
-    """resource_index: of a fitted resource.  minimum: what must be free of it.  reason: what a node lacks that has
-    less."""
+    """The minimum free amount of one resource, and the reason for rejecting a node that has less."""
 
     resource_index: int
     minimum: int
@@ -50,10 +46,9 @@ class ResourceCheck(NamedTuple):
 
 
 class Request(NamedTuple):
-    """What a pod needs of a node by itself; equal requests are answered alike.
+    """A pod's requirements for a node, excluding inter-pod affinity. Also used as a cache key.
 
-    amounts: what it takes of each fitted resource.  checks: in the order of the filters, only of what it does ask for.
-    node_name: the only node that will do, if any.
+    `amounts` is subtracted from the node, `checks` run in order, and a non-empty `node_name` allows only that node.
     """
 
     amounts: Amounts
@@ -64,7 +59,7 @@ class Request(NamedTuple):
 
 
 def build_request(amounts: Amounts, selector: Labels = (), tolerations: tuple[Toleration, ...] = ()) -> Request:
-    """The request of a pod of the profile `kestrel` for (cpu, mem): both have to fit."""
+    """Build a request for the `kestrel` policy from (cpu, mem) amounts."""
     cpu, mem = amounts
     checks = (ResourceCheck(0, cpu, "Insufficient cpu"), ResourceCheck(1, mem, "Insufficient memory"))
     return Request(amounts, checks, selector, tolerations)
@@ -72,9 +67,9 @@ def build_request(amounts: Amounts, selector: Labels = (), tolerations: tuple[To
 
 @dataclass(slots=True)
 class Node:
-    """capacity: what percentages are of.  free: what requests have to fit into, less what pods take already.
+    """A node to schedule on. Scores compare `free`, the amounts left by its pods, with `capacity`.
 
-    barred: why no pod may be placed here at all, or "".
+    `barred` is the reason why the node rejects all pods, or "".
     """
 
     name: str
@@ -88,7 +83,7 @@ class Node:
 
 @dataclass(frozen=True, slots=True)
 class PodSpec:
-    """preempts: whether it may evict others where it fits nowhere."""
+    """A pod's scheduling constraints. `preempts` allows it to evict pods of lower priority."""
 
     request: Request
     priority: int = 0
@@ -99,7 +94,7 @@ class PodSpec:
 
 
 class PreemptionCost(NamedTuple):
-    """Of preempting on a node; the smallest is the best.  priority: of the dearest victim.  victims: how many."""
+    """The cost of preempting on a node: highest victim priority, victim count, then name. Lower is better."""
 
     priority: int
     victims: int

@@ -1,7 +1,6 @@
-"""The nodes of a cluster, and a journal of those whose figures changed.
+"""Store a cluster's nodes and a journal of their changes.
 
-Whoever keeps something computed from nodes (`ranking`, `columns`, `candidates`) remembers a position in the journal and
-brings itself up to date by looking at what changed since: after a binding that is one node.
+The caches in `ranking`, `columns` and `candidates` remember a journal position and update only the nodes changed since.
 """
 
 from __future__ import annotations
@@ -12,18 +11,18 @@ from collections.abc import Iterable, Sequence
 from kube32_sim.kestrel.models import Amounts, Node
 from kube32_sim.kestrel.policies import SchedulingPolicy
 
-JOURNAL_SLACK = 1024
-"""Changes that the journal keeps at least, beside some for each node, half of them for sure."""
+JOURNAL_SLACK = 1024  # the journal is halved when it exceeds this plus four entries per node
 
 
 class NodeTable:
-    """nodes: by name.  barred: how many nodes take no pod at all, by the reason.
+    """Nodes by name, with a label index and a change journal.
 
-    layout: counts additions and removals of nodes, and moves to another zone; it stands still while figures change.
+    `barred` counts the nodes that reject all pods, by reason. `layout` counts node additions, removals and zone
+    changes.
     """
 
     def __init__(self, policy: SchedulingPolicy) -> None:
-        self.profile = policy
+        self.policy = policy
         self.nodes: dict[str, Node] = {}
         self.barred: Counter[str] = Counter()
         self.layout = 0
@@ -33,11 +32,11 @@ class NodeTable:
 
     @property
     def position(self) -> int:
-        """How many changes there have been; it stands still while nothing that matters changes."""
+        """The number of node changes so far."""
         return self._journal_offset + len(self._journal)
 
     def changed_since(self, position: int) -> Iterable[str] | None:
-        """Names of the nodes that changed after a position; None where that is no longer known."""
+        """Return the names of the nodes changed after `position`, or None if the journal was trimmed past it."""
         if position < self._journal_offset:
             return None
         return dict.fromkeys(self._journal[position - self._journal_offset :])
@@ -50,7 +49,7 @@ class NodeTable:
         self._journal.append(name)
 
     def put(self, node: Node) -> None:
-        """Add a node, or let it take the place of the one of its name."""
+        """Add or replace a node."""
         old = self.nodes.get(node.name)
         self.nodes[node.name] = node
         if old == node:
@@ -67,12 +66,12 @@ class NodeTable:
             self._touch(name)
 
     def release(self, node: Node, amounts: Amounts) -> None:
-        """More is free on a node: a pod has left it."""
+        """Add `amounts` to a node's free resources."""
         node.free = tuple(map(int.__add__, node.free, amounts))
         self._touch(node.name)
 
-    def take(self, node: Node, amounts: Amounts) -> None:
-        """Less is free on a node: a pod has come."""
+    def reserve(self, node: Node, amounts: Amounts) -> None:
+        """Subtract `amounts` from a node's free resources."""
         node.free = tuple(map(int.__sub__, node.free, amounts))
         self._touch(node.name)
 
@@ -91,5 +90,5 @@ class NodeTable:
                 self._by_label.setdefault(item, set()).add(new.name)
 
     def label_candidates(self, selector: Sequence[tuple[str, str]]) -> set[str]:
-        """Nodes that have the rarest of the labels: all that can match a selector of at least one are among them."""
+        """Return the nodes with the rarest label of a non-empty selector, a superset of its matches."""
         return min((self._by_label.get(item, set()) for item in selector), key=len)

@@ -1,8 +1,4 @@
-"""`run`: operations in, results out, against a cluster that starts empty and is forgotten afterwards.
-
-An operation is a list of its name and arguments.  What is wrong with it is answered as text, never raised, and then
-nothing has changed.
-"""
+"""Run a list of Kestrel operations against a new, empty cluster."""
 
 from __future__ import annotations
 
@@ -15,8 +11,7 @@ from kube32_sim.kestrel.cluster import Cluster
 from kube32_sim.kestrel.generator import InvalidParamsError, fingerprint
 from kube32_sim.kestrel.specs import InvalidSpecError, parse_node, parse_pod
 
-ProgressCallback = Callable[[int], None]
-"""Told how many pods, nodes or other operations have been worked on since it was last told."""
+ProgressCallback = Callable[[int], None]  # receives the number of steps completed since the last call
 
 INVALID_ARGUMENTS = "error: invalid arguments"
 UNKNOWN_OPERATION = "error: unknown operation"
@@ -26,30 +21,33 @@ NO_NODE, NO_POD = "error: no such node", "error: no such pod"
 UNSCHEDULABLE = "error: unschedulable"
 
 DIGITS_PER_CHUNK = 4000
-PROGRESS_INTERVAL = 256
-"""Pods of a bulk operation between two reports of progress."""
+PROGRESS_INTERVAL = 256  # pods between progress reports in a bulk operation
 
 
 class OperationError(Exception):
-    """An operation that changes nothing; the message is its result."""
+    """An operation was rejected without changing anything. The message becomes its result."""
 
 
 def run(operations: Sequence[Any], progress: ProgressCallback | None = None) -> list[Any]:
-    """One result for each operation, in order: plain JSON values, errors as strings `error: …`.
+    """Run operations against a new, empty cluster.
 
-    operations: what `json.loads` gives; left as it is.
+    Args:
+        operations: Decoded JSON lists of the form `[name, *arguments]`. They are not modified.
+        progress: Called with the number of pods, nodes or other operations processed since the last call.
+
+    Returns:
+        One JSON value per operation. A failed operation changes nothing and returns a string `error: ...`.
     """
-    replay = OperationRunner(progress or (lambda done: None))
-    return [replay.perform(operation) for operation in operations]
+    runner = OperationRunner(progress or (lambda done: None))
+    return [runner.perform(operation) for operation in operations]
 
 
 def count_steps(operations: Sequence[Any]) -> int:
-    """How much `run` will report as progress in all."""
+    """Return the expected total of the progress steps that `run` reports."""
     return sum(_operation_steps(operation) for operation in operations)
 
 
 def _operation_steps(operation: Any) -> int:
-    """What will be refused counts as one."""
     if isinstance(operation, list) and len(operation) == 2:
         try:
             if operation[0] == "bulk_nodes":
@@ -62,30 +60,29 @@ def _operation_steps(operation: Any) -> int:
 
 
 class OperationRunner:
-    """The operations, each a method of its name."""
+    """Executor of operations, with one method for each operation in the Kestrel contract."""
 
     def __init__(self, progress: ProgressCallback) -> None:
         self._cluster = Cluster()
         self._progress = progress
 
     def perform(self, operation: Any) -> Any:
+        """Run one operation and return its result or error string."""
         if not isinstance(operation, list) or not operation or not isinstance(operation[0], str):
             return INVALID_ARGUMENTS
         name, *arguments = operation
         if name not in OPERATIONS:
             return UNKNOWN_OPERATION
-        work, count = OPERATIONS[name]
-        if len(arguments) != count:
+        method, arity = OPERATIONS[name]
+        if len(arguments) != arity:
             return INVALID_ARGUMENTS
         try:
-            result = work(self, *arguments)
-        except OperationError as refused:
-            result = str(refused)
-        if work not in BULK_OPERATIONS:
+            result = method(self, *arguments)
+        except OperationError as error:
+            result = str(error)
+        if method not in BULK_OPERATIONS:
             self._progress(1)
         return result
-
-    # nodes and pods
 
     def add_node(self, name: Any, spec: Any) -> bool:
         _check_name(name)
@@ -116,8 +113,6 @@ class OperationRunner:
     def retry_pending(self) -> list[list[str]]:
         return [list(placed) for placed in self._cluster.retry_pending()]
 
-    # questions
-
     def where(self, name: Any) -> str:
         node = self._pod(name).node
         return node.name if node is not None else "pending"
@@ -137,8 +132,6 @@ class OperationRunner:
 
     def pending(self) -> list[str]:
         return [pod.name for pod in self._cluster.pending()]
-
-    # many at once
 
     def bulk_nodes(self, value: Any) -> int:
         try:
@@ -205,7 +198,7 @@ OPERATIONS: dict[str, tuple[Callable[..., Any], int]] = {
     "bulk_nodes": (OperationRunner.bulk_nodes, 1),
     "bulk_submit": (OperationRunner.bulk_submit, 1),
 }
-"""By name: the method, and how many arguments it takes."""
+"""Name -> (method, number of arguments)."""
 
 
 def _check_name(name: Any) -> None:
@@ -214,7 +207,7 @@ def _check_name(name: Any) -> None:
 
 
 def _any_name_exists(prefix: str, count: int, names: dict[str, Any]) -> bool:
-    """Whether one of the names `<prefix>-0` … `<prefix>-<count - 1>` is there."""
+    """Return whether `names` contains any of `<prefix>-0` to `<prefix>-<count - 1>`."""
     if count <= len(names):
         return any(f"{prefix}-{index}" in names for index in range(count))
     start = len(prefix) + 1
@@ -225,12 +218,12 @@ def _any_name_exists(prefix: str, count: int, names: dict[str, Any]) -> bool:
 
 
 def _is_index(text: str) -> bool:
-    """Whether a text is how Python writes an int of at least 0."""
+    """Return whether the text is a non-negative decimal integer without leading zeros."""
     return text.isascii() and text.isdigit() and (text == "0" or text[0] != "0")
 
 
 def _parse_big_int(text: str) -> int:
-    """`int(text)` of digits, also where there are more than Python converts at once."""
+    """Parse decimal digits, even beyond Python's limit for integer string conversion."""
     number = 0
     for start in range(0, len(text), DIGITS_PER_CHUNK):
         digits = text[start : start + DIGITS_PER_CHUNK]

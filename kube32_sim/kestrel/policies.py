@@ -1,7 +1,7 @@
-"""Profiles: which resources are fitted, which two are scored, and which of the rules apply.
+"""Define the scheduling policies.
 
-`KESTREL` schedules by cpu and memory under taints, affinity and preemption; `KUBE32` as kube32's scheduler does, by the
-memory and the pins of microcontrollers, with none of the three.
+`KESTREL` schedules by CPU and memory, with taints, affinity and preemption. `KUBE32` matches kube32's scheduler, which
+uses memory and peripherals and has none of those three features.
 """
 
 from __future__ import annotations
@@ -14,11 +14,12 @@ from types import MappingProxyType
 
 @dataclass(frozen=True)
 class SchedulingPolicy:
-    """A way to schedule.
+    """The resources and features that a scheduler considers.
 
-    fitted: resources that a pod has to fit into, in the order in which they are looked at; amounts are tuples in this
-    order.  scored: the two of them whose free percentages make the score.  taints, affinity, preemption: whether the
-    rules of that name apply.  defaults: what a pod takes of a resource that it does not declare.
+    Attributes:
+        fitted: Resources that must fit, in the order of the checks and of every `Amounts` tuple.
+        scored: The two resources whose free percentages determine the score.
+        defaults: Amounts to assume for resources that a pod does not request.
     """
 
     name: str
@@ -31,7 +32,7 @@ class SchedulingPolicy:
 
     @cached_property
     def scored_indexes(self) -> tuple[int, int]:
-        """Where the scored resources are among the fitted ones."""
+        """The indexes of the scored resources in `fitted`."""
         first, second = self.scored
         return self.fitted.index(first), self.fitted.index(second)
 

@@ -1,7 +1,6 @@
-"""Preemption: which pods of lower priority would have to go so that a pod fits, and on which node that costs least.
+"""Choose the node and the lower-priority victims for a pod that fits nowhere.
 
-`PreemptionEvaluator.preempt_for` decides and changes nothing.  Nodes are judged exactly, but only while their bound
-leaves them a chance to be better than the best one found: in a large cluster (`candidates`) few are.
+The search is branch and bound: a node is evaluated exactly only if its lower bound beats the best cost so far.
 """
 
 from __future__ import annotations
@@ -31,125 +30,125 @@ Candidate = tuple[PreemptionCost, list[Pod]]
 
 
 class PreemptionEvaluator:
-    def __init__(self, bindings: Bindings, chooser: NodePicker) -> None:
+    """Search for the cheapest preemption. It leaves the bindings unchanged."""
+
+    def __init__(self, bindings: Bindings, picker: NodePicker) -> None:
         self._bindings = bindings
-        self._picker = chooser
-        self._profile = bindings.table.profile
+        self._picker = picker
+        self._policy = bindings.table.policy
         self._candidates: CandidateIndex | None = None
 
     def preempt_for(self, pod: Pod) -> tuple[Node, list[Pod]] | None:
-        """The node where a pod that fits nowhere would evict least, and its victims; None where there is none.
-
-        Best first: what is judged next is always what may cost least.
-        """
-        rules = build_affinity_filter(pod.relations) if self._profile.affinity else None
-        swayed = affinity_sensitive_nodes(rules) if rules is not None else set()
-        closed_by = cache(rules.conflicts_with) if rules is not None else _never
-        later: list[PreemptionCost] = []
+        """Return the node with the lowest preemption cost and its victims, or None if preemption cannot help."""
+        rules = build_affinity_filter(pod.affinity_info) if self._policy.affinity else None
+        sensitive = affinity_sensitive_nodes(rules) if rules is not None else set()
+        conflicts_with = cache(rules.conflicts_with) if rules is not None else _no_conflict
+        deferred: list[PreemptionCost] = []
         best: Candidate | None = None
-        for bound in self._bounds(pod, rules, swayed):
-            best = self._best_until(bound, pod, later, best)
+        for bound in self._bounds(pod, rules, sensitive):
+            best = self._evaluate_deferred(bound, pod, deferred, best)
             if best is not None and bound >= best[0]:
                 break
-            if bound.node not in swayed:
-                best = self._better(best, bound.node, self._victims_by_requests(pod, bound.node))
+            if bound.node not in sensitive:
+                best = self._pick_cheaper(best, bound.node, self._victims_by_requests(pod, bound.node))
                 continue
-            floor = self._tighten_bound(pod, closed_by, bound)
-            if floor is not None:
-                heappush(later, floor)
-        best = self._best_until(None, pod, later, best)
+            tightened = self._tighten_bound(pod, conflicts_with, bound)
+            if tightened is not None:
+                heappush(deferred, tightened)
+        best = self._evaluate_deferred(None, pod, deferred, best)
         return None if best is None else (self._bindings.table.nodes[best[0].node], best[1])
 
-    def _best_until(
-        self, bound: PreemptionCost | None, pod: Pod, later: list[PreemptionCost], best: Candidate | None
+    def _evaluate_deferred(
+        self, bound: PreemptionCost | None, pod: Pod, deferred: list[PreemptionCost], best: Candidate | None
     ) -> Candidate | None:
-        """Judge the nodes put off whose own bound is not above this one; None: whatever has a chance left."""
-        while later and (bound is None or later[0] <= bound) and (best is None or later[0] < best[0]):
-            node = heappop(later).node
-            best = self._better(best, node, self._victims_with_affinity(pod, node))
+        """Evaluate the deferred nodes up to `bound` (None for no limit), and return the best candidate."""
+        while deferred and (bound is None or deferred[0] <= bound) and (best is None or deferred[0] < best[0]):
+            node = heappop(deferred).node
+            best = self._pick_cheaper(best, node, self._victims_with_affinity(pod, node))
         return best
 
     @staticmethod
-    def _better(best: Candidate | None, node: str, victims: list[Pod]) -> Candidate | None:
+    def _pick_cheaper(best: Candidate | None, node: str, victims: list[Pod]) -> Candidate | None:
         if not victims:
             return best
         cost = PreemptionCost(max(victim.spec.priority for victim in victims), len(victims), node)
         return (cost, victims) if best is None or cost < best[0] else best
 
-    # which nodes to look at
-
-    def _bounds(self, pod: Pod, rules: AffinityFilter | None, swayed: set[str]) -> Iterable[PreemptionCost]:
-        """What the nodes that might do cost at least, in ascending order."""
+    def _bounds(self, pod: Pod, rules: AffinityFilter | None, sensitive: set[str]) -> Iterable[PreemptionCost]:
+        """Return lower bounds on the cost of the candidate nodes, in ascending order."""
         columns = self._picker.columns(pod.spec.request)
         if columns is not None and self._candidates is None:
             from kube32_sim.kestrel.candidates import CandidateIndex
 
             self._candidates = CandidateIndex(self._bindings, columns)
         if columns is not None and self._candidates is not None and self._candidates.supports(pod):
-            return self._candidates.lower_bounds(pod, rules, swayed)
-        return sorted(self._per_node_bounds(pod, rules, swayed))
+            return self._candidates.lower_bounds(pod, rules, sensitive)
+        return sorted(self._per_node_bounds(pod, rules, sensitive))
 
-    def _per_node_bounds(self, pod: Pod, rules: AffinityFilter | None, swayed: set[str]) -> Iterable[PreemptionCost]:
-        """One victim at least, and not one dearer than the cheapest pod of the node."""
+    def _per_node_bounds(self, pod: Pod, rules: AffinityFilter | None, sensitive: set[str]) -> Iterable[PreemptionCost]:
+        """Yield a simple lower bound for each node: evicting only its lowest-priority pod."""
         for name, node in self._bindings.table.nodes.items():
             pods = self._bindings.lowest_priority_first(name)
             if not pods or pods[0].spec.priority >= pod.spec.priority:
                 continue
-            if rules is not None and name not in swayed and rules.reason(node):
+            if rules is not None and name not in sensitive and rules.reason(node):
                 continue
-            if static_ok(self._profile, pod.spec.request, node):
+            if static_ok(self._policy, pod.spec.request, node):
                 yield PreemptionCost(pods[0].spec.priority, 1, name)
 
     def _tighten_bound(
-        self, pod: Pod, closed_by: Callable[[PodAffinityInfo], bool], bound: PreemptionCost
+        self, pod: Pod, conflicts_with: Callable[[PodAffinityInfo], bool], bound: PreemptionCost
     ) -> PreemptionCost | None:
-        """A better bound: whoever closes the node has to go; None where that cannot be, or spoils what is needed."""
+        """Raise a bound to include pods with conflicting anti-affinity. Return None if the node is infeasible."""
         if self._breaks_affinity(pod, bound.node):
             return None
         pods = self._bindings.lowest_priority_first(bound.node)
-        closing = [one.spec.priority for one in pods if closed_by(one.relations)]
-        if not closing:
+        conflicting = [other.spec.priority for other in pods if conflicts_with(other.affinity_info)]
+        if not conflicting:
             return bound
-        dearest = max(closing)
-        if dearest >= pod.spec.priority:
+        highest = max(conflicting)
+        if highest >= pod.spec.priority:
             return None
-        return PreemptionCost(max(bound.priority, dearest), max(bound.victims, len(closing)), bound.node)
+        return PreemptionCost(max(bound.priority, highest), max(bound.victims, len(conflicting)), bound.node)
 
     def _breaks_affinity(self, pod: Pod, name: str) -> bool:
-        """Whether the last of those whom an affinity term needs would have to go before there is room."""
-        node, cheaper = self._bindings.table.nodes[name], self._lower_priority_pods(pod, name)
+        """Return whether freeing enough resources would evict the last pod that an affinity term requires."""
+        node, preemptible = self._bindings.table.nodes[name], self._lower_priority_pods(pod, name)
         pods = self._bindings.lowest_priority_first(name)
-        for bond in pod.relations.affinity_terms:
-            if bond.matches_self or not bond.depends_only_on(node):
+        for term in pod.affinity_info.affinity_terms:
+            if term.matches_self or not term.depends_only_on(node):
                 continue
-            needed = [place for place, one in enumerate(pods) if bond.selected in one.relations.label_set.selected_by]
-            if needed[-1] >= len(cheaper):
-                continue  # it stays
-            sums = map(sum, zip(node.free, *(one.spec.request.amounts for one in cheaper[: needed[-1]]), strict=True))
+            needed = [
+                index for index, other in enumerate(pods) if term.selected in other.affinity_info.label_set.selected_by
+            ]
+            if needed[-1] >= len(preemptible):
+                continue  # A required pod cannot be preempted, so the term stays satisfied.
+            sums = map(
+                sum, zip(node.free, *(other.spec.request.amounts for other in preemptible[: needed[-1]]), strict=True)
+            )
             if not fits(pod.spec.request, tuple(sums)):
                 return True
         return False
 
-    # what one node would cost: the pods that have to go; none where their going would not do
-
     def _lower_priority_pods(self, pod: Pod, node: str) -> list[Pod]:
-        return [one for one in self._bindings.lowest_priority_first(node) if one.spec.priority < pod.spec.priority]
+        return [
+            other for other in self._bindings.lowest_priority_first(node) if other.spec.priority < pod.spec.priority
+        ]
 
     def _victims_by_requests(self, pod: Pod, name: str) -> list[Pod]:
-        """Where only requests matter."""
         return select_victims_by_requests(pod, self._bindings.table.nodes[name], self._lower_priority_pods(pod, name))
 
     def _victims_with_affinity(self, pod: Pod, name: str) -> list[Pod]:
-        """Where the affinity rules may change with every pod removed: they really are, and put back in the end."""
+        """Select victims by temporarily removing pods from the affinity index. Return [] if none suffice."""
         affinity, request = self._bindings.affinity, pod.spec.request
         node = self._bindings.table.nodes[name]
         removed: list[Pod] = []
         free = node.free
-        for one in self._lower_priority_pods(pod, name):
-            affinity.remove(one.relations, node)
-            removed.append(one)
-            free = _add_requests(free, one)
-            if fits(request, free) and affinity_ok(pod.relations, node):
+        for other in self._lower_priority_pods(pod, name):
+            affinity.remove(other.affinity_info, node)
+            removed.append(other)
+            free = _add_requests(free, other)
+            if fits(request, free) and affinity_ok(pod.affinity_info, node):
                 victims = self._reprieve(pod, node, free, removed)
                 self._restore(victims, node)
                 return victims
@@ -157,46 +156,46 @@ class PreemptionEvaluator:
         return []
 
     def _reprieve(self, pod: Pod, node: Node, free: Amounts, removed: Sequence[Pod]) -> list[Pod]:
-        """Put those of the removed pods back with which the pod still fits, the dearest first; answers the others."""
+        """Restore removed pods, highest priority first, if the pod still fits. Return the remaining victims."""
         affinity = self._bindings.affinity
         victims = []
-        for one in reversed(removed):
-            affinity.add(one.relations, node)
-            left = _subtract_requests(free, one)
-            if fits(pod.spec.request, left) and affinity_ok(pod.relations, node):
-                free = left
+        for other in reversed(removed):
+            affinity.add(other.affinity_info, node)
+            remaining = _subtract_requests(free, other)
+            if fits(pod.spec.request, remaining) and affinity_ok(pod.affinity_info, node):
+                free = remaining
             else:
-                affinity.remove(one.relations, node)
-                victims.append(one)
+                affinity.remove(other.affinity_info, node)
+                victims.append(other)
         return victims
 
     def _restore(self, pods: Iterable[Pod], node: Node) -> None:
         for pod in pods:
-            self._bindings.affinity.add(pod.relations, node)
+            self._bindings.affinity.add(pod.affinity_info, node)
 
 
-def _never(relations: PodAffinityInfo) -> bool:
+def _no_conflict(affinity_info: PodAffinityInfo) -> bool:
     return False
 
 
-def select_victims_by_requests(pod: Pod, node: Node, cheaper: Sequence[Pod]) -> list[Pod]:
-    """The pods that have to go where only their requests matter; empty where all of them are too little."""
+def select_victims_by_requests(pod: Pod, node: Node, preemptible: Sequence[Pod]) -> list[Pod]:
+    """Select victims by resource requests alone. Return [] if evicting all candidates is not enough."""
     request, free = pod.spec.request, node.free
     removed = []
-    for one in cheaper:
-        removed.append(one)
-        free = _add_requests(free, one)
+    for other in preemptible:
+        removed.append(other)
+        free = _add_requests(free, other)
         if fits(request, free):
             break
     else:
         return []
     victims = []
-    for one in reversed(removed):
-        left = _subtract_requests(free, one)
-        if fits(request, left):
-            free = left
+    for other in reversed(removed):
+        remaining = _subtract_requests(free, other)
+        if fits(request, remaining):
+            free = remaining
         else:
-            victims.append(one)
+            victims.append(other)
     return victims
 
 

@@ -1,7 +1,4 @@
-"""A ranking of all nodes for one request, kept up to date: equal pods follow each other.
-
-Brought up to date by looking only at the nodes that changed since it was last asked: after a binding that is one.
-"""
+"""Rank all nodes incrementally for a repeated request, re-evaluating only the nodes that changed."""
 
 from __future__ import annotations
 
@@ -15,10 +12,7 @@ from kube32_sim.kestrel.score import rank_key
 
 
 class Ranking:
-    """The verdict of every node on one request, and the best node on top of a heap.
-
-    Entries of the heap that are no longer a node's verdict are skipped when they come up.
-    """
+    """Every node's result for one request, with a heap of scores. Stale heap entries are dropped lazily."""
 
     def __init__(self, table: NodeTable, request: Request) -> None:
         self.position = -1
@@ -29,38 +23,38 @@ class Ranking:
         self._heap: list[tuple[int, str]] = []
 
     def best(self) -> tuple[int, Node] | None:
-        """(score, node) of the best node; None where the request fits nowhere."""
+        """Return the highest score and its node, or None if no node is feasible."""
         if self._table.position != self.position:
-            self._catch_up()
-        heap, verdicts = self._heap, self._results
+            self._refresh()
+        heap, results = self._heap, self._results
         while heap:
-            minus, name = heap[0]
-            if verdicts.get(name) == -minus:
-                return -minus, self._table.nodes[name]
+            negated_score, name = heap[0]
+            if results.get(name) == -negated_score:
+                return -negated_score, self._table.nodes[name]
             heappop(heap)
         return None
 
-    def second(self) -> tuple[int, str] | None:
-        """(score, name) of the node after the best one; only right after `best` has found one."""
-        heap, verdicts = self._heap, self._results
+    def runner_up(self) -> tuple[int, str] | None:
+        """Return the second-best score and node name. Valid only directly after a successful `best`."""
+        heap, results = self._heap, self._results
         if len(heap) > 2:
-            found = min(heap[1], heap[2])  # the second of a heap is one of these
-            if verdicts.get(found[1]) == -found[0] and found != heap[0]:
-                return -found[0], found[1]
+            child = min(heap[1], heap[2])  # The second-smallest entry is a child of the root.
+            if results.get(child[1]) == -child[0] and child != heap[0]:
+                return -child[0], child[1]
         best = heappop(heap)
-        while heap and (heap[0] == best or verdicts.get(heap[0][1]) != -heap[0][0]):
+        while heap and (heap[0] == best or results.get(heap[0][1]) != -heap[0][0]):
             heappop(heap)
         second = (-heap[0][0], heap[0][1]) if heap else None
         heappush(heap, best)
         return second
 
     def reasons(self) -> Counter[str]:
-        """How many nodes fail, by the reason."""
+        """Count the rejected nodes by reason."""
         if self._table.position != self.position:
-            self._catch_up()
+            self._refresh()
         return +self._reasons
 
-    def _catch_up(self) -> None:
+    def _refresh(self) -> None:
         changed = self._table.changed_since(self.position)
         if changed is None:
             self._build()
@@ -70,9 +64,9 @@ class Ranking:
         self.position = self._table.position
 
     def _build(self) -> None:
-        policy, request = self._table.profile, self._request
+        policy, request = self._table.policy, self._request
         self._results = {name: evaluate(policy, request, node) for name, node in self._table.nodes.items()}
-        self._reasons = Counter(verdict for verdict in self._results.values() if isinstance(verdict, str))
+        self._reasons = Counter(result for result in self._results.values() if isinstance(result, str))
         self._rebuild_heap()
 
     def _rebuild_heap(self) -> None:
@@ -86,7 +80,7 @@ class Ranking:
         node = self._table.nodes.get(name)
         if node is None:
             return
-        new = self._results[name] = evaluate(self._table.profile, self._request, node)
+        new = self._results[name] = evaluate(self._table.policy, self._request, node)
         if isinstance(new, str):
             self._reasons[new] += 1
         elif new != old:

@@ -1,16 +1,7 @@
-"""Node and pod specs: every field, what is invalid, and the records they become.
+"""Validate and parse the JSON node and pod specs of the Kestrel contract.
 
-A spec is what `json.loads` makes of JSON, so values may be of any type.  Strict: an unknown key at any level, a missing
-required key or a value out of range makes the whole spec invalid.  A bool is no int, a float is none, None no absence.
-
-Node spec: `cpu` (millicores) and `mem` (MiB), ints > 0; `zone`, non-empty str; optional `labels`, str to str; optional
-`taints`, a list of `key` non-empty str, optional `value` str, `effect` NoSchedule or NoExecute.
-
-Pod spec: `requests`, exactly `cpu` and `mem`, ints >= 0; all others optional: `limits`, any of the two, not below the
-request; `priority`, int; `selector` and `labels`, str to str; `tolerations`, a list of `key`, `operator` (Equal or
-Exists), `value`, `effect` ("", NoSchedule or NoExecute), where an empty key wants Exists and Exists wants no value;
-`affinity`, any of `pod_affinity` and `pod_anti_affinity`, lists of terms with exactly `match`, str to str, and
-`topology`, node or zone; `preemption`, PreemptLowerPriority or Never.
+Validation is strict: an unknown key, a missing required key or an out-of-range value makes the whole spec invalid.
+Booleans and floats are not accepted as integers, and null is not the same as an absent key.
 """
 
 from __future__ import annotations
@@ -26,19 +17,21 @@ _POD_KEYS = frozenset(("requests", "limits", "priority", "selector", "labels", "
 
 
 class InvalidSpecError(ValueError):
-    """A spec that is none; the message names the field."""
+    """A node or pod spec is invalid. The message names the field."""
 
 
 def parse_node(name: str, spec: Any) -> Node:
+    """Parse a node spec: `cpu` (millicores), `mem` (MiB), `zone`, and optional `labels` and `taints`."""
     fields = _require_object(spec, "spec", _NODE_KEYS, _NODE_REQUIRED)
-    room = (_require_int(fields["cpu"], "cpu", 1), _require_int(fields["mem"], "mem", 1))
-    zone = _require_str(fields["zone"], "zone", empty=False)
+    capacity = (_require_int(fields["cpu"], "cpu", 1), _require_int(fields["mem"], "mem", 1))
+    zone = _require_str(fields["zone"], "zone", allow_empty=False)
     labels = dict(_parse_labels(fields, "labels"))
     taints = tuple(map(_parse_taint, _get_list(fields, "taints")))
-    return Node(name, zone, labels, taints, room, room)
+    return Node(name, zone, labels, taints, capacity, capacity)
 
 
 def parse_pod(spec: Any) -> PodSpec:
+    """Parse a pod spec. Only `requests`, with `cpu` (millicores) and `mem` (MiB), is required."""
     fields = _require_object(spec, "spec", _POD_KEYS, ("requests",))
     amounts = _parse_requests(fields["requests"])
     _check_limits(fields, amounts)
@@ -72,7 +65,7 @@ def _check_limits(fields: dict[str, Any], amounts: Amounts) -> None:
 def _parse_taint(value: Any) -> Taint:
     fields = _require_object(value, "taints", frozenset(("key", "value", "effect")), ("key", "effect"))
     return Taint(
-        _require_str(fields["key"], "taints.key", empty=False),
+        _require_str(fields["key"], "taints.key", allow_empty=False),
         _require_str(fields.get("value", ""), "taints.value"),
         _require_one_of(fields["effect"], "taints.effect", TAINT_EFFECTS),
     )
@@ -87,9 +80,9 @@ def _parse_toleration(value: Any) -> Toleration:
         _require_one_of(fields.get("effect", ""), "tolerations.effect", ("", *TAINT_EFFECTS)),
     )
     if toleration.operator == "Equal" and not toleration.key:
-        raise InvalidSpecError("tolerations.key: may be empty with operator Exists only")
+        raise InvalidSpecError("tolerations.key: must not be empty unless the operator is Exists")
     if toleration.operator == "Exists" and toleration.value:
-        raise InvalidSpecError("tolerations.value: has to be empty with operator Exists")
+        raise InvalidSpecError("tolerations.value: must be empty when the operator is Exists")
     return toleration
 
 
@@ -100,7 +93,7 @@ def _parse_term(value: Any) -> Term:
 
 def _require_object(value: Any, field: str, keys: frozenset[str], required: tuple[str, ...] = ()) -> dict[str, Any]:
     if type(value) is not dict:
-        raise InvalidSpecError(f"{field}: not an object")
+        raise InvalidSpecError(f"{field}: must be an object")
     if not value.keys() <= keys:
         raise InvalidSpecError(f"{field}: unknown key {min(value.keys() - keys)!r}")
     for key in required:
@@ -112,30 +105,31 @@ def _require_object(value: Any, field: str, keys: frozenset[str], required: tupl
 def _get_list(fields: dict[str, Any], key: str) -> list[Any]:
     value = fields.get(key, [])
     if type(value) is not list:
-        raise InvalidSpecError(f"{key}: not a list")
+        raise InvalidSpecError(f"{key}: must be a list")
     return value
 
 
 def _parse_labels(fields: dict[str, Any], key: str) -> Labels:
     value = fields.get(key, {})
     if type(value) is not dict or not all(type(text) is str for text in value.values()):
-        raise InvalidSpecError(f"{key}: not an object of strings")
+        raise InvalidSpecError(f"{key}: must be an object of strings")
     return tuple(sorted(value.items()))
 
 
 def _require_int(value: Any, field: str, minimum: int | None) -> int:
     if type(value) is not int or (minimum is not None and value < minimum):
-        raise InvalidSpecError(f"{field}: not an int, or too small")  # the bound may have too many digits to be printed
+        # Omit the minimum, which may exceed Python's digit limit for string conversion.
+        raise InvalidSpecError(f"{field}: must be an integer in the allowed range")
     return value
 
 
-def _require_str(value: Any, field: str, *, empty: bool = True) -> str:
-    if type(value) is not str or not (value or empty):
-        raise InvalidSpecError(f"{field}: not a {'' if empty else 'non-empty '}string")
+def _require_str(value: Any, field: str, *, allow_empty: bool = True) -> str:
+    if type(value) is not str or not (value or allow_empty):
+        raise InvalidSpecError(f"{field}: must be a {'' if allow_empty else 'non-empty '}string")
     return value
 
 
 def _require_one_of(value: Any, field: str, allowed: tuple[str, ...]) -> str:
     if type(value) is not str or value not in allowed:
-        raise InvalidSpecError(f"{field}: none of {', '.join(map(repr, allowed))}")
+        raise InvalidSpecError(f"{field}: must be one of {', '.join(map(repr, allowed))}")
     return value
