@@ -16,41 +16,41 @@ from kube32_sim.apis.base_strategies import ConditionalUpdateStrategy
 def validate_api_service(obj: JsonObject) -> list[FieldError]:
     spec, name = obj["spec"], obj["metadata"].get("name", "")
     group, version = spec.get("group", ""), spec.get("version", "")
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if name and not names.validate_path_segment(name) and name != f"{version}.{group}":
         reason = f'must be `spec.version+"."+spec.group`: {json.dumps(f"{version}.{group}")}'
-        found.append(invalid_value("metadata.name", name, reason))
+        errors.append(invalid_value("metadata.name", name, reason))
     if not group and version != "v1":
-        found.append(required("spec.group", "only v1 may have an empty group and it better be legacy kube"))
+        errors.append(required("spec.group", "only v1 may have an empty group and it better be legacy kube"))
     if group:
-        found += [invalid_value("spec.group", group, reason) for reason in names.validate_dns1123_subdomain(group)]
-    found += [invalid_value("spec.version", version, reason) for reason in names.validate_dns1035_label(version)]
-    for field, highest in (("groupPriorityMinimum", 20000), ("versionPriority", 1000)):
+        errors += [invalid_value("spec.group", group, reason) for reason in names.validate_dns1123_subdomain(group)]
+    errors += [invalid_value("spec.version", version, reason) for reason in names.validate_dns1035_label(version)]
+    for field, maximum in (("groupPriorityMinimum", 20000), ("versionPriority", 1000)):
         value = spec.get(field, 0)
-        if not 0 < value <= highest:
-            found.append(invalid_value(f"spec.{field}", value, f"must be positive and less than {highest}"))
+        if not 0 < value <= maximum:
+            errors.append(invalid_value(f"spec.{field}", value, f"must be positive and less than {maximum}"))
     service, insecure, bundle = spec.get("service"), spec.get("insecureSkipTLSVerify"), spec.get("caBundle") or ""
     if service is None:
-        return found + _validate_local(bundle, bool(insecure))
-    found += [required(f"spec.service.{field}") for field in ("namespace", "name") if not service.get(field)]
+        return errors + _validate_local(bundle, bool(insecure))
+    errors += [required(f"spec.service.{field}") for field in ("namespace", "name") if not service.get(field)]
     port = service.get("port", 0)
     if reasons := names.validate_port_number(port):
-        found.append(invalid_value("spec.service.port", port, f"port is not valid: {', '.join(reasons)}"))
+        errors.append(invalid_value("spec.service.port", port, f"port is not valid: {', '.join(reasons)}"))
     if insecure and bundle:
-        found.append(invalid_value("spec.insecureSkipTLSVerify", True, "may not be true if caBundle is present"))
-    return found
+        errors.append(invalid_value("spec.insecureSkipTLSVerify", True, "may not be true if caBundle is present"))
+    return errors
 
 
 def _validate_local(bundle: str, insecure: bool) -> list[FieldError]:
-    """An API of the server itself has nothing to trust or not to trust."""
-    found: list[FieldError] = []
+    """Reject TLS settings on a local APIService, which has no backend to connect to."""
+    errors: list[FieldError] = []
     if bundle:
-        shown = f"{len(base64.b64decode(bundle))} bytes"
-        found.append(invalid_value("spec.caBundle", shown, "local APIServices may not have a caBundle"))
+        size = f"{len(base64.b64decode(bundle))} bytes"
+        errors.append(invalid_value("spec.caBundle", size, "local APIServices may not have a caBundle"))
     if insecure:
         reason = "local APIServices may not have insecureSkipTLSVerify"
-        found.append(invalid_value("spec.insecureSkipTLSVerify", True, reason))
-    return found
+        errors.append(invalid_value("spec.insecureSkipTLSVerify", True, reason))
+    return errors
 
 
 def validate_api_service_status(status: JsonObject) -> list[FieldError]:
@@ -68,17 +68,19 @@ _LOCAL_CONDITION = {
     "reason": "Local",
     "message": "Local APIServices are always available",
 }
-"""What upstream says of an APIService without a service: the server itself serves its group."""
+"""Upstream's condition for an APIService without a backing service."""
 _NOT_FORWARDED_CONDITION = {
     "type": "Available",
     "status": "False",
     "reason": "NotForwarded",
-    "message": "kube32-sim forwards no requests to other API servers",
+    "message": "kube32-sim does not forward requests to aggregated API servers",
 }
-"""What is said of one that leaves its group to another server."""
+"""The condition for an aggregated APIService, which the simulator does not support."""
 
 
 class ApiServiceStrategy(ConditionalUpdateStrategy):
+    """Strategy for APIService, which sets the Available condition on create."""
+
     status_reset_metadata = ("labels", "annotations", "finalizers", "ownerReferences")
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:

@@ -1,7 +1,4 @@
-"""Strategies of kinds with a spec, and small variations that many kinds share.
-
-`SpecStrategy` is what most built-in kinds do beyond the generic strategy; the area modules derive from it.
-"""
+"""Base classes for the write strategies of built-in kinds that have a spec."""
 
 from __future__ import annotations
 
@@ -9,32 +6,31 @@ from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 
 
-def reset_non_status_fields(obj: JsonObject, old: JsonObject, *locked: str) -> None:
-    """What a write to the status subresource leaves of `obj`: its status and metadata, the rest is the old object's.
+def reset_non_status_fields(obj: JsonObject, old: JsonObject, *metadata_keys: str) -> None:
+    """Restore everything except status and metadata from `old`, for a write to the status subresource.
 
-    locked: keys of metadata that stay the old object's too.
+    `metadata.generation` and the given metadata keys are restored as well.
     """
     for key in obj.keys() - old.keys() - {"status", "apiVersion", "kind"}:
         del obj[key]
     for key in old.keys() - {"metadata", "status", "apiVersion", "kind"}:
         obj[key] = old[key]
     obj.setdefault("status", {})
-    metadata, before = obj["metadata"], old["metadata"]
-    for key in ("generation", *locked):
-        if key in before:
-            metadata[key] = before[key]
+    metadata, old_metadata = obj["metadata"], old["metadata"]
+    for key in ("generation", *metadata_keys):
+        if key in old_metadata:
+            metadata[key] = old_metadata[key]
         else:
             metadata.pop(key, None)
 
 
 class SpecStrategy(Strategy):
-    """A kind with a spec: it is always there, and a status write may change metadata besides the status."""
+    """Strategy for a kind that always has a spec and whose status updates may also change metadata."""
 
-    #: numbers that a new object's status shows, all 0.
+    # Status fields that are set to 0 on create.
     counters: tuple[str, ...] = ()
-    #: keys of metadata that a write to the status subresource does not change.
+    # Metadata keys that a status update cannot change.
     status_reset_metadata: tuple[str, ...] = ()
-    #: a change of the annotations is a new generation too.
     annotations_bump_generation = False
 
     def default(self, obj: JsonObject) -> None:
@@ -48,28 +44,28 @@ class SpecStrategy(Strategy):
 
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_update(obj, old, context)
-        before = old["metadata"]
-        if "generation" not in before:
+        old_metadata = old["metadata"]
+        if "generation" not in old_metadata:
             obj["metadata"].pop("generation", None)
-        elif self.annotations_bump_generation and obj["metadata"]["generation"] == before["generation"]:
-            changed = (obj["metadata"].get("annotations") or {}) != (before.get("annotations") or {})
+        elif self.annotations_bump_generation and obj["metadata"]["generation"] == old_metadata["generation"]:
+            changed = (obj["metadata"].get("annotations") or {}) != (old_metadata.get("annotations") or {})
             obj["metadata"]["generation"] += changed
 
     def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         reset_non_status_fields(obj, old, *self.status_reset_metadata)
 
 
-#: what a write to /status leaves alone where upstream resets all metadata (`ResetObjectMetaForStatus`).
+# Metadata keys that upstream's `ResetObjectMetaForStatus` restores on a status update.
 ALL_METADATA = ("labels", "annotations", "finalizers", "ownerReferences", "deletionTimestamp")
 
 
 class ConditionalUpdateStrategy(SpecStrategy):
-    """A kind that insists on a resourceVersion in a PUT."""
+    """Strategy for a kind that requires a resourceVersion in a PUT."""
 
     unconditional_update = False
 
 
 class CreateOnUpdateStrategy(SpecStrategy):
-    """A kind that a PUT creates."""
+    """Strategy for a kind whose objects can be created with a PUT."""
 
     create_on_update = True

@@ -1,7 +1,7 @@
-"""The built-in rows of the resource table: every generally available type of Kubernetes 1.36, and the simulator's own.
+"""Define the built-in resource types: all GA types of Kubernetes 1.36, plus those of the simulator.
 
-Only facts are here, groups in the order of a real server's discovery; what a kind does is in `strategies`, how it is
-printed in `apis.printers`.  A new type is one more `_Kind` line; rows made at run time are plain `ResourceType`s.
+Groups are listed in kube-apiserver's discovery order. To add a type, add a `_Kind` entry. Write behavior is defined in
+`strategies`, and table output in `apis.printers`.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ PROXY = ("create", "delete", "get", "patch", "update")
 
 @dataclass(frozen=True, slots=True)
 class _Subresource:
-    """A subresource as written below; kind "" means the parent's."""
+    """Compact definition of a subresource. An empty `kind` means the kind of the parent resource."""
 
     name: str
     verbs: tuple[str, ...] = READ_WRITE
@@ -34,10 +34,10 @@ class _Subresource:
 
 @dataclass(frozen=True, slots=True)
 class _Kind:
-    """One type as written below.  short: its short names, space-separated; fields likewise."""
+    """Compact definition of a resource type. `short_names` and `fields` are space-separated."""
 
     kind: str
-    short: str = ""
+    short_names: str = ""
     category: str = ""
     namespaced: bool = True
     subs: tuple[_Subresource, ...] = ()
@@ -53,7 +53,7 @@ class _Kind:
 class _GroupVersion:
     group: str
     version: str
-    schemas: str
+    schema_prefix: str
     kinds: tuple[_Kind, ...]
 
 
@@ -65,14 +65,14 @@ _OBJECT_REFERENCE_FIELDS = ("kind", "namespace", "name", "uid", "apiVersion", "r
 _EVENT_FIELDS = " ".join(
     [*(f"involvedObject.{part}" for part in _OBJECT_REFERENCE_FIELDS), "reason reportingComponent source type"]
 )
-_NEW_EVENT_FIELDS = " ".join(
+_EVENTS_V1_FIELDS = " ".join(
     [*(f"regarding.{part}" for part in _OBJECT_REFERENCE_FIELDS), "reason reportingController type"]
 )
 _POD_FIELDS = (
     "spec.nodeName spec.restartPolicy spec.schedulerName spec.serviceAccountName spec.hostNetwork "
     "status.phase status.podIP status.podIPs status.nominatedNodeName"
 )
-_POD_SUBS = (
+_POD_SUBRESOURCES = (
     _Subresource("attach", CONNECT, "PodAttachOptions"),
     _Subresource("binding", CREATE, "Binding"),
     _Subresource("ephemeralcontainers"),
@@ -109,7 +109,7 @@ _CORE = (
     ),
     _Kind("PersistentVolume", "pv", namespaced=False, subs=_STATUS),
     _Kind("PersistentVolumeClaim", "pvc", subs=_STATUS),
-    _Kind("Pod", "po", "all", subs=_POD_SUBS, fields=_POD_FIELDS, indexed=("spec.nodeName",), generation=True),
+    _Kind("Pod", "po", "all", subs=_POD_SUBRESOURCES, fields=_POD_FIELDS, indexed=("spec.nodeName",), generation=True),
     _Kind("PodTemplate", generation=True),
     _Kind("ReplicationController", "rc", "all", subs=_SCALE, fields="status.replicas", generation=True),
     _Kind("ResourceQuota", "quota", subs=_STATUS),
@@ -181,8 +181,8 @@ _RBAC = (
 )
 
 _HPA = _Kind("HorizontalPodAutoscaler", "hpa", "all", subs=_STATUS)
-_NEW_EVENT = _Kind("Event", "ev", fields=_NEW_EVENT_FIELDS, storage_group="")
-_CSR_SUBS = (_Subresource("approval"), _Subresource("status"))
+_EVENTS_V1_EVENT = _Kind("Event", "ev", fields=_EVENTS_V1_FIELDS, storage_group="")
+_CSR_SUBRESOURCES = (_Subresource("approval"), _Subresource("status"))
 _FLOW_CONTROL = (
     _Kind("FlowSchema", namespaced=False, subs=_STATUS, generation=True),
     _Kind("PriorityLevelConfiguration", namespaced=False, subs=_STATUS, generation=True),
@@ -204,7 +204,7 @@ _SIM = (
 )
 _CRD = _Kind("CustomResourceDefinition", "crd crds", _EXTENSION, namespaced=False, subs=_STATUS, generation=True)
 
-_VERSIONS = (
+_GROUP_VERSIONS = (
     _GroupVersion("", "v1", "io.k8s.api.core.v1", _CORE),
     _GroupVersion(
         "apiregistration.k8s.io",
@@ -213,7 +213,7 @@ _VERSIONS = (
         (_Kind("APIService", "", _EXTENSION, namespaced=False, subs=_STATUS),),
     ),
     _GroupVersion("apps", "v1", "io.k8s.api.apps.v1", _APPS),
-    _GroupVersion("events.k8s.io", "v1", "io.k8s.api.events.v1", (_NEW_EVENT,)),
+    _GroupVersion("events.k8s.io", "v1", "io.k8s.api.events.v1", (_EVENTS_V1_EVENT,)),
     _GroupVersion(
         "authentication.k8s.io",
         "v1",
@@ -239,7 +239,11 @@ _VERSIONS = (
         "certificates.k8s.io",
         "v1",
         "io.k8s.api.certificates.v1",
-        (_Kind("CertificateSigningRequest", "csr", namespaced=False, subs=_CSR_SUBS, fields="spec.signerName"),),
+        (
+            _Kind(
+                "CertificateSigningRequest", "csr", namespaced=False, subs=_CSR_SUBRESOURCES, fields="spec.signerName"
+            ),
+        ),
     ),
     _GroupVersion("networking.k8s.io", "v1", "io.k8s.api.networking.v1", _NETWORKING),
     _GroupVersion(
@@ -271,24 +275,24 @@ _VERSIONS = (
     _GroupVersion(sim.GROUP, sim.VERSION, sim.PREFIX, _SIM),
 )
 
-GROUP_ORDER = tuple(dict.fromkeys(version.group for version in _VERSIONS))
-"""The built-in groups in order of their priority; other groups come after them, by name."""
+GROUP_ORDER = tuple(dict.fromkeys(version.group for version in _GROUP_VERSIONS))
+"""Built-in API groups in priority order. Other groups follow them alphabetically."""
 
-_DEPRECATED = {
+_DEPRECATION_WARNINGS = {
     ("", "v1", "componentstatuses"): "v1 ComponentStatus is deprecated in v1.19+",
     ("", "v1", "endpoints"): "v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice",
 }
 
 
 def deprecation_warning(resource_type: ResourceType) -> str | None:
-    """The text of the `Warning` header that every answer about this type carries."""
+    """Return the `Warning` header text for a deprecated resource type, or None."""
     if resource_type.custom is not None:
         return resource_type.custom.deprecation
-    return _DEPRECATED.get((resource_type.group, resource_type.version, resource_type.plural))
+    return _DEPRECATION_WARNINGS.get((resource_type.group, resource_type.version, resource_type.plural))
 
 
 def pluralize_kind(kind: str) -> str:
-    """The plural that Kubernetes' own kinds have: `Pod` -> pods, `NetworkPolicy` -> networkpolicies."""
+    """Return the resource name of a built-in kind, such as `networkpolicies` for `NetworkPolicy`."""
     lower = kind.lower()
     if lower == "endpoints":
         return lower
@@ -307,8 +311,8 @@ def _build_resource_type(version: _GroupVersion, kind: _Kind) -> ResourceType:
         plural=plural,
         singular=kind.kind.lower(),
         namespaced=kind.namespaced,
-        schema=f"{version.schemas}.{kind.kind}",
-        short_names=tuple(kind.short.split()),
+        schema=f"{version.schema_prefix}.{kind.kind}",
+        short_names=tuple(kind.short_names.split()),
         categories=tuple(kind.category.split()),
         verbs=kind.verbs,
         subresources=tuple(Subresource(s.name, s.verbs, s.kind or kind.kind, s.group, s.version) for s in kind.subs),
@@ -327,9 +331,9 @@ def _build_resource_types(versions: Iterable[_GroupVersion]) -> Iterator[Resourc
 
 @cache
 def _builtin_resource_types() -> tuple[ResourceType, ...]:
-    return tuple(_build_resource_types(_VERSIONS))
+    return tuple(_build_resource_types(_GROUP_VERSIONS))
 
 
 def builtin_table() -> ResourceTable:
-    """A fresh table with all built-in rows (fresh, because custom resources are added to it)."""
+    """Return a new table of the built-in resource types, to which custom resources can be added."""
     return ResourceTable(_builtin_resource_types())

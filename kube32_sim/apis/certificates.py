@@ -59,37 +59,37 @@ _MAX_SIGNER_LENGTH = 571
 
 def validate_signing_request(csr: JsonObject) -> list[FieldError]:
     spec = csr["spec"]
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     request = spec.get("request") or ""
     if not _is_pem(request, "CERTIFICATE REQUEST"):
-        found.append(invalid_value("spec.request", request, "PEM block type must be CERTIFICATE REQUEST"))
+        errors.append(invalid_value("spec.request", request, "PEM block type must be CERTIFICATE REQUEST"))
     usages = spec.get("usages") or []
     if not usages:
-        found.append(required("spec.usages", "usages must be provided"))
-    found += [
+        errors.append(required("spec.usages", "usages must be provided"))
+    errors += [
         not_supported(f"spec.usages[{index}]", usage, _USAGES)
         for index, usage in enumerate(usages)
         if usage not in _USAGES
     ]
-    found += [
+    errors += [
         duplicate(f"spec.usages[{index}]", usage) for index, usage in enumerate(usages) if usage in usages[:index]
     ]
-    found += _validate_signer(spec.get("signerName", ""), "spec.signerName")
+    errors += _validate_signer(spec.get("signerName", ""), "spec.signerName")
     seconds = spec.get("expirationSeconds")
     if seconds is not None and seconds < _MIN_EXPIRATION_SECONDS:
         reason = "may not specify a duration less than 600 seconds (10 minutes)"
-        found.append(invalid_value("spec.expirationSeconds", seconds, reason))
+        errors.append(invalid_value("spec.expirationSeconds", seconds, reason))
     status = csr.get("status") or {}
-    found += _validate_request_conditions(status.get("conditions") or [], "status.conditions")
+    errors += _validate_request_conditions(status.get("conditions") or [], "status.conditions")
     certificate = status.get("certificate") or ""
     if certificate and not _is_pem(certificate, "CERTIFICATE"):
         reason = "must contain at least one CERTIFICATE PEM block"
-        found.append(invalid_value("status.certificate", "<certificate data>", reason))
-    return found
+        errors.append(invalid_value("status.certificate", "<certificate data>", reason))
+    return errors
 
 
 def _is_pem(encoded: str, kind: str) -> bool:
-    """Whether base64 holds a PEM block of that type (upstream also reads what is in it)."""
+    """Return whether base64 data contains a PEM block of a type. Unlike upstream, the block is not parsed."""
     try:
         text = base64.b64decode(encoded).decode("ascii")
     except (binascii.Error, UnicodeDecodeError):
@@ -98,50 +98,50 @@ def _is_pem(encoded: str, kind: str) -> bool:
 
 
 def _validate_request_conditions(conditions: list[JsonObject], path: str) -> list[FieldError]:
-    """A request is approved or denied, not both; what is decided is not half true."""
-    found: list[FieldError] = []
+    """Validate CSR conditions: Approved and Denied are exclusive, and final conditions must be True."""
+    errors: list[FieldError] = []
     seen: list[str] = []
     for index, condition in enumerate(conditions):
-        at, kind, status = f"{path}[{index}]", condition.get("type", ""), condition.get("status", "")
+        item_path, kind, status = f"{path}[{index}]", condition.get("type", ""), condition.get("status", "")
         if not kind:
-            found.append(required(f"{at}.type"))
+            errors.append(required(f"{item_path}.type"))
         allowed = ("True",) if kind in _FINAL_CONDITIONS else _STATUSES
         if not status:
-            found.append(required(f"{at}.status"))
+            errors.append(required(f"{item_path}.status"))
         elif status not in allowed:
-            found.append(not_supported(f"{at}.status", status, allowed))
-        if kind in _DECISIONS and any(each in _DECISIONS and each != kind for each in seen):
+            errors.append(not_supported(f"{item_path}.status", status, allowed))
+        if kind in _DECISIONS and any(other in _DECISIONS and other != kind for other in seen):
             reason = "Approved and Denied conditions are mutually exclusive"
-            found.append(invalid_value(f"{at}.type", kind, reason))
+            errors.append(invalid_value(f"{item_path}.type", kind, reason))
         if kind in seen:
-            found.append(duplicate(f"{at}.type", kind))
+            errors.append(duplicate(f"{item_path}.type", kind))
         seen.append(kind)
-    return found
+    return errors
 
 
 def validate_signing_request_update(new: JsonObject, old: JsonObject, subresource: str) -> list[FieldError]:
-    """What stays: decisions, which are made by approval alone, and a certificate, which is issued in the status."""
-    path, found = "status.conditions", []
-    status, before = new.get("status") or {}, old.get("status") or {}
+    """Validate that decisions are set only via `/approval`, and a certificate only once via `/status`."""
+    path, errors = "status.conditions", []
+    status, old_status = new.get("status") or {}, old.get("status") or {}
     for kind in _FINAL_CONDITIONS:
-        if len(_conditions_of_type(status, kind)) < len(_conditions_of_type(before, kind)):
-            found.append(forbidden_field(path, f"updates may not remove a condition of type {json.dumps(kind)}"))
+        if len(_conditions_of_type(status, kind)) < len(_conditions_of_type(old_status, kind)):
+            errors.append(forbidden_field(path, f"updates may not remove a condition of type {json.dumps(kind)}"))
     for kind in _DECISIONS if subresource != "approval" else ():
-        now, then = _conditions_of_type(status, kind), _conditions_of_type(before, kind)
-        if len(now) > len(then):
-            found.append(forbidden_field(path, f"updates may not add a condition of type {json.dumps(kind)}"))
-        elif len(now) == len(then) and now != then:
-            found.append(forbidden_field(path, f"updates may not modify a condition of type {json.dumps(kind)}"))
-    if status.get("certificate") != before.get("certificate"):
+        current, previous = _conditions_of_type(status, kind), _conditions_of_type(old_status, kind)
+        if len(current) > len(previous):
+            errors.append(forbidden_field(path, f"updates may not add a condition of type {json.dumps(kind)}"))
+        elif len(current) == len(previous) and current != previous:
+            errors.append(forbidden_field(path, f"updates may not modify a condition of type {json.dumps(kind)}"))
+    if status.get("certificate") != old_status.get("certificate"):
         if subresource != "status":
-            found.append(forbidden_field("status.certificate", "updates may not set certificate content"))
-        elif before.get("certificate"):
-            found.append(forbidden_field("status.certificate", "updates may not modify existing certificate content"))
-    return found
+            errors.append(forbidden_field("status.certificate", "updates may not set certificate content"))
+        elif old_status.get("certificate"):
+            errors.append(forbidden_field("status.certificate", "updates may not modify existing certificate content"))
+    return errors
 
 
 def _conditions_of_type(status: JsonObject, kind: str) -> list[JsonObject]:
-    return [each for each in status.get("conditions") or () if each.get("type") == kind]
+    return [condition for condition in status.get("conditions") or () if condition.get("type") == kind]
 
 
 def _validate_signer(name: str, path: str) -> list[FieldError]:
@@ -152,24 +152,24 @@ def _validate_signer(name: str, path: str) -> list[FieldError]:
         reason = "must be a fully qualified domain and path of the form 'example.com/signer-name'"
         return [invalid_value(path, name, reason)]
     domain, rest = parts
-    found = [too_long(path, _MAX_DOMAIN_LENGTH)] if len(domain) > _MAX_DOMAIN_LENGTH else []
-    found += _validate_labels(domain, names.validate_dns1123_label, path)
+    errors = [too_long(path, _MAX_DOMAIN_LENGTH)] if len(domain) > _MAX_DOMAIN_LENGTH else []
+    errors += _validate_labels(domain, names.validate_dns1123_label, path)
     if "." not in domain:
-        found.append(invalid_value(path, domain, "should be a domain with at least two segments separated by dots"))
-    found += _validate_labels(rest, names.validate_dns1123_subdomain, path)
-    return [*found, too_long(path, _MAX_SIGNER_LENGTH)] if len(name) > _MAX_SIGNER_LENGTH else found
+        errors.append(invalid_value(path, domain, "should be a domain with at least two segments separated by dots"))
+    errors += _validate_labels(rest, names.validate_dns1123_subdomain, path)
+    return [*errors, too_long(path, _MAX_SIGNER_LENGTH)] if len(name) > _MAX_SIGNER_LENGTH else errors
 
 
-def _validate_labels(text: str, reasons_of: Any, path: str) -> list[FieldError]:
-    """Failures of the first bad part between dots."""
+def _validate_labels(text: str, validate: Any, path: str) -> list[FieldError]:
+    """Return the errors of the first invalid dot-separated label."""
     for label in text.split("."):
-        if reasons := reasons_of(label):
-            return [invalid_value(path, text, f"validating label {json.dumps(label)}: {why}") for why in reasons]
+        if reasons := validate(label):
+            return [invalid_value(path, text, f"validating label {json.dumps(label)}: {reason}") for reason in reasons]
     return []
 
 
 class CertificateSigningRequestStrategy(SpecStrategy):
-    """Who asks is written by the server; the spec never changes, and approval is a subresource of its own."""
+    """Strategy for CSRs. The server records the requesting user, and the spec is immutable."""
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)
@@ -183,14 +183,14 @@ class CertificateSigningRequestStrategy(SpecStrategy):
         super().prepare_update(obj, old, context)
         obj["spec"] = old["spec"]
         if context.subresource == "approval":
-            timed = _populate_timestamps(conditions, conditions_of(old), context.now)
-            obj["status"] = {**(old.get("status") or {}), "conditions": timed}
+            timestamped = _populate_timestamps(conditions, conditions_of(old), context.now)
+            obj["status"] = {**(old.get("status") or {}), "conditions": timestamped}
 
     def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_status_update(obj, old, context)
         if conditions := conditions_of(obj):
-            timed = _populate_timestamps(conditions, conditions_of(old), context.now)
-            obj["status"] = {**obj["status"], "conditions": timed}
+            timestamped = _populate_timestamps(conditions, conditions_of(old), context.now)
+            obj["status"] = {**obj["status"], "conditions": timestamped}
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
         return validate_path_segment(name, prefix=prefix)
@@ -205,18 +205,21 @@ class CertificateSigningRequestStrategy(SpecStrategy):
         return self.validate_update(obj, old, context)
 
 
-def _populate_timestamps(conditions: list[JsonObject], before: list[JsonObject], now: str) -> list[JsonObject]:
-    """Conditions with the times that are missing: now, but a status that was so before keeps the time it came about."""
-    since = {(each.get("type"), each.get("status")): each.get("lastTransitionTime") for each in before}
+def _populate_timestamps(conditions: list[JsonObject], old_conditions: list[JsonObject], now: str) -> list[JsonObject]:
+    """Set missing condition timestamps to `now`, keeping the transition time if the status is unchanged."""
+    transition_times = {
+        (condition.get("type"), condition.get("status")): condition.get("lastTransitionTime")
+        for condition in old_conditions
+    }
     return [
-        each
+        condition
         | {
-            "lastUpdateTime": each.get("lastUpdateTime") or now,
-            "lastTransitionTime": each.get("lastTransitionTime")
-            or since.get((each.get("type"), each.get("status")))
+            "lastUpdateTime": condition.get("lastUpdateTime") or now,
+            "lastTransitionTime": condition.get("lastTransitionTime")
+            or transition_times.get((condition.get("type"), condition.get("status")))
             or now,
         }
-        for each in conditions
+        for condition in conditions
     ]
 
 

@@ -1,8 +1,7 @@
-"""Two versions of the same objects: what is stored, seen through another row, and back.
+"""Convert objects between their storage version and other served versions.
 
-Stored are core/v1 Events and autoscaling/v2 HorizontalPodAutoscalers (the first rows with their storage);
-events.k8s.io/v1 and autoscaling/v1 are views; of custom types every version but the stored one is.  Functions take and
-answer objects in their JSON form and never change what they are given; parts may be shared between the two.
+Events are stored as core/v1 and HorizontalPodAutoscalers as autoscaling/v2. Conversions never modify their input, but
+the result may share nested values with it.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ from kube32_sim.apis.autoscaling.conversion import hpa_v1_to_v2, hpa_v2_to_v1
 
 Conversion = Callable[[JsonObject], JsonObject]
 
-_EVENT_NAMES = {
+_EVENT_FIELDS_FROM_CORE = {
     "involvedObject": "regarding",
     "message": "note",
     "reportingComponent": "reportingController",
@@ -24,9 +23,9 @@ _EVENT_NAMES = {
     "lastTimestamp": "deprecatedLastTimestamp",
     "count": "deprecatedCount",
 }
-"""Fields of core/v1 -> fields of events.k8s.io/v1; all others are the same."""
+"""Event fields that were renamed from core/v1 to events.k8s.io/v1."""
 
-_OLD_EVENT_NAMES = {new: old for old, new in _EVENT_NAMES.items()}
+_EVENT_FIELDS_TO_CORE = {new: old for old, new in _EVENT_FIELDS_FROM_CORE.items()}
 
 
 def _rename_keys(obj: JsonObject, names: Mapping[str, str]) -> JsonObject:
@@ -34,7 +33,7 @@ def _rename_keys(obj: JsonObject, names: Mapping[str, str]) -> JsonObject:
 
 
 def _event_from_core(event: JsonObject) -> JsonObject:
-    new = _rename_keys(event, _EVENT_NAMES)
+    new = _rename_keys(event, _EVENT_FIELDS_FROM_CORE)
     for field in ("reportingController", "reportingInstance"):
         if not new.get(field):
             new.pop(field, None)
@@ -43,7 +42,7 @@ def _event_from_core(event: JsonObject) -> JsonObject:
 
 
 def _event_to_core(event: JsonObject) -> JsonObject:
-    old = _rename_keys(event, _OLD_EVENT_NAMES)
+    old = _rename_keys(event, _EVENT_FIELDS_TO_CORE)
     return {"involvedObject": {}, "source": {}, "reportingComponent": "", "reportingInstance": "", **old}
 
 
@@ -54,7 +53,7 @@ _CONVERSIONS: dict[tuple[str, str, str], tuple[Conversion, Conversion]] = {
 
 
 def from_storage_version(resource_type: ResourceType, stored: JsonObject) -> JsonObject:
-    """A stored object as the row shows it; the object itself where that is how it is stored."""
+    """Convert a stored object to the version of `resource_type`. May return the same object."""
     if resource_type.custom is not None:
         return resource_type.custom.from_storage(stored)
     conversions = _CONVERSIONS.get((resource_type.group, resource_type.version, resource_type.kind))
@@ -62,7 +61,7 @@ def from_storage_version(resource_type: ResourceType, stored: JsonObject) -> Jso
 
 
 def to_storage_version(resource_type: ResourceType, obj: JsonObject) -> JsonObject:
-    """What to store for an object in the row's form; the object itself where it is stored like that."""
+    """Convert an object from the version of `resource_type` to its storage version. May return the same object."""
     if resource_type.custom is not None:
         return resource_type.custom.to_storage(obj)
     conversions = _CONVERSIONS.get((resource_type.group, resource_type.version, resource_type.kind))

@@ -10,39 +10,39 @@ _LEASE_STRATEGIES = ("OldestEmulationVersion",)
 
 
 class LeaseStrategy(Strategy):
-    """Leases; what coordinated leader election adds is dropped, as where its feature is off (upstream's default)."""
+    """Strategy for Leases. It drops the coordinated leader election fields, which upstream disables by default."""
 
     create_on_update = True
     unconditional_update = False
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)
-        _drop_coordination(obj, {})
+        _drop_disabled_fields(obj, {})
 
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_update(obj, old, context)
-        _drop_coordination(obj, old)
+        _drop_disabled_fields(obj, old)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         spec = obj.get("spec") or {}
-        found: list[FieldError] = []
+        errors: list[FieldError] = []
         if spec.get("leaseDurationSeconds", 1) <= 0:
             seconds = spec["leaseDurationSeconds"]
-            found.append(invalid_value("spec.leaseDurationSeconds", seconds, "must be greater than 0"))
+            errors.append(invalid_value("spec.leaseDurationSeconds", seconds, "must be greater than 0"))
         if spec.get("leaseTransitions", 0) < 0:
-            found.append(invalid_value("spec.leaseTransitions", spec["leaseTransitions"], NON_NEGATIVE_MSG))
+            errors.append(invalid_value("spec.leaseTransitions", spec["leaseTransitions"], NON_NEGATIVE_MSG))
         strategy = spec.get("strategy")
         if strategy is not None and "/" not in strategy and strategy not in _LEASE_STRATEGIES:
-            found.append(not_supported("spec.strategy", strategy, _LEASE_STRATEGIES))
+            errors.append(not_supported("spec.strategy", strategy, _LEASE_STRATEGIES))
         if spec.get("preferredHolder") and not strategy:
             reason = "may only be specified if `strategy` is defined"
-            found.append(forbidden_field("spec.preferredHolder", reason))
-        return found
+            errors.append(forbidden_field("spec.preferredHolder", reason))
+        return errors
 
 
-def _drop_coordination(obj: JsonObject, old: JsonObject) -> None:
-    spec, before = obj.get("spec") or {}, old.get("spec") or {}
-    if dropped := [key for key in ("strategy", "preferredHolder") if key in spec and key not in before]:
+def _drop_disabled_fields(obj: JsonObject, old: JsonObject) -> None:
+    spec, old_spec = obj.get("spec") or {}, old.get("spec") or {}
+    if dropped := [key for key in ("strategy", "preferredHolder") if key in spec and key not in old_spec]:
         obj["spec"] = {key: value for key, value in spec.items() if key not in dropped}
 
 

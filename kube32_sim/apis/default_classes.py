@@ -1,4 +1,4 @@
-"""How objects name their class, and how a class says that it is the default: also by the annotations of old."""
+"""Read the annotations that name an object's class or mark a class as the default."""
 
 from __future__ import annotations
 
@@ -18,16 +18,14 @@ DEFAULT_INGRESS_CLASS_KEYS = ("ingressclass.kubernetes.io/is-default-class",)
 
 
 def get_storage_class(obj: JsonObject) -> str:
-    """The class of a volume or a claim; "" for none.  The annotation comes first, even an empty one (upstream's
-    `GetPersistentVolumeClass`, `GetPersistentVolumeClaimClass`).
-    """
+    """Return the storage class of a volume or claim, or "". The beta annotation wins, even if it is empty."""
     annotations = obj["metadata"].get("annotations") or {}
     if BETA_STORAGE_CLASS_ANNOTATION in annotations:
         return str(annotations[BETA_STORAGE_CLASS_ANNOTATION])
     return str((obj.get("spec") or {}).get("storageClassName") or "")
 
 
-def is_default(obj: JsonObject, marks: Iterable[str]) -> bool:
-    """Whether a class has one of the `marks` of the default."""
+def is_default(obj: JsonObject, keys: Iterable[str]) -> bool:
+    """Return whether any of the default-class annotations `keys` is "true" on a class."""
     annotations = obj["metadata"].get("annotations") or {}
-    return any(annotations.get(mark) == "true" for mark in marks)
+    return any(annotations.get(key) == "true" for key in keys)

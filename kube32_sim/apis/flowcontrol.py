@@ -21,8 +21,8 @@ from kube32_sim.apis.validation import validate_lone_wildcard
 # Validation follows upstream's `pkg/apis/flowcontrol/validation`.
 
 _VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "proxy", "update", "watch")
-_METHODS = ("ByNamespace", "ByUser")
-_SUBJECTS = {"Group": "group", "ServiceAccount": "serviceAccount", "User": "user"}
+_DISTINGUISHER_METHODS = ("ByNamespace", "ByUser")
+_SUBJECT_FIELDS = {"Group": "group", "ServiceAccount": "serviceAccount", "User": "user"}
 _LOWEST_PRECEDENCE = 10_000
 _MAX_QUEUES = 10_000_000
 _HASH_BITS = 60
@@ -31,77 +31,82 @@ EXEMPT = "exempt"
 
 def validate_flow_schema(obj: JsonObject) -> list[FieldError]:
     spec, path = obj["spec"], "spec"
-    precedence, at = spec.get("matchingPrecedence", 0), f"{path}.matchingPrecedence"
-    found: list[FieldError] = []
+    precedence, subpath = spec.get("matchingPrecedence", 0), f"{path}.matchingPrecedence"
+    errors: list[FieldError] = []
     if precedence <= 0:
-        found.append(invalid_value(at, precedence, "must be a positive value"))
+        errors.append(invalid_value(subpath, precedence, "must be a positive value"))
     if precedence > _LOWEST_PRECEDENCE:
-        found.append(invalid_value(at, precedence, f"must not be greater than {_LOWEST_PRECEDENCE}"))
+        errors.append(invalid_value(subpath, precedence, f"must not be greater than {_LOWEST_PRECEDENCE}"))
     if precedence == 1 and obj["metadata"].get("name") != EXEMPT:
-        found.append(invalid_value(at, precedence, "only the schema named 'exempt' may have matchingPrecedence 1"))
+        errors.append(
+            invalid_value(subpath, precedence, "only the schema named 'exempt' may have matchingPrecedence 1")
+        )
     method = spec.get("distinguisherMethod")
-    if method is not None and method.get("type", "") not in _METHODS:
-        shown = {"Type": method.get("type", "")}
-        found.append(not_supported(f"{path}.distinguisherMethod.type", shown, _METHODS))
-    name, at = (spec.get("priorityLevelConfiguration") or {}).get("name", ""), f"{path}.priorityLevelConfiguration.name"
+    if method is not None and method.get("type", "") not in _DISTINGUISHER_METHODS:
+        formatted = {"Type": method.get("type", "")}
+        errors.append(not_supported(f"{path}.distinguisherMethod.type", formatted, _DISTINGUISHER_METHODS))
+    name, subpath = (
+        (spec.get("priorityLevelConfiguration") or {}).get("name", ""),
+        f"{path}.priorityLevelConfiguration.name",
+    )
     if name:
-        found += [invalid_value(at, name, reason) for reason in names.validate_dns1123_subdomain(name)]
+        errors += [invalid_value(subpath, name, reason) for reason in names.validate_dns1123_subdomain(name)]
     else:
-        found.append(required(at, "must reference a priority level"))
+        errors.append(required(subpath, "must reference a priority level"))
     for index, rule in enumerate(spec.get("rules") or ()):
-        found += _validate_rule(rule, f"{path}.rules[{index}]")
-    return found + validate_flow_status(obj)
+        errors += _validate_rule(rule, f"{path}.rules[{index}]")
+    return errors + validate_flow_status(obj)
 
 
 def _validate_rule(rule: JsonObject, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for index, subject in enumerate(rule.get("subjects") or ()):
-        found += _validate_subject(subject, f"{path}.subjects[{index}]")
+        errors += _validate_subject(subject, f"{path}.subjects[{index}]")
     if not rule.get("subjects"):
-        found.append(required(f"{path}.subjects", "subjects must contain at least one value"))
+        errors.append(required(f"{path}.subjects", "subjects must contain at least one value"))
     if not rule.get("resourceRules") and not rule.get("nonResourceRules"):
-        found.append(required(path, "at least one of resourceRules and nonResourceRules has to be non-empty"))
-    for index, each in enumerate(rule.get("resourceRules") or ()):
-        found += _validate_resource_rule(each, f"{path}.resourceRules[{index}]")
-    for index, each in enumerate(rule.get("nonResourceRules") or ()):
-        found += _validate_url_rule(each, f"{path}.nonResourceRules[{index}]")
-    return found
+        errors.append(required(path, "at least one of resourceRules and nonResourceRules has to be non-empty"))
+    for index, item in enumerate(rule.get("resourceRules") or ()):
+        errors += _validate_resource_rule(item, f"{path}.resourceRules[{index}]")
+    for index, item in enumerate(rule.get("nonResourceRules") or ()):
+        errors += _validate_url_rule(item, f"{path}.nonResourceRules[{index}]")
+    return errors
 
 
 def _validate_subject(subject: JsonObject, path: str) -> list[FieldError]:
     kind = subject.get("kind", "")
-    if kind not in _SUBJECTS:
-        return [not_supported(f"{path}.kind", kind, sorted(_SUBJECTS))]
-    field = _SUBJECTS[kind]
-    who = subject.get(field)
-    if who is None:
-        found = [required(f"{path}.{field}", f"{field} is required when subject kind is '{kind}'")]
+    if kind not in _SUBJECT_FIELDS:
+        return [not_supported(f"{path}.kind", kind, sorted(_SUBJECT_FIELDS))]
+    field = _SUBJECT_FIELDS[kind]
+    identity = subject.get(field)
+    if identity is None:
+        errors = [required(f"{path}.{field}", f"{field} is required when subject kind is '{kind}'")]
     else:
-        found = (
-            _validate_service_account(who, f"{path}.{field}")
+        errors = (
+            _validate_service_account(identity, f"{path}.{field}")
             if kind == "ServiceAccount"
-            else _validate_subject_name(who, f"{path}.{field}")
+            else _validate_subject_name(identity, f"{path}.{field}")
         )
     for other in ("ServiceAccount", "User", "Group"):
-        name = _SUBJECTS[other]
+        name = _SUBJECT_FIELDS[other]
         if other != kind and subject.get(name) is not None:
             reason = f"{name} is forbidden when subject kind is not '{other}'"
-            found.append(forbidden_field(f"{path}.{name}", reason))
-    return found
+            errors.append(forbidden_field(f"{path}.{name}", reason))
+    return errors
 
 
-def _validate_subject_name(who: JsonObject, path: str) -> list[FieldError]:
-    return [] if who.get("name") else [required(f"{path}.name")]
+def _validate_subject_name(identity: JsonObject, path: str) -> list[FieldError]:
+    return [] if identity.get("name") else [required(f"{path}.name")]
 
 
-def _validate_service_account(who: JsonObject, path: str) -> list[FieldError]:
-    name, namespace = who.get("name", ""), who.get("namespace", "")
-    found = _validate_subject_name(who, path)
+def _validate_service_account(identity: JsonObject, path: str) -> list[FieldError]:
+    name, namespace = identity.get("name", ""), identity.get("namespace", "")
+    errors = _validate_subject_name(identity, path)
     if name not in ("", "*"):
-        found += [invalid_value(f"{path}.name", name, reason) for reason in names.validate_dns1123_subdomain(name)]
+        errors += [invalid_value(f"{path}.name", name, reason) for reason in names.validate_dns1123_subdomain(name)]
     if not namespace:
-        return [*found, required(f"{path}.namespace", "must specify namespace for service account")]
-    return found + [
+        return [*errors, required(f"{path}.namespace", "must specify namespace for service account")]
+    return errors + [
         invalid_value(f"{path}.namespace", namespace, reason) for reason in names.validate_dns1123_label(namespace)
     ]
 
@@ -116,14 +121,14 @@ def _validate_verbs(rule: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_url_rule(rule: JsonObject, path: str) -> list[FieldError]:
-    urls, at = rule.get("nonResourceURLs") or [], f"{path}.nonResourceURLs"
-    found = _validate_verbs(rule, path)
+    urls, subpath = rule.get("nonResourceURLs") or [], f"{path}.nonResourceURLs"
+    errors = _validate_verbs(rule, path)
     if not urls:
-        return [*found, required(at, "nonResourceURLs must contain at least one value")]
+        return [*errors, required(subpath, "nonResourceURLs must contain at least one value")]
     if "*" in urls:
-        return found + validate_lone_wildcard(urls, at, "non-resource URLs")
+        return errors + validate_lone_wildcard(urls, subpath, "non-resource URLs")
     reasons = [(index, url, _url_error(url)) for index, url in enumerate(urls)]
-    return found + [invalid_value(f"{at}[{index}]", url, reason) for index, url, reason in reasons if reason]
+    return errors + [invalid_value(f"{subpath}[{index}]", url, reason) for index, url, reason in reasons if reason]
 
 
 def _url_error(url: str) -> str:
@@ -137,96 +142,98 @@ def _url_error(url: str) -> str:
         return "must not contain white-space"
     if "//" in url:
         return "must not contain double slash"
-    wild = url.count("*")
-    return "wildcard can only do suffix matching" if wild > 1 or (wild == 1 and not url.endswith("/*")) else ""
+    wildcards = url.count("*")
+    return (
+        "wildcard can only do suffix matching" if wildcards > 1 or (wildcards == 1 and not url.endswith("/*")) else ""
+    )
 
 
 def _validate_resource_rule(rule: JsonObject, path: str) -> list[FieldError]:
-    found = _validate_verbs(rule, path)
-    for field, one, many in (("apiGroups", "api group", "api groups"), ("resources", "resource", "resources")):
+    errors = _validate_verbs(rule, path)
+    for field, singular, plural in (("apiGroups", "api group", "api groups"), ("resources", "resource", "resources")):
         items = rule.get(field) or []
         if not items:
-            found.append(required(f"{path}.{field}", f"resource rules must supply at least one {one}"))
-        found += validate_lone_wildcard(items, f"{path}.{field}", many)
-    namespaces, at = rule.get("namespaces") or [], f"{path}.namespaces"
+            errors.append(required(f"{path}.{field}", f"resource rules must supply at least one {singular}"))
+        errors += validate_lone_wildcard(items, f"{path}.{field}", plural)
+    namespaces, subpath = rule.get("namespaces") or [], f"{path}.namespaces"
     if not namespaces and not rule.get("clusterScope"):
         reason = "resource rules that are not cluster scoped must supply at least one namespace"
-        return [*found, required(at, reason)]
+        return [*errors, required(subpath, reason)]
     if "*" in namespaces:
-        return found + validate_lone_wildcard(namespaces, at, "namespaces")
-    told = "each member of this list must be '*' or a DNS-1123 label; "
-    return found + [
-        invalid_value(f"{at}[{index}]", name, f"{told}{reason}")
+        return errors + validate_lone_wildcard(namespaces, subpath, "namespaces")
+    prefix = "each member of this list must be '*' or a DNS-1123 label; "
+    return errors + [
+        invalid_value(f"{subpath}[{index}]", name, f"{prefix}{reason}")
         for index, name in enumerate(namespaces)
         for reason in names.validate_dns1123_label(name)
     ]
 
 
 def validate_flow_status(obj: JsonObject) -> list[FieldError]:
-    """The conditions in the status of either kind."""
-    found: list[FieldError] = []
+    """Validate the status conditions of a FlowSchema or PriorityLevelConfiguration."""
+    errors: list[FieldError] = []
     seen: set[str] = set()
     for index, condition in enumerate((obj.get("status") or {}).get("conditions") or ()):
         path, kind = f"status.conditions[{index}].type", condition.get("type", "")
         if kind in seen:
-            found.append(duplicate(path, kind))
+            errors.append(duplicate(path, kind))
         seen.add(kind)
         if not kind:
-            found.append(required(path, "must not be empty"))
-    return found
+            errors.append(required(path, "must not be empty"))
+    return errors
 
 
 def validate_priority_level(obj: JsonObject) -> list[FieldError]:
     spec, name, path = obj["spec"], obj["metadata"].get("name", ""), "spec"
     kind, limited, exempt = spec.get("type", ""), spec.get("limited"), spec.get("exempt")
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if (name == EXEMPT) != (kind == "Exempt"):
-        found.append(invalid_value(f"{path}.type", kind, "type must be 'Exempt' if and only if name is 'exempt'"))
+        errors.append(invalid_value(f"{path}.type", kind, "type must be 'Exempt' if and only if name is 'exempt'"))
     if kind == "Exempt":
         if limited is not None:
-            found.append(forbidden_field(f"{path}.limited", "must be nil if the type is not Limited"))
+            errors.append(forbidden_field(f"{path}.limited", "must be nil if the type is not Limited"))
         if exempt is not None:
-            found += _validate_exempt(exempt, f"{path}.exempt")
+            errors += _validate_exempt(exempt, f"{path}.exempt")
     elif kind == "Limited":
         if exempt is not None:
-            found.append(forbidden_field(f"{path}.exempt", "must be nil if the type is Limited"))
+            errors.append(forbidden_field(f"{path}.exempt", "must be nil if the type is Limited"))
         if limited is None:
-            found.append(required(f"{path}.limited", "must not be empty when type is Limited"))
+            errors.append(required(f"{path}.limited", "must not be empty when type is Limited"))
         else:
-            found += _validate_limited(limited, f"{path}.limited")
+            errors += _validate_limited(limited, f"{path}.limited")
     else:
-        found.append(not_supported(f"{path}.type", kind, ("Exempt", "Limited")))
-    return found + validate_flow_status(obj)
+        errors.append(not_supported(f"{path}.type", kind, ("Exempt", "Limited")))
+    return errors + validate_flow_status(obj)
 
 
 def _validate_exempt(exempt: JsonObject, path: str) -> list[FieldError]:
     return _validate_shares(exempt, path) + _validate_lendable(exempt, path)
 
 
-def _validate_shares(owner: JsonObject, path: str) -> list[FieldError]:
-    shares = owner.get("nominalConcurrencyShares") or 0
+def _validate_shares(config: JsonObject, path: str) -> list[FieldError]:
+    shares = config.get("nominalConcurrencyShares") or 0
     if shares >= 0:
         return []
     return [invalid_value(f"{path}.nominalConcurrencyShares", shares, "must be a non-negative integer")]
 
 
-def _validate_lendable(owner: JsonObject, path: str) -> list[FieldError]:
-    share = owner.get("lendablePercent")
+def _validate_lendable(config: JsonObject, path: str) -> list[FieldError]:
+    share = config.get("lendablePercent")
     if share is None or 0 <= share <= 100:
         return []
     return [invalid_value(f"{path}.lendablePercent", share, names.range_error(0, 100))]
 
 
 def _validate_limited(limited: JsonObject, path: str) -> list[FieldError]:
-    found = _validate_shares(limited, path) + _validate_response(
+    errors = _validate_shares(limited, path) + _validate_response(
         limited.get("limitResponse") or {}, f"{path}.limitResponse"
     )
-    found += _validate_lendable(limited, path)
+    errors += _validate_lendable(limited, path)
     borrowed = limited.get("borrowingLimitPercent")
     if borrowed is not None and borrowed < 0:
         reason = "if specified, must be a non-negative integer"
-        found.append(invalid_value(f"{path}.borrowingLimitPercent", borrowed, reason))
-    return found
+        errors.append(invalid_value(f"{path}.borrowingLimitPercent", borrowed, reason))
+    return errors
 
 
 def _validate_response(response: JsonObject, path: str) -> list[FieldError]:
@@ -242,25 +249,26 @@ def _validate_response(response: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_queuing(queuing: JsonObject, path: str) -> list[FieldError]:
-    length, queues, hand = (queuing.get(field, 0) for field in ("queueLengthLimit", "queues", "handSize"))
-    found: list[FieldError] = []
+    length, queues, hand_size = (queuing.get(field, 0) for field in ("queueLengthLimit", "queues", "handSize"))
+    errors: list[FieldError] = []
     if length <= 0:
-        found.append(invalid_value(f"{path}.queueLengthLimit", length, "must be positive"))
+        errors.append(invalid_value(f"{path}.queueLengthLimit", length, "must be positive"))
     if queues <= 0:
-        found.append(invalid_value(f"{path}.queues", queues, "must be positive"))
+        errors.append(invalid_value(f"{path}.queues", queues, "must be positive"))
     elif queues > _MAX_QUEUES:
-        found.append(invalid_value(f"{path}.queues", queues, f"must not be greater than {_MAX_QUEUES}"))
-    at = f"{path}.handSize"
-    if hand <= 0:
-        found.append(invalid_value(at, hand, "must be positive"))
-    elif hand > queues:
-        found.append(invalid_value(at, hand, f"should not be greater than queues ({queues})"))
-    elif math.ceil(math.log2(queues) * hand) > _HASH_BITS:
+        errors.append(invalid_value(f"{path}.queues", queues, f"must not be greater than {_MAX_QUEUES}"))
+    subpath = f"{path}.handSize"
+    if hand_size <= 0:
+        errors.append(invalid_value(subpath, hand_size, "must be positive"))
+    elif hand_size > queues:
+        errors.append(invalid_value(subpath, hand_size, f"should not be greater than queues ({queues})"))
+    elif math.ceil(math.log2(queues) * hand_size) > _HASH_BITS:
         reason = (
-            f"required entropy bits of deckSize {queues} and handSize {hand} should not be greater than {_HASH_BITS}"
+            f"required entropy bits of deckSize {queues} and handSize {hand_size} "
+            f"should not be greater than {_HASH_BITS}"
         )
-        found.append(invalid_value(at, hand, reason))
-    return found
+        errors.append(invalid_value(subpath, hand_size, reason))
+    return errors
 
 
 class FlowSchemaStrategy(SpecStrategy):

@@ -1,7 +1,6 @@
-"""Addresses and networks as API fields hold them: what is refused, and what is only warned about, in upstream's words.
+"""Validate IP addresses and CIDRs in API fields, with upstream's errors and warnings.
 
-Old fields take an address in any spelling that leaves no doubt (`validate_ip`, `validate_cidr`); newer ones want it
-canonical (`validate_canonical_ip`, `validate_canonical_cidr`).
+Legacy fields accept any unambiguous notation. Newer fields require the canonical form.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 
 def parse_ip(text: str) -> Address | None:
-    """An address without a zone; None where it is none."""
+    """Parse an IP address. Return None if it is invalid or has a zone."""
     try:
         return None if "%" in text else ipaddress.ip_address(text)
     except ValueError:
@@ -26,7 +25,7 @@ def parse_ip(text: str) -> Address | None:
 
 
 def _strip_leading_zeros(text: str) -> str:
-    """A dotted address as old software reads it, which overlooks zeros before a number."""
+    """Remove leading zeros from the octets of an IPv4 address."""
     parts = text.split(".")
     if len(parts) != 4 or not all(part.isascii() and part.isdigit() for part in parts):
         return text
@@ -34,7 +33,7 @@ def _strip_leading_zeros(text: str) -> str:
 
 
 def parse_ip_sloppy(text: str) -> Address | None:
-    """An address even if its numbers have leading zeros."""
+    """Parse an IP address, tolerating leading zeros. Return None if it is invalid."""
     return parse_ip(text) or parse_ip(_strip_leading_zeros(text))
 
 
@@ -54,29 +53,29 @@ def validate_ip(text: str, path: str) -> list[FieldError]:
 
 
 def validate_canonical_ip(text: str, path: str) -> list[FieldError]:
-    found = validate_ip(text, path)
-    if found or str(parse_ip(text)) == text:
-        return found
+    errors = validate_ip(text, path)
+    if errors or str(parse_ip(text)) == text:
+        return errors
     return [invalid_value(path, text, f'must be in canonical form ("{parse_ip(text)}")')]
 
 
 def validate_non_special_ip(text: str, path: str) -> list[FieldError]:
-    """Addresses that mean a machine itself or a group are no endpoints and no external addresses."""
+    """Reject unspecified, loopback and link-local addresses, which cannot be endpoints or external IPs."""
     address = parse_ip_sloppy(text)
     if address is None:
         return [invalid_value(path, text, "must be a valid IP address")]
-    found = []
+    errors = []
     if address.is_unspecified:
-        found.append(invalid_value(path, text, f"may not be unspecified ({text})"))
+        errors.append(invalid_value(path, text, f"may not be unspecified ({text})"))
     if address.is_loopback:
-        found.append(invalid_value(path, text, "may not be in the loopback range (127.0.0.0/8, ::1/128)"))
+        errors.append(invalid_value(path, text, "may not be in the loopback range (127.0.0.0/8, ::1/128)"))
     if address.is_link_local:
-        found.append(invalid_value(path, text, "may not be in the link-local range (169.254.0.0/16, fe80::/10)"))
+        errors.append(invalid_value(path, text, "may not be in the link-local range (169.254.0.0/16, fe80::/10)"))
     if _is_link_local_multicast(address):
-        found.append(
+        errors.append(
             invalid_value(path, text, "may not be in the link-local multicast range (224.0.0.0/24, ff02::/10)")
         )
-    return found
+    return errors
 
 
 def _is_link_local_multicast(address: Address) -> bool:
@@ -86,7 +85,7 @@ def _is_link_local_multicast(address: Address) -> bool:
 
 
 def parse_cidr_sloppy(text: str) -> Network | None:
-    """A network even if bits are set behind its prefix or numbers have leading zeros; None where it is none."""
+    """Parse a CIDR, tolerating leading zeros and host bits. Return None if it is invalid."""
     host, slash, bits = text.partition("/")
     address = parse_ip_sloppy(host)
     if not slash or address is None or not (bits.isascii() and bits.isdigit()):
@@ -113,14 +112,14 @@ def validate_cidr(text: str, path: str) -> list[FieldError]:
 
 
 def validate_canonical_cidr(text: str, path: str) -> list[FieldError]:
-    found = validate_cidr(text, path)
-    if found or str(parse_cidr_sloppy(text)) == text:
-        return found
+    errors = validate_cidr(text, path)
+    if errors or str(parse_cidr_sloppy(text)) == text:
+        return errors
     return [invalid_value(path, text, f'must be in canonical form ("{parse_cidr_sloppy(text)}")')]
 
 
 def ip_warnings(text: str, path: str) -> list[str]:
-    """About an address in an old field that is taken as it is."""
+    """Return a warning if an IP address is not in its standard or canonical form."""
     address = parse_ip_sloppy(text)
     if address is None:
         return []

@@ -39,39 +39,40 @@ from kube32_sim.apis.validation import (
 
 # Validation follows upstream's `pkg/apis/networking/validation`.
 
-_PROTOCOLS = ("TCP", "UDP", "SCTP")
-"""As the messages about NetworkPolicies have them, which are not sorted."""
+_PROTOCOLS = ("TCP", "UDP", "SCTP")  # unsorted, as in upstream's NetworkPolicy errors
 _POLICY_TYPES = ("Ingress", "Egress")
 
 
 _PATH_TYPES = ("Exact", "ImplementationSpecific", "Prefix")
 
 
-def validate_ingress(ingress: JsonObject, *, new: bool, lax_secrets: bool = False) -> list[FieldError]:
-    """new: what an older object may still have is refused; lax_secrets: names of secrets are not looked at."""
+def validate_ingress(ingress: JsonObject, *, is_create: bool, skip_secret_names: bool = False) -> list[FieldError]:
+    """Validate an Ingress. A conflict between the class annotation and the field is rejected only on create."""
     spec = ingress["spec"]
     rules, backend, path = spec.get("rules"), spec.get("defaultBackend"), "spec"
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if not rules and backend is None:
-        found.append(invalid_value(path, rules, "either `defaultBackend` or `rules` must be specified"))
+        errors.append(invalid_value(path, rules, "either `defaultBackend` or `rules` must be specified"))
     if backend is not None:
-        found += _validate_backend(backend, f"{path}.defaultBackend")
+        errors += _validate_backend(backend, f"{path}.defaultBackend")
     for index, rule in enumerate(rules or ()):
-        found += _validate_ingress_rule(rule, f"{path}.rules[{index}]")
+        errors += _validate_ingress_rule(rule, f"{path}.rules[{index}]")
     for index, tls in enumerate(spec.get("tls") or ()):
-        for place, host in enumerate(tls.get("hosts") or ()):
-            found += _validate_host(host, f"{path}.tls[{index}].hosts[{place}]")
-        if not lax_secrets:
-            found += _validate_secret_name(tls.get("secretName", ""), f"{path}.tls[{index}].secretName")
+        for position, host in enumerate(tls.get("hosts") or ()):
+            errors += _validate_host(host, f"{path}.tls[{index}].hosts[{position}]")
+        if not skip_secret_names:
+            errors += _validate_secret_name(tls.get("secretName", ""), f"{path}.tls[{index}].secretName")
     class_name = spec.get("ingressClassName")
     if class_name is not None:
-        at = f"{path}.ingressClassName"
-        found += [invalid_value(at, class_name, reason) for reason in names.validate_dns1123_subdomain(class_name)]
+        subpath = f"{path}.ingressClassName"
+        errors += [
+            invalid_value(subpath, class_name, reason) for reason in names.validate_dns1123_subdomain(class_name)
+        ]
     old_class = (ingress["metadata"].get("annotations") or {}).get(INGRESS_CLASS_ANNOTATION)
-    if new and class_name is not None and old_class not in (None, class_name):
+    if is_create and class_name is not None and old_class not in (None, class_name):
         reason = "must match `ingressClassName` when both are specified"
-        found.append(invalid_value(f"annotations.{INGRESS_CLASS_ANNOTATION}", old_class, reason))
-    return found
+        errors.append(invalid_value(f"annotations.{INGRESS_CLASS_ANNOTATION}", old_class, reason))
+    return errors
 
 
 def _validate_secret_name(name: str, path: str) -> list[FieldError]:
@@ -83,14 +84,14 @@ def has_invalid_secret_names(ingress: JsonObject) -> bool:
 
 
 def validate_ingress_status(ingress: JsonObject) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     balancer = (ingress.get("status") or {}).get("loadBalancer") or {}
     for index, entry in enumerate(balancer.get("ingress") or ()):
         path = f"status.loadBalancer.ingress[{index}]"
         if entry.get("ip"):
-            found += validate_ip(entry["ip"], f"{path}.ip")
-        found += validate_balancer_host(entry.get("hostname", ""), f"{path}.hostname")
-    return found
+            errors += validate_ip(entry["ip"], f"{path}.ip")
+        errors += validate_balancer_host(entry.get("hostname", ""), f"{path}.hostname")
+    return errors
 
 
 def ingress_warnings(ingress: JsonObject) -> list[str]:
@@ -108,19 +109,19 @@ def _validate_host(host: str, path: str) -> list[FieldError]:
 
 def _validate_ingress_rule(rule: JsonObject, path: str) -> list[FieldError]:
     host, http = rule.get("host", ""), rule.get("http")
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if host:
         if parse_ip_sloppy(host) is not None:
-            found.append(invalid_value(f"{path}.host", host, "must be a DNS name, not an IP address"))
-        found += _validate_host(host, f"{path}.host")
+            errors.append(invalid_value(f"{path}.host", host, "must be a DNS name, not an IP address"))
+        errors += _validate_host(host, f"{path}.host")
     if http is None:
-        return found
+        return errors
     paths = http.get("paths") or []
     if not paths:
-        found.append(required(f"{path}.http.paths"))
+        errors.append(required(f"{path}.http.paths"))
     for index, entry in enumerate(paths):
-        found += _validate_ingress_path(entry, f"{path}.http.paths[{index}]")
-    return found
+        errors += _validate_ingress_path(entry, f"{path}.http.paths[{index}]")
+    return errors
 
 
 _INVALID_PATH_SEQUENCES = ("//", "/./", "/../", "%2f", "%2F")
@@ -129,25 +130,29 @@ _INVALID_PATH_SUFFIXES = ("/..", "/.")
 
 def _validate_ingress_path(entry: JsonObject, path: str) -> list[FieldError]:
     kind, text = entry.get("pathType"), entry.get("path", "")
-    at = f"{path}.path"
-    found: list[FieldError] = []
+    subpath = f"{path}.path"
+    errors: list[FieldError] = []
     if kind is None:
         return [required(f"{path}.pathType", "pathType must be specified")]
     if kind in ("Exact", "Prefix"):
         if not text.startswith("/"):
-            found.append(invalid_value(at, text, "must be an absolute path"))
-        found += [
-            invalid_value(at, text, f"must not contain '{part}'") for part in _INVALID_PATH_SEQUENCES if part in text
+            errors.append(invalid_value(subpath, text, "must be an absolute path"))
+        errors += [
+            invalid_value(subpath, text, f"must not contain '{part}'")
+            for part in _INVALID_PATH_SEQUENCES
+            if part in text
         ]
-        found += [
-            invalid_value(at, text, f"cannot end with '{end}'") for end in _INVALID_PATH_SUFFIXES if text.endswith(end)
+        errors += [
+            invalid_value(subpath, text, f"cannot end with '{end}'")
+            for end in _INVALID_PATH_SUFFIXES
+            if text.endswith(end)
         ]
     elif kind == "ImplementationSpecific":
         if text and not text.startswith("/"):
-            found.append(invalid_value(at, text, "must be an absolute path"))
+            errors.append(invalid_value(subpath, text, "must be an absolute path"))
     else:
-        found.append(not_supported(f"{path}.pathType", kind, _PATH_TYPES))
-    return found + _validate_backend(entry.get("backend") or {}, f"{path}.backend")
+        errors.append(not_supported(f"{path}.pathType", kind, _PATH_TYPES))
+    return errors + _validate_backend(entry.get("backend") or {}, f"{path}.backend")
 
 
 def _validate_backend(backend: JsonObject, path: str) -> list[FieldError]:
@@ -162,47 +167,51 @@ def _validate_backend(backend: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_reference(reference: JsonObject, path: str) -> list[FieldError]:
-    """A typed reference within a namespace: its names are such as can stand in a path."""
+    """Validate a TypedLocalObjectReference."""
     group = reference.get("apiGroup")
-    found = (
+    errors = (
         []
         if group is None
-        else [invalid_value(f"{path}.apiGroup", group, w) for w in names.validate_dns1123_subdomain(group)]
+        else [invalid_value(f"{path}.apiGroup", group, reason) for reason in names.validate_dns1123_subdomain(group)]
     )
-    return found + _validate_path_names(reference, path, "kind", "name")
+    return errors + _validate_path_names(reference, path, "kind", "name")
 
 
-def _validate_path_names(owner: JsonObject, path: str, *fields: str) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_path_names(parent: JsonObject, path: str, *fields: str) -> list[FieldError]:
+    errors: list[FieldError] = []
     for field in fields:
-        value = owner.get(field, "")
-        whys = names.validate_path_segment(value)
-        found += (
-            [invalid_value(f"{path}.{field}", value, reason) for reason in whys]
+        value = parent.get(field, "")
+        reasons = names.validate_path_segment(value)
+        errors += (
+            [invalid_value(f"{path}.{field}", value, reason) for reason in reasons]
             if value
             else [required(f"{path}.{field}")]
         )
-    return found
+    return errors
 
 
 def _validate_service_backend(service: JsonObject, path: str) -> list[FieldError]:
-    """path: of the backend; what is wrong with a port as a whole is told of that."""
-    name, port, at = service.get("name", ""), service.get("port") or {}, f"{path}.service"
-    found: list[FieldError] = []
+    """Validate the service of the Ingress backend at `path`."""
+    name, port, subpath = service.get("name", ""), service.get("port") or {}, f"{path}.service"
+    errors: list[FieldError] = []
     if name:
-        found += [invalid_value(f"{at}.name", name, reason) for reason in names.validate_dns1123_label(name)]
+        errors += [invalid_value(f"{subpath}.name", name, reason) for reason in names.validate_dns1123_label(name)]
     else:
-        found.append(required(f"{at}.name"))
+        errors.append(required(f"{subpath}.name"))
     port_name, number = port.get("name", ""), port.get("number", 0)
     if port_name and number:
-        found.append(invalid_value(path, "", "cannot set both port name & port number"))
+        errors.append(invalid_value(path, "", "cannot set both port name & port number"))
     elif port_name:
-        found += [invalid_value(f"{at}.port.name", port_name, reason) for reason in names.validate_port_name(port_name)]
+        errors += [
+            invalid_value(f"{subpath}.port.name", port_name, reason) for reason in names.validate_port_name(port_name)
+        ]
     elif number:
-        found += [invalid_value(f"{at}.port.number", number, reason) for reason in names.validate_port_number(number)]
+        errors += [
+            invalid_value(f"{subpath}.port.number", number, reason) for reason in names.validate_port_number(number)
+        ]
     else:
-        found.append(required(path, "port name or number is required"))
-    return found
+        errors.append(required(path, "port name or number is required"))
+    return errors
 
 
 _MAX_CONTROLLER_LENGTH = 250
@@ -210,102 +219,102 @@ _MAX_CONTROLLER_LENGTH = 250
 
 def validate_ingress_class(spec: JsonObject) -> list[FieldError]:
     controller, path = spec.get("controller", ""), "spec.controller"
-    found = [too_long(path, _MAX_CONTROLLER_LENGTH)] if names.byte_length(controller) > _MAX_CONTROLLER_LENGTH else []
-    found += validate_domain_prefixed_path(controller, path)
+    errors = [too_long(path, _MAX_CONTROLLER_LENGTH)] if names.byte_length(controller) > _MAX_CONTROLLER_LENGTH else []
+    errors += validate_domain_prefixed_path(controller, path)
     parameters = spec.get("parameters")
-    return found if parameters is None else found + _validate_class_parameters(parameters, "spec.parameters")
+    return errors if parameters is None else errors + _validate_class_parameters(parameters, "spec.parameters")
 
 
 def _validate_class_parameters(parameters: JsonObject, path: str) -> list[FieldError]:
-    found = _validate_reference(parameters, path)
-    wrong = validate_one_of(parameters, path, "scope", ("Cluster", "Namespace"))
+    errors = _validate_reference(parameters, path)
+    scope_errors = validate_one_of(parameters, path, "scope", ("Cluster", "Namespace"))
     namespace = parameters.get("namespace")
-    if wrong:
-        return found + wrong
+    if scope_errors:
+        return errors + scope_errors
     if parameters.get("scope") == "Namespace":
         if namespace is None:
-            found.append(required(f"{path}.namespace", "`parameters.scope` is set to 'Namespace'"))
+            errors.append(required(f"{path}.namespace", "`parameters.scope` is set to 'Namespace'"))
         else:
-            found += [
+            errors += [
                 invalid_value(f"{path}.namespace", namespace, reason)
                 for reason in names.validate_dns1123_label(namespace)
             ]
     elif namespace is not None:
-        found.append(forbidden_field(f"{path}.namespace", "`parameters.scope` is set to 'Cluster'"))
-    return found
+        errors.append(forbidden_field(f"{path}.namespace", "`parameters.scope` is set to 'Cluster'"))
+    return errors
 
 
-def validate_network_policy(spec: JsonObject, known: frozenset[str] = frozenset()) -> list[FieldError]:
-    found = validate_label_selector(spec.get("podSelector"), "spec.podSelector")
+def validate_network_policy(spec: JsonObject, old_cidrs: frozenset[str] = frozenset()) -> list[FieldError]:
+    errors = validate_label_selector(spec.get("podSelector"), "spec.podSelector")
     for field, peers in (("ingress", "from"), ("egress", "to")):
         for index, rule in enumerate(spec.get(field) or ()):
             path = f"spec.{field}[{index}]"
-            for place, port in enumerate(rule.get("ports") or ()):
-                found += _validate_policy_port(port, f"{path}.ports[{place}]")
-            for place, peer in enumerate(rule.get(peers) or ()):
-                found += _validate_policy_peer(peer, f"{path}.{peers}[{place}]", known)
+            for position, port in enumerate(rule.get("ports") or ()):
+                errors += _validate_policy_port(port, f"{path}.ports[{position}]")
+            for position, peer in enumerate(rule.get(peers) or ()):
+                errors += _validate_policy_peer(peer, f"{path}.{peers}[{position}]", old_cidrs)
     types = spec.get("policyTypes") or []
     if len(types) > 2:
         reason = "may not specify more than two policyTypes"
-        return [*found, invalid_value("spec.policyTypes", types, reason)]
+        return [*errors, invalid_value("spec.policyTypes", types, reason)]
     for index, kind in enumerate(types):
         if kind not in _POLICY_TYPES:
-            found.append(not_supported(f"spec.policyTypes[{index}]", kind, _POLICY_TYPES))
-    return found
+            errors.append(not_supported(f"spec.policyTypes[{index}]", kind, _POLICY_TYPES))
+    return errors
 
 
 def _validate_policy_port(port: JsonObject, path: str) -> list[FieldError]:
     protocol, number, end = port.get("protocol"), port.get("port"), port.get("endPort")
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if protocol is not None and protocol not in _PROTOCOLS:
-        found.append(not_supported(f"{path}.protocol", protocol, _PROTOCOLS))
+        errors.append(not_supported(f"{path}.protocol", protocol, _PROTOCOLS))
     if isinstance(number, int):
-        found += [invalid_value(f"{path}.port", number, reason) for reason in names.validate_port_number(number)]
+        errors += [invalid_value(f"{path}.port", number, reason) for reason in names.validate_port_number(number)]
         if end is not None and end < number:
-            found.append(invalid_value(f"{path}.endPort", end, "must be greater than or equal to `port`"))
+            errors.append(invalid_value(f"{path}.endPort", end, "must be greater than or equal to `port`"))
         if end is not None:
-            found += [invalid_value(f"{path}.endPort", end, reason) for reason in names.validate_port_number(end)]
-        return found
+            errors += [invalid_value(f"{path}.endPort", end, reason) for reason in names.validate_port_number(end)]
+        return errors
     if end is not None:
-        lacking = "not specified" if number is None else "non-numeric"
-        found.append(invalid_value(f"{path}.endPort", end, f"may not be specified when `port` is {lacking}"))
+        problem = "not specified" if number is None else "non-numeric"
+        errors.append(invalid_value(f"{path}.endPort", end, f"may not be specified when `port` is {problem}"))
     if number is not None:
-        found += [invalid_value(f"{path}.port", number, reason) for reason in names.validate_port_name(number)]
-    return found
+        errors += [invalid_value(f"{path}.port", number, reason) for reason in names.validate_port_name(number)]
+    return errors
 
 
 _PEERS = ("podSelector", "namespaceSelector", "ipBlock")
 
 
-def _validate_policy_peer(peer: JsonObject, path: str, known: frozenset[str]) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_policy_peer(peer: JsonObject, path: str, old_cidrs: frozenset[str]) -> list[FieldError]:
+    errors: list[FieldError] = []
     for field in ("podSelector", "namespaceSelector"):
-        found += validate_label_selector(peer.get(field), f"{path}.{field}")
-    block, given = peer.get("ipBlock"), [field for field in _PEERS if peer.get(field) is not None]
+        errors += validate_label_selector(peer.get(field), f"{path}.{field}")
+    block, populated = peer.get("ipBlock"), [field for field in _PEERS if peer.get(field) is not None]
     if block is not None:
-        found += _validate_ip_block(block, f"{path}.ipBlock", known)
-    if not given:
-        found.append(required(path, "must specify a peer"))
-    elif len(given) > 1 and block is not None:
-        found.append(forbidden_field(path, "may not specify both ipBlock and another peer"))
-    return found
+        errors += _validate_ip_block(block, f"{path}.ipBlock", old_cidrs)
+    if not populated:
+        errors.append(required(path, "must specify a peer"))
+    elif len(populated) > 1 and block is not None:
+        errors.append(forbidden_field(path, "may not specify both ipBlock and another peer"))
+    return errors
 
 
-def _validate_ip_block(block: JsonObject, path: str, known: frozenset[str]) -> list[FieldError]:
-    """known: networks that the policy had before, in whatever spelling."""
+def _validate_ip_block(block: JsonObject, path: str, old_cidrs: frozenset[str]) -> list[FieldError]:
+    """Validate an `ipBlock`. The notation of CIDRs in `old_cidrs` is not checked again."""
     text = block.get("cidr", "")
     if not text:
         return [required(f"{path}.cidr")]
-    found = [] if text in known else validate_cidr(text, f"{path}.cidr")
+    errors = [] if text in old_cidrs else validate_cidr(text, f"{path}.cidr")
     outer = parse_cidr_sloppy(text)
     if outer is None:
-        return found
+        return errors
     for index, excepted in enumerate(block.get("except") or ()):
-        at, inner = f"{path}.except[{index}]", parse_cidr_sloppy(excepted)
-        found += [] if excepted in known else validate_cidr(excepted, at)
+        subpath, inner = f"{path}.except[{index}]", parse_cidr_sloppy(excepted)
+        errors += [] if excepted in old_cidrs else validate_cidr(excepted, subpath)
         if inner is not None and not _is_strict_subnet(inner, outer):
-            found.append(invalid_value(at, excepted, "must be a strict subset of `cidr`"))
-    return found
+            errors.append(invalid_value(subpath, excepted, "must be a strict subset of `cidr`"))
+    return errors
 
 
 def _is_strict_subnet(inner: Network, outer: Network) -> bool:
@@ -326,7 +335,7 @@ def collect_cidrs(policy: JsonObject) -> frozenset[str]:
 
 
 def validate_ip_address_name(name: str) -> list[str]:
-    """Why a name is no canonical address."""
+    """Return the reasons why a name is not a canonical IP address."""
     return [
         error.message.removeprefix(f"Invalid value: {go_value(name)}: ") for error in validate_canonical_ip(name, "")
     ]
@@ -337,23 +346,23 @@ def validate_ip_address(obj: JsonObject) -> list[FieldError]:
     if reference is None:
         return [required(path)]
     group, namespace = reference.get("group", ""), reference.get("namespace", "")
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if group:
-        found += [invalid_value(f"{path}.group", group, reason) for reason in names.validate_dns1123_subdomain(group)]
-    found += _validate_path_names(reference, path, "resource", "name")
-    return found + [
+        errors += [invalid_value(f"{path}.group", group, reason) for reason in names.validate_dns1123_subdomain(group)]
+    errors += _validate_path_names(reference, path, "resource", "name")
+    return errors + [
         invalid_value(f"{path}.namespace", namespace, reason) for reason in names.validate_path_segment(namespace)
     ]
 
 
 def validate_ip_address_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
     reference = new["spec"].get("parentRef")
-    shown = (
+    formatted = (
         None
         if reference is None
         else {name: reference.get(name.lower(), "") for name in ("Group", "Resource", "Namespace", "Name")}
     )
-    return validate_immutable(reference, old["spec"].get("parentRef"), "spec.parentRef", shown)
+    return validate_immutable(reference, old["spec"].get("parentRef"), "spec.parentRef", formatted)
 
 
 def validate_service_cidr(spec: JsonObject) -> list[FieldError]:
@@ -362,32 +371,32 @@ def validate_service_cidr(spec: JsonObject) -> list[FieldError]:
         return [required(path, "at least one CIDR required")]
     if len(cidrs) > 2:
         return [invalid_value(path, {"CIDRs": cidrs}, "may only hold up to 2 values")]
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for index, text in enumerate(cidrs):
-        found += validate_canonical_cidr(text, f"{path}[{index}]")
+        errors += validate_canonical_cidr(text, f"{path}[{index}]")
     families = [network.version for network in map(parse_cidr_sloppy, cidrs) if network is not None]
     if len(families) == 2 and families[0] == families[1]:
         reason = "may specify no more than one IP for each IP family, i.e 192.168.0.0/24 and 2001:db8::/64"
-        found.append(invalid_value(path, cidrs, reason))
-    return found
+        errors.append(invalid_value(path, cidrs, reason))
+    return errors
 
 
 def validate_service_cidr_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
-    """A range stays; one of the other family may come to it."""
-    cidrs, had, path = new.get("cidrs") or [], old.get("cidrs") or [], "spec.cidrs"
-    if (len(had), len(cidrs)) != (1, 2) and len(had) != len(cidrs):
+    """Reject changes to `spec.cidrs`, except for adding a CIDR of the other IP family."""
+    cidrs, old_cidrs, path = new.get("cidrs") or [], old.get("cidrs") or [], "spec.cidrs"
+    if (len(old_cidrs), len(cidrs)) != (1, 2) and len(old_cidrs) != len(cidrs):
         return [invalid_value(path, cidrs or None, IMMUTABLE_MSG)]
-    found = [
+    errors = [
         invalid_value(f"{path}[{index}]", text, IMMUTABLE_MSG)
-        for index, (text, was) in enumerate(zip(cidrs, had, strict=False))
-        if text != was
+        for index, (text, old_cidr) in enumerate(zip(cidrs, old_cidrs, strict=False))
+        if text != old_cidr
     ]
-    return found if len(had) == len(cidrs) else found + validate_service_cidr(new)
+    return errors if len(old_cidrs) == len(cidrs) else errors + validate_service_cidr(new)
 
 
 class IngressStrategy(SpecStrategy):
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
-        """Rules that are none go where they are not needed; validation shows those that are missed."""
+        """Drop empty `rules` if there is a default backend. Otherwise keep them for the validation error."""
         if not spec.get("rules") and "defaultBackend" in spec:
             spec.pop("rules", None)
 
@@ -395,10 +404,10 @@ class IngressStrategy(SpecStrategy):
         obj["status"] = {"loadBalancer": {}}
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        return validate_ingress(obj, new=True)
+        return validate_ingress(obj, is_create=True)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        return validate_ingress(obj, new=False, lax_secrets=has_invalid_secret_names(old))
+        return validate_ingress(obj, is_create=False, skip_secret_names=has_invalid_secret_names(old))
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_ingress_status(obj)
@@ -419,8 +428,8 @@ class IngressClassStrategy(SpecStrategy):
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         controller = obj["spec"].get("controller", "")
-        fixed = validate_immutable(controller, old["spec"].get("controller", ""), "spec.controller")
-        return fixed + self.validate(obj, context)
+        errors = validate_immutable(controller, old["spec"].get("controller", ""), "spec.controller")
+        return errors + self.validate(obj, context)
 
 
 class NetworkPolicyStrategy(SpecStrategy):

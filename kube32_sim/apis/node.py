@@ -15,26 +15,26 @@ from kube32_sim.apis.validation import validate_immutable
 
 def validate_runtime_class(obj: JsonObject) -> list[FieldError]:
     handler = obj.get("handler", "")
-    found = [invalid_value("handler", handler, reason) for reason in names.validate_dns1123_label(handler) if handler]
-    found += [] if handler else [required("handler")]
+    errors = [invalid_value("handler", handler, reason) for reason in names.validate_dns1123_label(handler) if handler]
+    errors += [] if handler else [required("handler")]
     if obj.get("overhead") is not None:
-        found += validate_resources({"limits": obj["overhead"].get("podFixed")}, (), "overhead")
+        errors += validate_resources({"limits": obj["overhead"].get("podFixed")}, (), "overhead")
     scheduling = obj.get("scheduling") or {}
-    found += validate_labels(scheduling.get("nodeSelector") or {}, "scheduling.nodeSelector")
+    errors += validate_labels(scheduling.get("nodeSelector") or {}, "scheduling.nodeSelector")
     tolerations, path = scheduling.get("tolerations") or [], "scheduling.tolerations"
-    found += validate_tolerations(tolerations, path)
-    keys = [tuple(each.get(field, "") for field in ("key", "operator", "value", "effect")) for each in tolerations]
-    return found + [
-        duplicate(f"{path}[{index}]", _format_toleration(each))
-        for index, each in enumerate(tolerations)
+    errors += validate_tolerations(tolerations, path)
+    keys = [tuple(item.get(field, "") for field in ("key", "operator", "value", "effect")) for item in tolerations]
+    return errors + [
+        duplicate(f"{path}[{index}]", _format_toleration(item))
+        for index, item in enumerate(tolerations)
         if keys[index] in keys[:index]
     ]
 
 
 def _format_toleration(toleration: JsonObject) -> JsonObject:
-    """A toleration as messages show it: Go's struct, whose names begin with a capital."""
-    shown = {field.capitalize(): toleration.get(field, "") for field in ("key", "operator", "value", "effect")}
-    return shown | {"TolerationSeconds": toleration.get("tolerationSeconds")}
+    """Convert a toleration to the Go struct that upstream prints in error messages."""
+    struct = {field.capitalize(): toleration.get(field, "") for field in ("key", "operator", "value", "effect")}
+    return struct | {"TolerationSeconds": toleration.get("tolerationSeconds")}
 
 
 def validate_runtime_class_update(new: JsonObject, old: JsonObject) -> list[FieldError]:

@@ -20,30 +20,30 @@ _BUDGET_COUNTS = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "exp
 
 
 def validate_disruption_budget(spec: JsonObject) -> list[FieldError]:
-    least, most = spec.get("minAvailable"), spec.get("maxUnavailable")
-    found: list[FieldError] = []
-    if least is not None and most is not None:
-        shown = {
-            "MinAvailable": least,
+    min_available, max_unavailable = spec.get("minAvailable"), spec.get("maxUnavailable")
+    errors: list[FieldError] = []
+    if min_available is not None and max_unavailable is not None:
+        formatted = {
+            "MinAvailable": min_available,
             "Selector": format_selector(spec.get("selector")),
-            "MaxUnavailable": most,
+            "MaxUnavailable": max_unavailable,
             "UnhealthyPodEvictionPolicy": spec.get("unhealthyPodEvictionPolicy"),
         }
-        found.append(invalid_value("spec", shown, "minAvailable and maxUnavailable cannot be both set"))
-    for field, value in (("minAvailable", least), ("maxUnavailable", most)):
+        errors.append(invalid_value("spec", formatted, "minAvailable and maxUnavailable cannot be both set"))
+    for field, value in (("minAvailable", min_available), ("maxUnavailable", max_unavailable)):
         if value is not None:
-            found += validate_int_or_percent(value, f"spec.{field}") + validate_max_100_percent(value, f"spec.{field}")
-    found += validate_label_selector(spec.get("selector"), "spec.selector")
+            errors += validate_int_or_percent(value, f"spec.{field}") + validate_max_100_percent(value, f"spec.{field}")
+    errors += validate_label_selector(spec.get("selector"), "spec.selector")
     policy = spec.get("unhealthyPodEvictionPolicy")
     policies = ("AlwaysAllow", "IfHealthyBudget")
     if policy is not None and policy not in policies:
-        found.append(not_supported("spec.unhealthyPodEvictionPolicy", policy, policies))
-    return found
+        errors.append(not_supported("spec.unhealthyPodEvictionPolicy", policy, policies))
+    return errors
 
 
 def validate_disruption_status(status: JsonObject) -> list[FieldError]:
-    found = validate_conditions(status.get("conditions"), "status.conditions")
-    return found + validate_non_negative(status, "status", *_BUDGET_COUNTS)
+    errors = validate_conditions(status.get("conditions"), "status.conditions")
+    return errors + validate_non_negative(status, "status", *_BUDGET_COUNTS)
 
 
 class PodDisruptionBudgetStrategy(ConditionalUpdateStrategy):

@@ -26,8 +26,7 @@ from kube32_sim.apis.validation import validate_immutable
 
 Validator = Callable[[Any, str], list[FieldError]]
 
-_MAX_ITEMS = 32
-"""Of requests, selectors, constraints, settings each."""
+_MAX_ITEMS = 32  # applies separately to requests, selectors, constraints and configs
 
 _MAX_SUBREQUESTS = 8
 _MAX_DEVICES = 128
@@ -40,24 +39,24 @@ _NO_REQUEST_MSG = (
 
 
 def _validate_list(items: Sequence[Any], maximum: int, check: Validator, path: str) -> list[FieldError]:
-    found = [too_many(path, len(items), maximum)] if len(items) > maximum else []
+    errors = [too_many(path, len(items), maximum)] if len(items) > maximum else []
     for index, item in enumerate(items):
-        found += check(item, f"{path}[{index}]")
-    return found
+        errors += check(item, f"{path}[{index}]")
+    return errors
 
 
 def _validate_set(
     items: Sequence[Any], maximum: int, check: Validator, key: Callable[[Any], str], path: str
 ) -> list[FieldError]:
-    """A list in which no key comes twice."""
+    """Validate a list whose items must have unique keys."""
     seen: set[str] = set()
 
-    def check_once(item: Any, at: str) -> list[FieldError]:
-        found, name = check(item, at), key(item)
+    def check_once(item: Any, field_path: str) -> list[FieldError]:
+        errors, name = check(item, field_path), key(item)
         if name in seen:
-            found.append(duplicate(at, name))
+            errors.append(duplicate(field_path, name))
         seen.add(name)
-        return found
+        return errors
 
     return _validate_list(items, maximum, check_once, path)
 
@@ -67,32 +66,37 @@ def _name_of(item: JsonObject) -> str:
 
 
 def validate_resource_claim(spec: JsonObject, path: str = "spec") -> list[FieldError]:
-    devices, at = spec.get("devices") or {}, f"{path}.devices"
+    """Validate the spec of a ResourceClaim."""
+    devices, field_path = spec.get("devices") or {}, f"{path}.devices"
     requests = devices.get("requests") or []
-    known = {_name_of(each): {_name_of(sub) for sub in each.get("firstAvailable") or ()} for each in requests}
-    known_names = {*known, *(f"{name}/{sub}" for name, subs in known.items() for sub in subs)}
+    subrequests = {
+        _name_of(request): {_name_of(sub) for sub in request.get("firstAvailable") or ()} for request in requests
+    }
+    known_names = {*subrequests, *(f"{name}/{sub}" for name, subs in subrequests.items() for sub in subs)}
 
-    def reference(name: str, where: str) -> list[FieldError]:
+    def validate_reference(name: str, item_path: str) -> list[FieldError]:
         parts = name.split("/")
         if len(parts) > 2:
-            return [invalid_value(where, name, _NO_REQUEST_MSG)]
-        found = [error for part in parts for error in _validate_label(part, where)]
-        return found if name in known_names else [*found, invalid_value(where, name, _NO_REQUEST_MSG)]
+            return [invalid_value(item_path, name, _NO_REQUEST_MSG)]
+        errors = [error for part in parts for error in _validate_label(part, item_path)]
+        return errors if name in known_names else [*errors, invalid_value(item_path, name, _NO_REQUEST_MSG)]
 
-    def constraint(item: JsonObject, where: str) -> list[FieldError]:
-        found = _validate_set(item.get("requests") or [], _MAX_ITEMS, reference, str, f"{where}.requests")
+    def validate_constraint(item: JsonObject, item_path: str) -> list[FieldError]:
+        errors = _validate_set(item.get("requests") or [], _MAX_ITEMS, validate_reference, str, f"{item_path}.requests")
         if not item.get("matchAttribute") and not item.get("distinctAttribute"):
-            found.append(required(f"{where}.matchAttribute"))
-        return found
+            errors.append(required(f"{item_path}.matchAttribute"))
+        return errors
 
-    def setting(item: JsonObject, where: str) -> list[FieldError]:
+    def validate_config(item: JsonObject, item_path: str) -> list[FieldError]:
         return _validate_set(
-            item.get("requests") or [], _MAX_ITEMS, reference, str, f"{where}.requests"
-        ) + _validate_opaque(item, where)
+            item.get("requests") or [], _MAX_ITEMS, validate_reference, str, f"{item_path}.requests"
+        ) + _validate_opaque(item, item_path)
 
-    found = _validate_set(requests, _MAX_ITEMS, _validate_request, _name_of, f"{at}.requests")
-    found += _validate_list(devices.get("constraints") or [], _MAX_ITEMS, constraint, f"{at}.constraints")
-    return found + _validate_list(devices.get("config") or [], _MAX_ITEMS, setting, f"{at}.config")
+    errors = _validate_set(requests, _MAX_ITEMS, _validate_request, _name_of, f"{field_path}.requests")
+    errors += _validate_list(
+        devices.get("constraints") or [], _MAX_ITEMS, validate_constraint, f"{field_path}.constraints"
+    )
+    return errors + _validate_list(devices.get("config") or [], _MAX_ITEMS, validate_config, f"{field_path}.config")
 
 
 def _validate_label(name: str, path: str) -> list[FieldError]:
@@ -100,17 +104,19 @@ def _validate_label(name: str, path: str) -> list[FieldError]:
 
 
 def _validate_request(request: JsonObject, path: str) -> list[FieldError]:
-    found = _validate_label(_name_of(request), f"{path}.name")
+    errors = _validate_label(_name_of(request), f"{path}.name")
     exact, alternatives = request.get("exactly"), request.get("firstAvailable") or []
     if exact is None and not alternatives:
-        found.append(required(path, _ONE_OF_MSG))
+        errors.append(required(path, _ONE_OF_MSG))
     elif exact is not None and alternatives:
-        found.append(invalid_value(path, None, f"{_ONE_OF_MSG}, but multiple fields are set"))
+        errors.append(invalid_value(path, None, f"{_ONE_OF_MSG}, but multiple fields are set"))
     elif exact is not None:
-        found += _validate_exact_request(exact, f"{path}.exactly")
+        errors += _validate_exact_request(exact, f"{path}.exactly")
     else:
-        found += _validate_set(alternatives, _MAX_SUBREQUESTS, _validate_subrequest, _name_of, f"{path}.firstAvailable")
-    return found
+        errors += _validate_set(
+            alternatives, _MAX_SUBREQUESTS, _validate_subrequest, _name_of, f"{path}.firstAvailable"
+        )
+    return errors
 
 
 def _validate_subrequest(request: JsonObject, path: str) -> list[FieldError]:
@@ -121,21 +127,21 @@ _MODES = ("All", "ExactCount")
 
 
 def _validate_exact_request(request: JsonObject, path: str) -> list[FieldError]:
-    name, at = request.get("deviceClassName", ""), f"{path}.deviceClassName"
-    found = (
-        [invalid_value(at, name, reason) for reason in names.validate_dns1123_subdomain(name)]
+    name, field_path = request.get("deviceClassName", ""), f"{path}.deviceClassName"
+    errors = (
+        [invalid_value(field_path, name, reason) for reason in names.validate_dns1123_subdomain(name)]
         if name
-        else [required(at)]
+        else [required(field_path)]
     )
-    found += _validate_list(request.get("selectors") or [], _MAX_ITEMS, _validate_selector, f"{path}.selectors")
+    errors += _validate_list(request.get("selectors") or [], _MAX_ITEMS, _validate_selector, f"{path}.selectors")
     mode, count = request.get("allocationMode", ""), request.get("count", 0)
     if mode not in _MODES:
-        found.append(not_supported(f"{path}.allocationMode", mode, _MODES))
+        errors.append(not_supported(f"{path}.allocationMode", mode, _MODES))
     elif mode == "All" and count:
-        found.append(invalid_value(f"{path}.count", count, "must not be specified when allocationMode is 'All'"))
+        errors.append(invalid_value(f"{path}.count", count, "must not be specified when allocationMode is 'All'"))
     elif mode == "ExactCount" and count <= 0:
-        found.append(invalid_value(f"{path}.count", count, "must be greater than zero"))
-    return found
+        errors.append(invalid_value(f"{path}.count", count, "must be greater than zero"))
+    return errors
 
 
 def _validate_selector(selector: JsonObject, path: str) -> list[FieldError]:
@@ -146,23 +152,23 @@ def _validate_selector(selector: JsonObject, path: str) -> list[FieldError]:
     return [too_long(f"{path}.cel.expression", _MAX_EXPRESSION_LENGTH)] if size > _MAX_EXPRESSION_LENGTH else []
 
 
-def _validate_opaque(setting: JsonObject, path: str) -> list[FieldError]:
-    opaque, at = setting.get("opaque"), f"{path}.opaque"
+def _validate_opaque(config: JsonObject, path: str) -> list[FieldError]:
+    opaque, field_path = config.get("opaque"), f"{path}.opaque"
     if opaque is None:
-        return [required(at)]
-    found = validate_driver_name(opaque.get("driver", ""), f"{at}.driver")
-    return found if opaque.get("parameters") is not None else [*found, required(f"{at}.parameters")]
+        return [required(field_path)]
+    errors = validate_driver_name(opaque.get("driver", ""), f"{field_path}.driver")
+    return errors if opaque.get("parameters") is not None else [*errors, required(f"{field_path}.parameters")]
 
 
 def validate_device_class(spec: JsonObject) -> list[FieldError]:
-    found = _validate_list(spec.get("selectors") or [], _MAX_ITEMS, _validate_selector, "spec.selectors")
-    found += _validate_list(spec.get("config") or [], _MAX_ITEMS, _validate_opaque, "spec.config")
+    errors = _validate_list(spec.get("selectors") or [], _MAX_ITEMS, _validate_selector, "spec.selectors")
+    errors += _validate_list(spec.get("config") or [], _MAX_ITEMS, _validate_opaque, "spec.config")
     name = spec.get("extendedResourceName")
     if name is not None and (
         "/" not in name or "kubernetes.io/" in name or names.validate_qualified_name(f"requests.{name}")
     ):
-        found.append(invalid_value("spec.extendedResourceName", name, "must be a valid extended resource name"))
-    return found
+        errors.append(invalid_value("spec.extendedResourceName", name, "must be a valid extended resource name"))
+    return errors
 
 
 _NODE_SELECTION_FIELDS = ("nodeName", "nodeSelector", "allNodes", "perDeviceNodeSelection")
@@ -170,57 +176,58 @@ _NODE_SELECTION_MSG = f"exactly one of {', '.join(f'`{place}`' for place in _NOD
 
 
 def validate_resource_slice(spec: JsonObject, old: JsonObject | None) -> list[FieldError]:
+    """Validate the spec of a ResourceSlice. `old` is the previous spec on an update."""
     pool = spec.get("pool") or {}
-    found = validate_driver_name(spec.get("driver", ""), "spec.driver") + _validate_pool(pool)
+    errors = validate_driver_name(spec.get("driver", ""), "spec.driver") + _validate_pool(pool)
     if old is not None:
-        found += validate_immutable(pool.get("name"), (old.get("pool") or {}).get("name"), "spec.pool.name")
+        errors += validate_immutable(pool.get("name"), (old.get("pool") or {}).get("name"), "spec.pool.name")
         for field in ("driver", "nodeName"):
-            found += validate_immutable(spec.get(field), old.get(field), f"spec.{field}")
-    found += _validate_node_selection(spec)
+            errors += validate_immutable(spec.get(field), old.get(field), f"spec.{field}")
+    errors += _validate_node_selection(spec)
 
-    def device(item: JsonObject, path: str) -> list[FieldError]:
+    def validate_device(item: JsonObject, path: str) -> list[FieldError]:
         return _validate_label(_name_of(item), f"{path}.name")
 
-    return found + _validate_set(spec.get("devices") or [], _MAX_DEVICES, device, _name_of, "spec.devices")
+    return errors + _validate_set(spec.get("devices") or [], _MAX_DEVICES, validate_device, _name_of, "spec.devices")
 
 
 def _validate_pool(pool: JsonObject) -> list[FieldError]:
     name, path = _name_of(pool), "spec.pool.name"
-    found = [] if name else [required(path)]
+    errors = [] if name else [required(path)]
     if len(name) > _MAX_POOL_LENGTH:
-        found.append(too_long(path, _MAX_POOL_LENGTH))
+        errors.append(too_long(path, _MAX_POOL_LENGTH))
     parts: Iterable[str] = name.split("/") if name else ()
-    found += [invalid_value(path, part, reason) for part in parts for reason in names.validate_dns1123_subdomain(part)]
+    errors += [invalid_value(path, part, reason) for part in parts for reason in names.validate_dns1123_subdomain(part)]
     count, generation = pool.get("resourceSliceCount", 0), pool.get("generation", 0)
     if count <= 0:
-        found.append(invalid_value("spec.pool.resourceSliceCount", count, "must be greater than zero"))
+        errors.append(invalid_value("spec.pool.resourceSliceCount", count, "must be greater than zero"))
     if generation < 0:
-        found.append(invalid_value("spec.pool.generation", generation, "must be greater than or equal to zero"))
-    return found
+        errors.append(invalid_value("spec.pool.generation", generation, "must be greater than or equal to zero"))
+    return errors
 
 
 def _validate_node_selection(spec: JsonObject) -> list[FieldError]:
-    found: list[FieldError] = []
-    given = [f"`{place}`" for place in _NODE_SELECTION_FIELDS if spec.get(place)]
+    errors: list[FieldError] = []
+    given = [f"`{name}`" for name in _NODE_SELECTION_FIELDS if spec.get(name)]
     if "nodeName" in spec:
         node, path = spec["nodeName"], "spec.nodeName"
-        found += [invalid_value(path, node, reason) for reason in names.validate_dns1123_subdomain(node)]
+        errors += [invalid_value(path, node, reason) for reason in names.validate_dns1123_subdomain(node)]
     if spec.get("nodeSelector"):
-        found += validate_node_selector(spec["nodeSelector"], "spec.nodeSelector")
+        errors += validate_node_selector(spec["nodeSelector"], "spec.nodeSelector")
     for field in ("allNodes", "perDeviceNodeSelection"):
         if spec.get(field) is False:
-            found.append(invalid_value(f"spec.{field}", False, "must be either unset or set to true"))
+            errors.append(invalid_value(f"spec.{field}", False, "must be either unset or set to true"))
     if not given:
-        found.append(required("spec", _NODE_SELECTION_MSG))
+        errors.append(required("spec", _NODE_SELECTION_MSG))
     elif len(given) > 1:
-        found.append(
+        errors.append(
             invalid_value("spec", f"{{{', '.join(given)}}}", f"{_NODE_SELECTION_MSG}, but multiple fields are set")
         )
-    return found
+    return errors
 
 
 class ResourceClaimStrategy(SpecStrategy):
-    """A device claim: what it asks for never changes."""
+    """Write strategy for ResourceClaims, whose spec is immutable."""
 
     returns_deleted = True
     status_reset_metadata = ALL_METADATA

@@ -10,7 +10,7 @@ from kube32_sim.apis.validation import validate_immutable
 
 
 class PriorityClassStrategy(Strategy):
-    """Its generation stays 1: nothing that counts may change."""
+    """Write strategy for PriorityClasses. The generation stays at 1 because all relevant fields are immutable."""
 
     def default(self, obj: JsonObject) -> None:
         obj.setdefault("value", 0)
@@ -23,11 +23,11 @@ class PriorityClassStrategy(Strategy):
         return rbac.validate_priority_class(obj)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        found: list[FieldError] = []
+        errors: list[FieldError] = []
         if obj.get("value") != old.get("value"):
-            found.append(forbidden_field("value", "may not be changed in an update."))
+            errors.append(forbidden_field("value", "may not be changed in an update."))
         policy = obj.get("preemptionPolicy")
-        return found + validate_immutable(policy, old.get("preemptionPolicy"), "preemptionPolicy")
+        return errors + validate_immutable(policy, old.get("preemptionPolicy"), "preemptionPolicy")
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {

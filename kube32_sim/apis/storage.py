@@ -31,21 +31,21 @@ _MAX_BYTES = 256 * 1024
 _MAX_ERROR_LENGTH = 1024
 
 
-def _total_bytes(texts: JsonObject) -> int:
-    return sum(names.byte_length(text) for item in texts.items() for text in item)
+def _total_bytes(mapping: JsonObject) -> int:
+    return sum(names.byte_length(text) for item in mapping.items() for text in item)
 
 
 def validate_storage_class(obj: JsonObject) -> list[FieldError]:
-    found = _validate_provisioner(obj.get("provisioner", ""), "provisioner")
-    found += _validate_parameters(obj.get("parameters") or {})
+    errors = _validate_provisioner(obj.get("provisioner", ""), "provisioner")
+    errors += _validate_parameters(obj.get("parameters") or {})
     policy = obj.get("reclaimPolicy")
     if policy and policy not in ("Delete", "Retain"):
-        found.append(not_supported("reclaimPolicy", policy, ("Delete", "Retain")))
+        errors.append(not_supported("reclaimPolicy", policy, ("Delete", "Retain")))
     mode = obj.get("volumeBindingMode")
     if mode not in _BINDING_MODES:
         path = "volumeBindingMode"
-        found.append(required(path) if mode is None else not_supported(path, mode, _BINDING_MODES))
-    return found + _validate_topologies(obj.get("allowedTopologies") or ())
+        errors.append(required(path) if mode is None else not_supported(path, mode, _BINDING_MODES))
+    return errors + _validate_topologies(obj.get("allowedTopologies") or ())
 
 
 def _validate_provisioner(name: str, path: str) -> list[FieldError]:
@@ -57,51 +57,51 @@ def _validate_provisioner(name: str, path: str) -> list[FieldError]:
 def _validate_parameters(parameters: JsonObject, path: str = "parameters") -> list[FieldError]:
     if len(parameters) > _MAX_PARAMETERS:
         return [too_long(path, _MAX_PARAMETERS)]
-    found = [invalid_value(path, key, "field can not be empty.") for key in parameters if not key]
-    return [*found, too_long(path, _MAX_BYTES)] if _total_bytes(parameters) > _MAX_BYTES else found
+    errors = [invalid_value(path, key, "field can not be empty.") for key in parameters if not key]
+    return [*errors, too_long(path, _MAX_BYTES)] if _total_bytes(parameters) > _MAX_BYTES else errors
 
 
 def _validate_topologies(terms: Sequence[JsonObject]) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     seen: list[dict[str, set[str]]] = []
     for index, term in enumerate(terms):
         path, values = f"allowedTopologies[{index}].matchLabelExpressions", {}
-        for place, each in enumerate(term.get("matchLabelExpressions") or ()):
-            key, at = each.get("key", ""), f"{path}[{place}]"
-            found += _validate_topology(each, at)
+        for position, expression in enumerate(term.get("matchLabelExpressions") or ()):
+            key, field_path = expression.get("key", ""), f"{path}[{position}]"
+            errors += _validate_topology(expression, field_path)
             if key in values:
-                found.append(duplicate(f"{at}.key", key))
-            values[key] = set(each.get("values") or ())
+                errors.append(duplicate(f"{field_path}.key", key))
+            values[key] = set(expression.get("values") or ())
         if values in seen:
-            found.append(duplicate(path, ""))
+            errors.append(duplicate(path, ""))
         seen.append(values)
-    return found
+    return errors
 
 
 def _validate_topology(expression: JsonObject, path: str) -> list[FieldError]:
     values, key = expression.get("values") or [], expression.get("key", "")
-    found = [] if values else [required(f"{path}.values")]
-    found += [
+    errors = [] if values else [required(f"{path}.values")]
+    errors += [
         duplicate(f"{path}.values[{index}]", value) for index, value in enumerate(values) if value in values[:index]
     ]
-    return found + [invalid_value(f"{path}.key", key, reason) for reason in names.validate_qualified_name(key)]
+    return errors + [invalid_value(f"{path}.key", key, reason) for reason in names.validate_qualified_name(key)]
 
 
 def validate_storage_class_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
     parameters = dict(sorted((new.get("parameters") or {}).items())) or None  # Go prints maps in key order.
-    found = validate_immutable(parameters, old.get("parameters") or None, "parameters")
+    errors = validate_immutable(parameters, old.get("parameters") or None, "parameters")
     for field in ("provisioner", "reclaimPolicy", "volumeBindingMode"):
-        found += validate_immutable(new.get(field), old.get(field), field)
-    return found
+        errors += validate_immutable(new.get(field), old.get(field), field)
+    return errors
 
 
 def validate_volume_attributes_class(obj: JsonObject) -> list[FieldError]:
-    found = _validate_provisioner(obj.get("driverName", ""), "driverName") + _validate_parameters(
+    errors = _validate_provisioner(obj.get("driverName", ""), "driverName") + _validate_parameters(
         obj.get("parameters") or {}
     )
     if not obj.get("parameters"):
-        found.append(required("parameters", "must contain at least one key/value pair"))
-    return found
+        errors.append(required("parameters", "must contain at least one key/value pair"))
+    return errors
 
 
 def validate_volume_attributes_class_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
@@ -114,9 +114,9 @@ _ONE_SOURCE_MSG = "must specify exactly one of inlineVolumeSpec and persistentVo
 
 def validate_volume_attachment(spec: JsonObject) -> list[FieldError]:
     attacher, node = spec.get("attacher", ""), spec.get("nodeName", "")
-    found = [] if attacher else [required("spec.attacher")]
-    found += _validate_attachment_source(spec.get("source") or {}, "spec.source")
-    return found + [invalid_value("spec.nodeName", node, reason) for reason in names.validate_dns1123_subdomain(node)]
+    errors = [] if attacher else [required("spec.attacher")]
+    errors += _validate_attachment_source(spec.get("source") or {}, "spec.source")
+    return errors + [invalid_value("spec.nodeName", node, reason) for reason in names.validate_dns1123_subdomain(node)]
 
 
 def _validate_attachment_source(source: JsonObject, path: str) -> list[FieldError]:
@@ -131,31 +131,31 @@ def _validate_attachment_source(source: JsonObject, path: str) -> list[FieldErro
 
 
 def validate_new_attachment(spec: JsonObject) -> list[FieldError]:
-    """What version v1 wants of a new attachment, beyond what all versions do."""
-    found = validate_driver_name(spec.get("attacher", ""), "spec.attacher")
+    """Apply the additional checks that v1 requires when a VolumeAttachment is created."""
+    errors = validate_driver_name(spec.get("attacher", ""), "spec.attacher")
     volume, path = (spec.get("source") or {}).get("persistentVolumeName"), "spec.source.persistentVolumeName"
     if volume is None:
-        return found
-    return found + [invalid_value(path, volume, reason) for reason in names.validate_dns1123_subdomain(volume)]
+        return errors
+    return errors + [invalid_value(path, volume, reason) for reason in names.validate_dns1123_subdomain(volume)]
 
 
 def validate_attachment_status(status: JsonObject) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if _total_bytes(status.get("attachmentMetadata") or {}) > _MAX_BYTES:
-        found.append(too_long("status.attachmentMetadata", _MAX_BYTES))
+        errors.append(too_long("status.attachmentMetadata", _MAX_BYTES))
     for field in ("attachError", "detachError"):
         error, path = status.get(field) or {}, f"status.{field}"
         if names.byte_length(error.get("message", "")) > _MAX_ERROR_LENGTH:
-            found.append(too_long(f"{path}.message", _MAX_BYTES))
+            errors.append(too_long(f"{path}.message", _MAX_BYTES))
         code = error.get("errorCode")
         if code is not None and code < 0:
-            found.append(invalid_value(f"{path}.errorCode", code, names.range_error(0, 2**31 - 1)))
-    return found
+            errors.append(invalid_value(f"{path}.errorCode", code, names.range_error(0, 2**31 - 1)))
+    return errors
 
 
 def validate_attachment_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
     source = new.get("source") or {}
-    shown = {
+    go_struct = {
         "Attacher": new.get("attacher", ""),
         "Source": {
             "PersistentVolumeName": source.get("persistentVolumeName"),
@@ -163,7 +163,7 @@ def validate_attachment_update(new: JsonObject, old: JsonObject) -> list[FieldEr
         },
         "NodeName": new.get("nodeName", ""),
     }
-    return validate_immutable(new, old, "spec", shown)
+    return validate_immutable(new, old, "spec", go_struct)
 
 
 _FS_GROUP_POLICIES = ("File", "None", "ReadWriteOnceWithFSType")
@@ -172,100 +172,100 @@ _MIN_EXPIRATION_SECONDS, _MAX_EXPIRATION_SECONDS = 600, 1 << 32
 
 
 def validate_csi_driver(spec: JsonObject) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     policy = spec.get("fsGroupPolicy")
     if policy is not None and policy not in _FS_GROUP_POLICIES:
-        found.append(not_supported("spec.fsGroupPolicy", policy, _FS_GROUP_POLICIES))
-    found += _validate_token_requests(spec.get("tokenRequests") or ())
+        errors.append(not_supported("spec.fsGroupPolicy", policy, _FS_GROUP_POLICIES))
+    errors += _validate_token_requests(spec.get("tokenRequests") or ())
     for mode in spec.get("volumeLifecycleModes") or ():
         if mode not in _LIFECYCLES:
-            found.append(not_supported("spec.volumeLifecycleModes", mode, _LIFECYCLES))
+            errors.append(not_supported("spec.volumeLifecycleModes", mode, _LIFECYCLES))
     period, path = spec.get("nodeAllocatableUpdatePeriodSeconds"), "spec.nodeAllocatableUpdatePeriodSeconds"
     if period is not None and period < 10:
-        found.append(invalid_value(path, period, "must be greater than or equal to 10 seconds"))
-    return found
+        errors.append(invalid_value(path, period, "must be greater than or equal to 10 seconds"))
+    return errors
 
 
 def _validate_token_requests(requests: Sequence[JsonObject]) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     seen: set[str] = set()
     for index, request in enumerate(requests):
         path, audience = f"spec.tokenRequests[{index}]", request.get("audience", "")
         if audience in seen:
-            found.append(duplicate(f"{path}.audience", audience))
+            errors.append(duplicate(f"{path}.audience", audience))
             continue
         seen.add(audience)
-        seconds, at = request.get("expirationSeconds"), f"{path}.expirationSeconds"
+        seconds, field_path = request.get("expirationSeconds"), f"{path}.expirationSeconds"
         if seconds is not None and seconds < _MIN_EXPIRATION_SECONDS:
-            found.append(invalid_value(at, seconds, "may not specify a duration less than 10 minutes"))
+            errors.append(invalid_value(field_path, seconds, "may not specify a duration less than 10 minutes"))
         if seconds is not None and seconds > _MAX_EXPIRATION_SECONDS:
-            found.append(invalid_value(at, seconds, "may not specify a duration larger than 2^32 seconds"))
-    return found
+            errors.append(invalid_value(field_path, seconds, "may not specify a duration larger than 2^32 seconds"))
+    return errors
 
 
 def validate_csi_driver_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
-    found = validate_immutable(new.get("attachRequired"), old.get("attachRequired"), "spec.attachedRequired")
+    errors = validate_immutable(new.get("attachRequired"), old.get("attachRequired"), "spec.attachedRequired")
     modes = "volumeLifecycleModes"
-    return found + validate_immutable(new.get(modes), old.get(modes), f"spec.{modes}")
+    return errors + validate_immutable(new.get(modes), old.get(modes), f"spec.{modes}")
 
 
 _MAX_NODE_ID_LENGTH = 256
 
 
 def validate_csi_node(spec: JsonObject) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     seen: set[str] = set()
     for index, driver in enumerate(spec.get("drivers") or ()):
         path, name, node = f"spec.drivers[{index}]", driver.get("name", ""), driver.get("nodeID", "")
-        found += validate_driver_name(name, f"{path}.name")
+        errors += validate_driver_name(name, f"{path}.name")
         if not node:
-            found.append(required(f"{path}.nodeID"))
+            errors.append(required(f"{path}.nodeID"))
         elif names.byte_length(node) > _MAX_NODE_ID_LENGTH:
-            found.append(invalid_value(f"{path}.nodeID", node, f"must be {_MAX_NODE_ID_LENGTH} characters or less"))
+            errors.append(invalid_value(f"{path}.nodeID", node, f"must be {_MAX_NODE_ID_LENGTH} characters or less"))
         count = (driver.get("allocatable") or {}).get("count", 0)
         if count < 0:
-            found.append(invalid_value(f"{path}.allocatable.count", count, NON_NEGATIVE_MSG))
+            errors.append(invalid_value(f"{path}.allocatable.count", count, NON_NEGATIVE_MSG))
         if name in seen:
-            found.append(duplicate(f"{path}.name", name))
+            errors.append(duplicate(f"{path}.name", name))
         seen.add(name)
-        found += _validate_topology_keys(driver.get("topologyKeys") or [], path)
-    return found
+        errors += _validate_topology_keys(driver.get("topologyKeys") or [], path)
+    return errors
 
 
 def _validate_topology_keys(keys: list[str], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for index, key in enumerate(keys):
         if not key:
-            found.append(required(path))
+            errors.append(required(path))
         if key in keys[:index]:
-            found.append(duplicate(path, key))
-        found += [invalid_value(path, key, reason) for reason in names.validate_qualified_name(key)]
-    return found
+            errors.append(duplicate(path, key))
+        errors += [invalid_value(path, key, reason) for reason in names.validate_qualified_name(key)]
+    return errors
 
 
 def validate_csi_node_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
-    """A driver stays as it was registered; how many volumes it takes may change."""
-    before = {driver.get("name"): driver for driver in old.get("drivers") or ()}
-    found: list[FieldError] = []
+    """Reject changes to a registered driver, except to its allocatable volume count."""
+    old_drivers = {driver.get("name"): driver for driver in old.get("drivers") or ()}
+    errors: list[FieldError] = []
     for driver in new.get("drivers") or ():
-        had = before.get(driver.get("name"))
-        if had is not None and _immutable_driver_fields(driver) != _immutable_driver_fields(had):
-            found.append(
+        previous = old_drivers.get(driver.get("name"))
+        if previous is not None and _immutable_driver_fields(driver) != _immutable_driver_fields(previous):
+            errors.append(
                 invalid_value("spec.drivers", {**_immutable_driver_fields(driver), "Allocatable": None}, IMMUTABLE_MSG)
             )
-    return found
+    return errors
 
 
 def _immutable_driver_fields(driver: JsonObject) -> JsonObject:
     fields = (("Name", "name"), ("NodeID", "nodeID"))
-    return {shown: driver.get(field, "") for shown, field in fields} | {"TopologyKeys": driver.get("topologyKeys")}
+    return {go_name: driver.get(field, "") for go_name, field in fields} | {"TopologyKeys": driver.get("topologyKeys")}
 
 
 def validate_csi_storage_capacity(obj: JsonObject) -> list[FieldError]:
     name, capacity = obj.get("storageClassName", ""), obj.get("capacity")
-    found = validate_label_selector(obj.get("nodeTopology"), "nodeTopology")
-    found += validate_class_name(name, "storageClassName") if name else _missing_class_errors()
-    return found + (validate_non_negative_quantity(capacity, "capacity") if capacity is not None else [])
+    errors = validate_label_selector(obj.get("nodeTopology"), "nodeTopology")
+    errors += validate_class_name(name, "storageClassName") if name else _missing_class_errors()
+    return errors + (validate_non_negative_quantity(capacity, "capacity") if capacity is not None else [])
 
 
 def _missing_class_errors() -> list[FieldError]:
@@ -273,9 +273,9 @@ def _missing_class_errors() -> list[FieldError]:
 
 
 def validate_csi_storage_capacity_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
-    topology, had = new.get("nodeTopology"), old.get("nodeTopology")
-    found = validate_immutable(topology, had, "nodeTopology", format_selector(topology))
-    return found + validate_immutable(new.get("storageClassName"), old.get("storageClassName"), "storageClassName")
+    topology, previous = new.get("nodeTopology"), old.get("nodeTopology")
+    errors = validate_immutable(topology, previous, "nodeTopology", format_selector(topology))
+    return errors + validate_immutable(new.get("storageClassName"), old.get("storageClassName"), "storageClassName")
 
 
 class StorageClassStrategy(Strategy):
@@ -316,8 +316,8 @@ class VolumeAttachmentStrategy(ConditionalUpdateStrategy):
         return validate_volume_attachment(obj["spec"]) + validate_new_attachment(obj["spec"])
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        found = validate_volume_attachment(obj["spec"])
-        return found + validate_attachment_update(obj["spec"], old["spec"])
+        errors = validate_volume_attachment(obj["spec"])
+        return errors + validate_attachment_update(obj["spec"], old["spec"])
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_attachment_status(obj.get("status") or {})

@@ -48,5 +48,5 @@ _GENERIC = Strategy()
 
 
 def strategy_for(group: str, kind: str) -> Strategy:
-    """The strategy of a kind (the same for all its versions)."""
+    """Return the write strategy of a kind, which all of its versions share."""
     return _load_strategies().get((group, kind), _GENERIC)

@@ -1,7 +1,7 @@
-"""Kinds that are kept like any other but that nothing acts on here, and what whoever creates one is told.
+"""Warn clients that create objects which the simulator stores but does not act on.
 
-What is accepted without a word seems to work; so a creation is answered with a warning, which kubectl shows.  A bare
-API server (`--controllers none`) acts on nothing at all, as its users know: it does not warn.
+Without a warning, these objects would appear to work. With `--controllers none`, nothing is expected to be reconciled,
+so the warnings are disabled.
 """
 
 from __future__ import annotations
@@ -29,18 +29,17 @@ UNRECONCILED_KINDS: Mapping[tuple[str, str], tuple[str, str]] = {
     ("apiregistration.k8s.io", "apiservices"): ("APIServices", "forwards no requests to other API servers"),
     ("resource.k8s.io", "resourceclaims"): ("ResourceClaims", "allocates no devices"),
 }
-"""Storage -> (the kind's plural, what kube32-sim does not do about it)."""
+"""Maps a group-resource to its display name and the limitation to warn about."""
 
-OWNER_MANAGED_KINDS = frozenset({("apps", "replicasets")})
-"""Those of them that are fine as they are where a controller owns them: it is what acts on them."""
+OWNER_MANAGED_KINDS = frozenset({("apps", "replicasets")})  # no warning if a controller owns the object
 
 
 def creation_warnings(group_resource: tuple[str, str], obj: JsonObject) -> Sequence[str]:
-    """What to answer to the creation of an object."""
+    """Return a warning if no controller will act on the new object."""
     if group_resource not in UNRECONCILED_KINDS:
         return ()
     owners = obj["metadata"].get("ownerReferences") or ()
     if group_resource in OWNER_MANAGED_KINDS and any(owner.get("controller") for owner in owners):
         return ()
-    kinds, what = UNRECONCILED_KINDS[group_resource]
-    return (f"kube32-sim stores {kinds} but {what}",)
+    kinds, limitation = UNRECONCILED_KINDS[group_resource]
+    return (f"kube32-sim stores {kinds} but {limitation}",)

@@ -1,7 +1,6 @@
-"""The expressions of admission: which variables they see, whether they compile, what they evaluate to.
+"""Compile and evaluate the CEL expressions of admission policies and webhooks.
 
-An expression is checked against the types that Kubernetes declares for its place (`ExpressionCompiler`), and evaluated
-with whatever values there are.  Words and types are upstream's `apiserver/pkg/admission/plugin/cel`.
+Variable types and messages follow upstream's `apiserver/pkg/admission/plugin/cel`.
 """
 
 from __future__ import annotations
@@ -39,7 +38,7 @@ from kube32_sim.apis.cel.types import (
     object_type,
 )
 
-if TYPE_CHECKING:  # what is behind takes time and memory, and most clusters have no policy
+if TYPE_CHECKING:  # the CEL runtime is expensive to import, and most clusters have no policies
     from kube32_sim.apis.cel.environment import Activation, Environment, Program
 
 _KIND = object_type("kubernetes.GroupVersionKind", {"group": STRING, "version": STRING, "kind": STRING})
@@ -99,25 +98,25 @@ _PARAMS = {"params": DYN}
 _AUTHORIZER = {"authorizer": AUTHORIZER, "authorizer.requestResource": RESOURCE_CHECK}
 VARIABLES = "variables"
 APPLY, JSON_PATCH = "ApplyConfiguration", "JSONPatch"
-RETURN_TYPES = {APPLY: CelType(OBJECT), JSON_PATCH: list_of(JSON_PATCH_TYPE)}
-"""The types of patches -> what the expressions of mutations evaluate to."""
-PATCH_FIELDS = {APPLY: "applyConfiguration", JSON_PATCH: "jsonPatch"}
-"""The types of patches -> in which field of a mutation their expressions are."""
+RETURN_TYPES = {APPLY: CelType(OBJECT), JSON_PATCH: list_of(JSON_PATCH_TYPE)}  # by patchType
+PATCH_FIELDS = {APPLY: "applyConfiguration", JSON_PATCH: "jsonPatch"}  # patchType -> field with the expression
 
 _find_variable_refs = re.compile(rf"\b{VARIABLES}\s*+\.\s*+\??\s*+([_a-zA-Z]\w*)").findall
 _PRESERVED_TYPES = (BOOL, BYTES, DOUBLE, DURATION, INT, NULL, STRING, TIMESTAMP, UINT)
-"""The types of variables that the expressions after them know; of all others they know nothing."""
+"""Variable types that later expressions can see. Other scalar and object types become `dyn`."""
 _NESTABLE_TYPES = (BOOL, BYTES, DOUBLE, DYN, INT, NULL, STRING, UINT)
 
 
 class ExpressionError(ValueError):
-    """Why an expression has no value, in upstream's words."""
+    """An expression failed to compile or evaluate. The message matches upstream."""
 
 
 class Expression(NamedTuple):
-    """source: as it was written.  program: None where it does not compile, then `compile_error` says why.
+    """A compiled CEL expression.
 
-    uses: the names of `variables` that it may ask for.  uses_authorizer: whether it may ask for the authorizer.
+    Attributes:
+        program: None if compilation failed, in which case `compile_error` holds the message.
+        uses: Names of the policy variables that the expression may reference.
     """
 
     source: str
@@ -131,7 +130,7 @@ class Expression(NamedTuple):
         return "authorizer" in self.source
 
     def evaluate(self, activation: Activation) -> Any:
-        """Raises ExpressionError."""
+        """Evaluate the expression, raising `ExpressionError` on failure."""
         if self.program is None:
             raise ExpressionError(f"compilation error: {self.compile_error}")
         try:
@@ -142,7 +141,7 @@ class Expression(NamedTuple):
 
 @cache
 def runtime_environment() -> Environment:
-    """Where expressions are evaluated, but for those that see a variable that `needs_own_binding`."""
+    """Return the shared evaluation environment, in which all variables are `dyn`."""
     from kube32_sim.apis.cel.environment import Environment
 
     return Environment(dict.fromkeys((*_BASE_VARIABLES, *_PARAMS, *_AUTHORIZER, VARIABLES), DYN))
@@ -150,17 +149,19 @@ def runtime_environment() -> Environment:
 
 @cache
 def _checker_environment(params: bool, authorizer: bool) -> Environment:
-    """Where they are checked, as long as there are no variables."""
+    """Return the base environment for type checking, without policy variables."""
     from kube32_sim.apis.cel.environment import Environment
 
     return Environment(_BASE_VARIABLES | (_PARAMS if params else {}) | (_AUTHORIZER if authorizer else {}))
 
 
 class ExpressionCompiler:
-    """What the expressions of one policy, binding or webhook see.
+    """Compiler for the expressions of one policy, binding or webhook.
 
-    params: whether there is a paramKind.  composed: whether there are `variables` (those added so far).
-    types: of variables that are known better than in general.
+    Args:
+        params: Declare `params`, because the policy has a paramKind.
+        composed: Declare `variables`, which `add` populates.
+        types: More specific types for variables such as `object`.
     """
 
     def __init__(
@@ -169,25 +170,28 @@ class ExpressionCompiler:
         self._params = params
         self._types = types or {}
         self._variables: dict[str, CelType] | None = {} if composed else None
-        self._alone: dict[str, CelType] = {}
+        self._own_bindings: dict[str, CelType] = {}
         self._environments: dict[bool, Environment] = {}
 
     def add(self, name: str, source: str) -> Expression:
-        """The expression of a variable, which those after it see."""
-        made = self.compile(source)
+        """Compile a policy variable and make it available to later expressions."""
+        expression = self.compile(source)
         if self._variables is not None:
-            self._variables[name] = DYN if made.compile_error else _variable_type(made.type)
+            self._variables[name] = DYN if expression.compile_error else _variable_type(expression.type)
             self._environments.clear()
-            if needs_own_binding(made.type):
-                self._alone[f"{VARIABLES}.{name}"] = made.type
-        return made
+            if needs_own_binding(expression.type):
+                self._own_bindings[f"{VARIABLES}.{name}"] = expression.type
+        return expression
 
     def compile(
         self, source: str, *, returns: Sequence[CelType] = (), authorizer: bool = True, patch: bool = False
     ) -> Expression:
-        """returns: the types that it may have, exactly; none for any.  patch: it may write objects and JSON patches."""
+        """Compile an expression, recording any error in the result.
+
+        If given, `returns` lists the allowed result types. `patch` enables `Object` and `JSONPatch` literals.
+        """
         literals = rewrite_literals(source) if patch else RewrittenSource(source, source, {}, {})
-        environment = self._checking(literals.types, authorizer)
+        environment = self._get_checker(literals.types, authorizer)
         uses = tuple(dict.fromkeys(_find_variable_refs(source)))
         try:
             kind = environment.check(literals.checked)
@@ -199,36 +203,36 @@ class ExpressionCompiler:
             return Expression(
                 source, kind, None, restore_type_names(_wrong_type_message(returns, kind), literals), uses
             )
-        return Expression(source, kind, _build_program(literals.evaluated, kind, self._alone), "", uses)
+        return Expression(source, kind, _build_program(literals.evaluated, kind, self._own_bindings), "", uses)
 
-    def _checking(self, literals: Mapping[str, CelType], authorizer: bool) -> Environment:
+    def _get_checker(self, literals: Mapping[str, CelType], authorizer: bool) -> Environment:
         environment = self._environments.get(authorizer)
         if environment is None:
             environment = _checker_environment(self._params, authorizer)
-            more = dict(self._types)
+            extra = dict(self._types)
             if self._variables is not None:
-                more[VARIABLES] = object_type("kubernetes.variables", dict(self._variables))
-            environment = self._environments[authorizer] = environment.extend(more) if more else environment
+                extra[VARIABLES] = object_type("kubernetes.variables", dict(self._variables))
+            environment = self._environments[authorizer] = environment.extend(extra) if extra else environment
         if not literals:
             return environment
         return environment.extend({f"_literal_{name}": kind for name, kind in literals.items()})
 
 
-def _build_program(source: str, kind: CelType, alone: Mapping[str, CelType]) -> Program:
+def _build_program(source: str, kind: CelType, own_bindings: Mapping[str, CelType]) -> Program:
     from kube32_sim.apis.cel.environment import Program
 
-    return Program(runtime_environment().extend(alone) if alone else runtime_environment(), source, kind)
+    return Program(runtime_environment().extend(own_bindings) if own_bindings else runtime_environment(), source, kind)
 
 
 def needs_own_binding(kind: CelType) -> bool:
-    """Whether values of a type cannot be inside others: a variable of such a type is bound by its whole name."""
+    """Return whether a variable must be bound by its full name because its type cannot be nested in a map."""
     return kind not in _NESTABLE_TYPES and kind.name not in ("list", "map")
 
 
 def _wrong_type_message(returns: Sequence[CelType], kind: CelType) -> str:
-    shown = list(map(_format_type, returns))
-    wanted = shown[0] if len(shown) == 1 else f"one of [{' '.join(shown)}]"
-    return f"must evaluate to {wanted} but got {_format_type(kind)}"
+    type_names = list(map(_format_type, returns))
+    expected = type_names[0] if len(type_names) == 1 else f"one of [{' '.join(type_names)}]"
+    return f"must evaluate to {expected} but got {_format_type(kind)}"
 
 
 def _format_type(kind: CelType) -> str:

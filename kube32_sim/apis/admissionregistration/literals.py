@@ -1,8 +1,7 @@
-"""The literals of mutations, `Object.spec{replicas: 3}` and `JSONPatch{op: "add"}`: typed to check, maps to evaluate.
+"""Support the CEL literals of mutating policies, such as `Object.spec{replicas: 3}` and `JSONPatch{op: "add"}`.
 
-CEL wants to know the fields of a type beforehand, but these types have whatever fields an expression gives them: they
-are read off its source.  To be checked, the source stays as it is but for the dots in the names of types (a type cannot
-be inside another); to be evaluated, literals become maps that remember their type.
+CEL needs a type's fields in advance, so they are inferred from the source. For type checking, dots in type names are
+replaced because types cannot be nested. For evaluation, each literal becomes a map tagged with its type.
 """
 
 from __future__ import annotations
@@ -12,8 +11,7 @@ from typing import Any, NamedTuple
 
 from kube32_sim.apis.cel.types import DYN, STRING, CelType, object_type
 
-TYPE_KEY = "\x00type"
-"""Where the map of a literal remembers its type."""
+TYPE_KEY = "\x00type"  # map key that holds a literal's type name
 OBJECT, JSON_PATCH = "Object", "JSONPatch"
 JSON_PATCH_TYPE = object_type(JSON_PATCH, {"op": STRING, "path": STRING, "from": STRING, "value": DYN})
 
@@ -31,9 +29,13 @@ _OPENING, _CLOSING = "([{", ")]}"
 
 
 class RewrittenSource(NamedTuple):
-    """checked, evaluated: the source for either purpose; the first has the length of the original.
+    """An expression with its literals rewritten.
 
-    types: of the literals, by the names that `checked` gives them.  names: these -> as they are written.
+    Attributes:
+        checked: Source for type checking, with the same length as the original.
+        evaluated: Source for evaluation.
+        types: The literals' types, by their names in `checked`.
+        names: The original spelling of each of those names.
     """
 
     checked: str
@@ -43,123 +45,123 @@ class RewrittenSource(NamedTuple):
 
 
 class _Frame:
-    """A bracket that is open.  type: of a literal; "" for any other.  optional: of the field that was read last."""
+    """An open bracket. `type` is set for a literal, and `optional` describes its most recent field."""
 
     __slots__ = ("optional", "type", "wrapped")
 
     def __init__(self, kind: str) -> None:
         self.type = kind
         self.optional = False
-        self.wrapped = False
-        """Whether the value being read is inside a `dyn(...)`, without which a map's values must be of one type."""
+        self.wrapped = False  # inside `dyn(...)`, which lets a map's values have different types
 
 
 class _LiteralScanner:
-    """One walk over a source.  open: what encloses the place, innermost last.  starts: a field may begin here."""
+    """Single-pass scanner that rewrites an expression's literals and collects their fields."""
 
     def __init__(self) -> None:
         self.checked: list[str] = []
         self.evaluated: list[str] = []
         self.fields: dict[str, dict[str, CelType]] = {}
         self.names: dict[str, str] = {}
-        self.open = [_Frame("")]
-        self.before = ""
-        self.starts = False
+        self.stack = [_Frame("")]
+        self.previous = ""
+        self.expects_field = False
 
     def read(self, source: str) -> None:
         pending = ""
-        for found in _TOKEN.finditer(source):
-            kind, text = found.lastgroup, found.group()
-            if kind == "literal" and self.before != ".":
-                pending = self._literal(text)
+        for match in _TOKEN.finditer(source):
+            kind, text = match.lastgroup, match.group()
+            if kind == "literal" and self.previous != ".":
+                pending = self._scan_literal(text)
             elif kind == "mark":
-                self._mark(text, pending)
+                self._scan_punctuation(text, pending)
                 pending = ""
-            elif kind == "name" and self.starts:
-                self._field(text)
+            elif kind == "name" and self.expects_field:
+                self._scan_field(text)
             else:
                 self._copy(text)
             if kind != "skip":
-                self.starts = bool(self.open[-1].type) and (text in "{," or (self.starts and text == "?"))
-                self.before = text
+                self.expects_field = bool(self.stack[-1].type) and (
+                    text in "{," or (self.expects_field and text == "?")
+                )
+                self.previous = text
 
     def _copy(self, text: str) -> None:
         self.checked.append(text)
         self.evaluated.append(text)
 
-    def _literal(self, text: str) -> str:
-        """The type of the literal whose brace comes next, as it is named while it is checked."""
+    def _scan_literal(self, text: str) -> str:
+        """Register a literal's type and return its flattened name."""
         flat = re.sub(r"\s", "", text.replace(".", "_"))
         self.names[flat] = re.sub(r"\s", "", text)
         self.fields.setdefault(flat, {})
         self.checked.append(flat.ljust(len(text)))
         return flat
 
-    def _mark(self, text: str, pending: str) -> None:
-        frame = self.open[-1]
+    def _scan_punctuation(self, text: str, pending: str) -> None:
+        frame = self.stack[-1]
         if frame.wrapped and text in ",)]}":
             self.evaluated.append(")")
             frame.wrapped = False
         self._copy(text)
         if text in _OPENING:
-            self.open.append(_Frame(pending))
+            self.stack.append(_Frame(pending))
             if pending:
                 self.evaluated.append(f'"\\u0000type": dyn("{self.names[pending]}"), ')
-        elif text in _CLOSING and len(self.open) > 1:
-            self.open.pop()
+        elif text in _CLOSING and len(self.stack) > 1:
+            self.stack.pop()
         elif frame.type and text == ":" and not frame.wrapped and not frame.optional:
             self.evaluated.append("dyn(")
             frame.wrapped = True
 
-    def _field(self, text: str) -> None:
-        frame = self.open[-1]
-        frame.optional = self.before == "?"
+    def _scan_field(self, text: str) -> None:
+        frame = self.stack[-1]
+        frame.optional = self.previous == "?"
         self.checked.append(text)
         self.evaluated.append(f'"{text}"')
         self.fields[frame.type].setdefault(text, DYN)
 
 
 def rewrite_literals(source: str) -> RewrittenSource:
-    """What an expression's literals are.  A source that is no CEL comes out as something that is none either."""
-    reader = _LiteralScanner()
-    reader.read(source)
-    types = {name: object_type(name, fields) for name, fields in reader.fields.items() if name != JSON_PATCH}
-    if JSON_PATCH in reader.fields:
+    """Rewrite an expression's literals for type checking and evaluation. Invalid CEL remains invalid."""
+    scanner = _LiteralScanner()
+    scanner.read(source)
+    types = {name: object_type(name, fields) for name, fields in scanner.fields.items() if name != JSON_PATCH}
+    if JSON_PATCH in scanner.fields:
         types[JSON_PATCH] = JSON_PATCH_TYPE
-    return RewrittenSource("".join(reader.checked), "".join(reader.evaluated), types, reader.names)
+    return RewrittenSource("".join(scanner.checked), "".join(scanner.evaluated), types, scanner.names)
 
 
 def restore_type_names(text: str, literals: RewrittenSource) -> str:
-    """A message about `checked` with the types' names as they were written."""
+    """Restore the original type names in a type checker message."""
     for flat, name in literals.names.items():
         text = re.sub(rf"\b{flat}\b", name, text)
     return text
 
 
 def strip_type_tags(value: Any) -> Any:
-    """A value without what its literals remember."""
+    """Recursively remove the type tags from an evaluated value."""
     if isinstance(value, dict):
         return {name: strip_type_tags(item) for name, item in value.items() if name != TYPE_KEY}
     return [strip_type_tags(item) for item in value] if isinstance(value, list) else value
 
 
 def validate_type_names(value: Any) -> list[str]:
-    """Where the types of literals do not say the path at which they stand, in upstream's words."""
-    named = value.get(TYPE_KEY) if isinstance(value, dict) else None
-    return _validate_type_names(value, named) if named is not None else []
+    """Return upstream's error message for each literal whose type name does not match its field path."""
+    type_name = value.get(TYPE_KEY) if isinstance(value, dict) else None
+    return _validate_type_names(value, type_name) if type_name is not None else []
 
 
 def _validate_type_names(value: Any, path: str) -> list[str]:
-    """path: the type that a literal here must have."""
     if isinstance(value, list):
-        return [fault for item in value for fault in _validate_type_names(item, path)]
+        return [error for item in value for error in _validate_type_names(item, path)]
     if not isinstance(value, dict):
         return []
-    found, named = [], value.get(TYPE_KEY)
-    if named is not None and named != path:
-        what = "which matches field name path from root Object type"
-        found.append(f'unexpected type name "{named}", expected "{path}", {what}')
+    errors, type_name = [], value.get(TYPE_KEY)
+    if type_name is not None and type_name != path:
+        detail = "which matches field name path from root Object type"
+        errors.append(f'unexpected type name "{type_name}", expected "{path}", {detail}')
     for name, item in value.items():
         if name != TYPE_KEY:
-            found += _validate_type_names(item, path if named is None else f"{path}.{name}")
-    return found
+            errors += _validate_type_names(item, path if type_name is None else f"{path}.{name}")
+    return errors

@@ -1,6 +1,6 @@
-"""Who writes a policy or binding with parameters must be allowed to read them: what they say could be told by messages.
+"""Require the author of a policy or binding to have read access to its parameters.
 
-Words are upstream's `pkg/registry/admissionregistration/*/authz.go`.
+Otherwise, policy messages could leak them. Follows upstream's `pkg/registry/admissionregistration/*/authz.go`.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _ALL_RESOURCES = Attributes("", "*", "*", "*")
 
 
 class AuthorizationContext(Protocol):
-    """What of a write's circumstances is looked at."""
+    """The parts of a `WriteContext` that these checks need."""
 
     @property
     def user(self) -> User: ...
@@ -35,33 +35,33 @@ class AuthorizationContext(Protocol):
 
 
 def authorize_policy(obj: JsonObject, old: JsonObject | None, context: AuthorizationContext) -> list[FieldError]:
-    """Of a policy of either kind.  old: None on create."""
+    """Check that the user can get all objects of a new or changed paramKind. `old` is None on create."""
     kind = obj["spec"].get("paramKind")
     if kind is None or (old is not None and old["spec"].get("paramKind") == kind) or _is_master(context.user):
         return []
-    about = _resolve_param_kind(kind, context.cluster)._replace(verb="get", namespace="*", name="*")
-    if context.authorizer.decide(context.user, about).allowed:
+    attributes = _resolve_param_kind(kind, context.cluster)._replace(verb="get", namespace="*", name="*")
+    if context.authorizer.decide(context.user, attributes).allowed:
         return []
-    named = f"(kind={kind['kind']}, apiVersion={kind['apiVersion']})"
+    kind_description = f"(kind={kind['kind']}, apiVersion={kind['apiVersion']})"
     user = _format_user(context.user)
-    reason = f'user {user} must have "get" permission on all objects of the referenced paramKind {named}'
+    reason = f'user {user} must have "get" permission on all objects of the referenced paramKind {kind_description}'
     return [forbidden_field("spec.paramKind", reason)]
 
 
 def authorize_binding(obj: JsonObject, policies: tuple[str, str], context: AuthorizationContext) -> list[FieldError]:
-    """Of a binding.  policies: the type of what it binds."""
+    """Check that the user can read a binding's paramRef. `policies` is the bound policy's group-resource."""
     reference = obj["spec"].get("paramRef")
     if reference is None or _is_master(context.user):
         return []
     policy = context.cluster.get(policies, "", obj["spec"]["policyName"])
     kind = policy["spec"].get("paramKind") if policy is not None else None
-    about = _ALL_RESOURCES if kind is None else _resolve_param_kind(kind, context.cluster)
+    attributes = _ALL_RESOURCES if kind is None else _resolve_param_kind(kind, context.cluster)
     name = reference.get("name") or ""
     verb = "get" if name else "list"
-    about = about._replace(verb=verb, namespace=reference.get("namespace") or "", name=name)
-    if context.authorizer.decide(context.user, about).allowed:
+    attributes = attributes._replace(verb=verb, namespace=reference.get("namespace") or "", name=name)
+    if context.authorizer.decide(context.user, attributes).allowed:
         return []
-    # Upstream has the two the wrong way round.
+    # Upstream swaps the user and the verb in this message.
     reason = f'user {verb} does not have "{_format_user(context.user)}" permission on the object referenced by paramRef'
     return [forbidden_field("spec.paramRef", reason)]
 
@@ -71,7 +71,7 @@ def _is_master(user: User) -> bool:
 
 
 def _resolve_param_kind(kind: JsonObject, cluster: ObjectReader) -> Attributes:
-    """What a paramKind means, as far as it is known."""
+    """Resolve a paramKind to a resource, using `*` if the kind is unknown."""
     group, version = split_version(kind["apiVersion"])
     resource_type = _builtin_resources().by_kind(group, version, kind["kind"])
     plural = resource_type.plural if resource_type is not None else _find_custom_plural(group, kind["kind"], cluster)
@@ -80,7 +80,7 @@ def _resolve_param_kind(kind: JsonObject, cluster: ObjectReader) -> Attributes:
 
 @cache
 def _builtin_resources() -> ResourceTable:
-    from kube32_sim.apis.builtin import builtin_table  # which imports strategies, which ask here
+    from kube32_sim.apis.builtin import builtin_table  # avoids an import cycle through the strategies
 
     return builtin_table()
 
@@ -94,6 +94,6 @@ def _find_custom_plural(group: str, kind: str, cluster: ObjectReader) -> str:
 
 
 def _format_user(user: User) -> str:
-    """As Go prints a user's struct."""
+    """Format a user as Go prints the struct."""
     extra = " ".join(f"{key}:[{' '.join(values)}]" for key, values in sorted(user.extra.items()))
     return f"&{{{user.name} {user.uid} [{' '.join(user.groups)}] map[{extra}]}}"

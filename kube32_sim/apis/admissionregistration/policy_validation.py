@@ -1,6 +1,6 @@
-"""Validation of ValidatingAdmissionPolicy, MutatingAdmissionPolicy and their bindings.
+"""Validate ValidatingAdmissionPolicy, MutatingAdmissionPolicy and their bindings.
 
-Rules, order and words are upstream's `pkg/apis/admissionregistration/validation`.
+Rules, error order and messages follow upstream's `pkg/apis/admissionregistration/validation`.
 """
 
 from __future__ import annotations
@@ -54,58 +54,58 @@ _is_identifier = re.compile("[_a-zA-Z][_a-zA-Z0-9]*").fullmatch
 
 
 def validate_policy(policy: JsonObject) -> list[FieldError]:
-    """A ValidatingAdmissionPolicy."""
+    """Validate a ValidatingAdmissionPolicy, compiling its expressions."""
     spec, path = policy["spec"], "spec"
-    scope = ExpressionCompiler(params=spec.get("paramKind") is not None, composed=bool(spec.get("variables")))
-    found = _validate_common(spec, path, scope)
+    compiler = ExpressionCompiler(params=spec.get("paramKind") is not None, composed=bool(spec.get("variables")))
+    errors = _validate_common(spec, path, compiler)
     validations, annotations = spec.get("validations") or [], spec.get("auditAnnotations") or []
     if not validations and not annotations:
         return [
-            *found,
+            *errors,
             *(required(f"{path}.{field}", _EMPTY_POLICY_MSG) for field in ("validations", "auditAnnotations")),
         ]
     for index, validation in enumerate(validations):
-        found += _validate_validation(validation, f"{path}.validations[{index}]", scope)
-    return found + _validate_audit_annotations(
-        annotations, policy["metadata"].get("name", ""), f"{path}.auditAnnotations", scope
+        errors += _validate_validation(validation, f"{path}.validations[{index}]", compiler)
+    return errors + _validate_audit_annotations(
+        annotations, policy["metadata"].get("name", ""), f"{path}.auditAnnotations", compiler
     )
 
 
 def validate_mutating_policy(policy: JsonObject) -> list[FieldError]:
-    """A MutatingAdmissionPolicy."""
+    """Validate a MutatingAdmissionPolicy, compiling its expressions."""
     spec, path = policy["spec"], "spec"
-    scope = ExpressionCompiler(params=spec.get("paramKind") is not None, composed=True)
-    found = _validate_common(spec, path, scope, _MUTATING_OPERATIONS)
+    compiler = ExpressionCompiler(params=spec.get("paramKind") is not None, composed=True)
+    errors = _validate_common(spec, path, compiler, _MUTATING_OPERATIONS)
     if not spec.get("mutations"):
-        found.append(required(f"{path}.mutations", "mutations must contain at least one item"))
+        errors.append(required(f"{path}.mutations", "mutations must contain at least one item"))
     for index, mutation in enumerate(spec.get("mutations") or ()):
-        found += _validate_mutation(mutation, f"{path}.mutations[{index}]", scope)
-    return found + validate_required_enum(spec, path, "reinvocationPolicy", REINVOCATION_POLICIES)
+        errors += _validate_mutation(mutation, f"{path}.mutations[{index}]", compiler)
+    return errors + validate_required_enum(spec, path, "reinvocationPolicy", REINVOCATION_POLICIES)
 
 
 def _validate_common(
-    spec: JsonObject, path: str, scope: ExpressionCompiler, operations: Sequence[str] = OPERATIONS
+    spec: JsonObject, path: str, compiler: ExpressionCompiler, operations: Sequence[str] = OPERATIONS
 ) -> list[FieldError]:
-    found = validate_required_enum(spec, path, "failurePolicy", FAILURE_POLICIES)
+    errors = validate_required_enum(spec, path, "failurePolicy", FAILURE_POLICIES)
     if spec.get("paramKind") is not None:
-        found += _validate_param_kind(spec["paramKind"], f"{path}.paramKind")
+        errors += _validate_param_kind(spec["paramKind"], f"{path}.paramKind")
     match = spec.get("matchConstraints")
     if match is None:
-        found.append(required(f"{path}.matchConstraints"))
+        errors.append(required(f"{path}.matchConstraints"))
     else:
-        found += validate_match(match, f"{path}.matchConstraints")
+        errors += validate_match(match, f"{path}.matchConstraints")
         if not match.get("resourceRules"):
-            found.append(required(f"{path}.matchConstraints.resourceRules"))
-        found += _validate_operations(match, f"{path}.matchConstraints", operations)
+            errors.append(required(f"{path}.matchConstraints.resourceRules"))
+        errors += _validate_operations(match, f"{path}.matchConstraints", operations)
     params = spec.get("paramKind") is not None
-    found += validate_match_conditions(spec, f"{path}.matchConditions", params=params)
+    errors += validate_match_conditions(spec, f"{path}.matchConditions", params=params)
     for index, variable in enumerate(spec.get("variables") or ()):
-        found += _validate_variable(variable, f"{path}.variables[{index}]", scope)
-    return found
+        errors += _validate_variable(variable, f"{path}.variables[{index}]", compiler)
+    return errors
 
 
 def _validate_operations(match: JsonObject, path: str, supported: Sequence[str]) -> list[FieldError]:
-    """Operations that such a policy cannot be for, wherever they are: upstream does not tell."""
+    """Reject operations that the policy kind does not support. As upstream, the error path has no indexes."""
     if supported is OPERATIONS:
         return []
     return [
@@ -117,169 +117,173 @@ def _validate_operations(match: JsonObject, path: str, supported: Sequence[str])
 
 
 def _validate_param_kind(kind: JsonObject, path: str) -> list[FieldError]:
-    version, name, found = kind.get("apiVersion", ""), kind.get("kind", ""), []
+    version, name, errors = kind.get("apiVersion", ""), kind.get("kind", ""), []
     if not version:
-        found.append(required(f"{path}.apiVersion"))
+        errors.append(required(f"{path}.apiVersion"))
     elif version.count("/") > 1:
         reason = f"unexpected GroupVersion string: {version}"
-        found.append(invalid_value(f"{path}.apiVersion", version, reason))
+        errors.append(invalid_value(f"{path}.apiVersion", version, reason))
     else:
-        found += _validate_group_version(version, f"{path}.apiVersion")
+        errors += _validate_group_version(version, f"{path}.apiVersion")
     if not name:
-        found.append(required(f"{path}.kind"))
+        errors.append(required(f"{path}.kind"))
     elif reasons := names.validate_dns1035_label(name.lower()):
         reason = f"may have mixed case, but should otherwise match: {','.join(reasons)}"
-        found.append(invalid_value(f"{path}.kind", name, reason))
-    return found
+        errors.append(invalid_value(f"{path}.kind", name, reason))
+    return errors
 
 
 def _validate_group_version(text: str, path: str) -> list[FieldError]:
     group, _, version = text.rpartition("/")
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if group and (reasons := names.validate_dns1123_subdomain(group)):
-        found.append(invalid_value(path, group, ",".join(reasons)))
+        errors.append(invalid_value(path, group, ",".join(reasons)))
     if not version:
-        found.append(invalid_value(path, text, "version must be specified"))
+        errors.append(invalid_value(path, text, "version must be specified"))
     elif reasons := names.validate_dns1035_label(version):
-        found.append(invalid_value(path, version, ",".join(reasons)))
-    return found
+        errors.append(invalid_value(path, version, ",".join(reasons)))
+    return errors
 
 
-def _validate_variable(variable: JsonObject, path: str, scope: ExpressionCompiler) -> list[FieldError]:
-    name, found = variable.get("name", ""), []
+def _validate_variable(variable: JsonObject, path: str, compiler: ExpressionCompiler) -> list[FieldError]:
+    name, errors = variable.get("name", ""), []
     if not name.strip():
-        found.append(required(f"{path}.name", "name is not specified"))
+        errors.append(required(f"{path}.name", "name is not specified"))
     elif not _is_identifier(name) or name in _RESERVED:
-        found.append(invalid_value(f"{path}.name", name, "name is not a valid CEL identifier"))
-    found += _validate_expression(variable, path, "expression")
+        errors.append(invalid_value(f"{path}.name", name, "name is not a valid CEL identifier"))
+    errors += _validate_expression(variable, path, "expression")
     source = variable.get("expression", "")
-    return found + validate_expression(scope.add(name, source), f"{path}.expression") if source.strip() else found
+    return errors + validate_expression(compiler.add(name, source), f"{path}.expression") if source.strip() else errors
 
 
 def _validate_expression(owner: JsonObject, path: str, field: str) -> list[FieldError]:
     return [] if owner.get(field, "").strip() else [required(f"{path}.{field}", f"{field} is not specified")]
 
 
-def _validate_validation(validation: JsonObject, path: str, scope: ExpressionCompiler) -> list[FieldError]:
-    found, source = _validate_expression(validation, path, "expression"), validation.get("expression", "")
+def _validate_validation(validation: JsonObject, path: str, compiler: ExpressionCompiler) -> list[FieldError]:
+    errors, source = _validate_expression(validation, path, "expression"), validation.get("expression", "")
     if source.strip():
-        found += validate_expression(scope.compile(source, returns=(BOOL,)), f"{path}.expression")
-    built, message = validation.get("messageExpression", ""), validation.get("message", "")
-    if built and not built.strip():
-        found.append(invalid_value(f"{path}.messageExpression", built, "must be non-empty if specified"))
-    elif built:
-        made = scope.compile(built, returns=(STRING,), authorizer=False)
-        found += validate_expression(made, f"{path}.messageExpression")
+        errors += validate_expression(compiler.compile(source, returns=(BOOL,)), f"{path}.expression")
+    message_source, message = validation.get("messageExpression", ""), validation.get("message", "")
+    if message_source and not message_source.strip():
+        errors.append(invalid_value(f"{path}.messageExpression", message_source, "must be non-empty if specified"))
+    elif message_source:
+        compiled = compiler.compile(message_source, returns=(STRING,), authorizer=False)
+        errors += validate_expression(compiled, f"{path}.messageExpression")
     if message and not message.strip():
-        found.append(invalid_value(f"{path}.message", message, "message must be non-empty if specified"))
+        errors.append(invalid_value(f"{path}.message", message, "message must be non-empty if specified"))
     elif re.search(r"[\n\r]", message.strip()):
-        found.append(invalid_value(f"{path}.message", message, "message must not contain line breaks"))
-    return found + validate_optional_enum(validation, path, "reason", _REASONS)
+        errors.append(invalid_value(f"{path}.message", message, "message must not contain line breaks"))
+    return errors + validate_optional_enum(validation, path, "reason", _REASONS)
 
 
 def _validate_audit_annotations(
-    annotations: Sequence[JsonObject], policy: str, path: str, scope: ExpressionCompiler
+    annotations: Sequence[JsonObject], policy: str, path: str, compiler: ExpressionCompiler
 ) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if len(annotations) > _MAX_ANNOTATIONS:
-        shown = [
-            {"Key": each.get("key", ""), "ValueExpression": each.get("valueExpression", "")} for each in annotations
+        formatted = [
+            {"Key": item.get("key", ""), "ValueExpression": item.get("valueExpression", "")} for item in annotations
         ]
-        found.append(invalid_value(path, shown, f"must not have more than {_MAX_ANNOTATIONS} auditAnnotations"))
+        errors.append(invalid_value(path, formatted, f"must not have more than {_MAX_ANNOTATIONS} auditAnnotations"))
     seen: set[str] = set()
     for index, annotation in enumerate(annotations):
-        at, key = f"{path}[{index}]", annotation.get("key", "")
-        whole = f"{policy}/{key}"
-        found += [invalid_value(f"{at}.key", whole, reason) for reason in names.validate_qualified_name(whole)]
-        found += _validate_expression(annotation, at, "valueExpression")
+        item_path, key = f"{path}[{index}]", annotation.get("key", "")
+        full_key = f"{policy}/{key}"
+        errors += [
+            invalid_value(f"{item_path}.key", full_key, reason) for reason in names.validate_qualified_name(full_key)
+        ]
+        errors += _validate_expression(annotation, item_path, "valueExpression")
         value = annotation.get("valueExpression", "")
         if names.byte_length(value.strip()) > _MAX_VALUE_LENGTH:
-            found.append(required(f"{at}.valueExpression", f"must not exceed {_MAX_VALUE_LENGTH} bytes in length"))
+            errors.append(
+                required(f"{item_path}.valueExpression", f"must not exceed {_MAX_VALUE_LENGTH} bytes in length")
+            )
         elif value.strip():
-            made = scope.compile(value.strip(), returns=(STRING, NULL))
-            found += validate_expression(made, f"{at}.valueExpression", value)
+            compiled = compiler.compile(value.strip(), returns=(STRING, NULL))
+            errors += validate_expression(compiled, f"{item_path}.valueExpression", value)
         if key in seen:
-            found.append(duplicate(f"{at}.key", key))
+            errors.append(duplicate(f"{item_path}.key", key))
         seen.add(key)
-    return found
+    return errors
 
 
-def _validate_mutation(mutation: JsonObject, path: str, scope: ExpressionCompiler) -> list[FieldError]:
+def _validate_mutation(mutation: JsonObject, path: str, compiler: ExpressionCompiler) -> list[FieldError]:
     kind = mutation.get("patchType", "")
     if not kind:
         return [required(f"{path}.patchType")]
     if kind not in _PATCH_TYPES:
         return [not_supported(f"{path}.patchType", kind, _PATCH_TYPES)]
     field, other = (PATCH_FIELDS[name] for name in (_PATCH_TYPES if kind == _PATCH_TYPES[0] else _PATCH_TYPES[::-1]))
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if mutation.get(field) is None:
-        found.append(required(f"{path}.{field}", f"must be specified when patchType is {kind}"))
+        errors.append(required(f"{path}.{field}", f"must be specified when patchType is {kind}"))
     else:
-        source, at = mutation[field].get("expression", "").strip(), f"{path}.{field}.expression"
-        made = scope.compile(source, returns=(RETURN_TYPES[kind],), patch=True) if source else None
-        found += [required(at)] if made is None else validate_expression(made, at)
+        source, item_path = mutation[field].get("expression", "").strip(), f"{path}.{field}.expression"
+        compiled = compiler.compile(source, returns=(RETURN_TYPES[kind],), patch=True) if source else None
+        errors += [required(item_path)] if compiled is None else validate_expression(compiled, item_path)
     if mutation.get(other) is not None:
         reason = f"must not be specified when patchType is {kind}"
-        found.append(invalid_value(f"{path}.{other}", f"{{{other}}}", reason))
-    return found
+        errors.append(invalid_value(f"{path}.{other}", f"{{{other}}}", reason))
+    return errors
 
 
 def validate_policy_binding(spec: JsonObject, *, validating: bool) -> list[FieldError]:
     name = spec.get("policyName", "")
-    found = [] if name else [required("spec.policyName")]
-    found += [
+    errors = [] if name else [required("spec.policyName")]
+    errors += [
         invalid_value("spec.policyName", name, reason) for reason in names.validate_dns1123_subdomain(name) if name
     ]
     if spec.get("paramRef") is not None:
-        found += _validate_param_ref(spec["paramRef"], "spec.paramRef")
+        errors += _validate_param_ref(spec["paramRef"], "spec.paramRef")
     match = spec.get("matchResources")
-    found += validate_match(match, "spec.matchResources")
+    errors += validate_match(match, "spec.matchResources")
     if validating:
-        return found + _validate_actions(spec.get("validationActions") or [], "spec.validationActions")
-    return found + _validate_operations(match or {}, "spec.matchResources", _MUTATING_OPERATIONS)
+        return errors + _validate_actions(spec.get("validationActions") or [], "spec.validationActions")
+    return errors + _validate_operations(match or {}, "spec.matchResources", _MUTATING_OPERATIONS)
 
 
 def _validate_param_ref(reference: JsonObject, path: str) -> list[FieldError]:
     name, selector = reference.get("name", ""), reference.get("selector")
-    both = "name and selector are mutually exclusive"
-    found = [invalid_value(f"{path}.name", name, reason) for reason in names.validate_path_segment(name)]
+    exclusive_msg = "name and selector are mutually exclusive"
+    errors = [invalid_value(f"{path}.name", name, reason) for reason in names.validate_path_segment(name)]
     if name and selector is not None:
-        found.append(forbidden_field(f"{path}.name", both))
-    found += validate_label_selector(selector, f"{path}.selector")
+        errors.append(forbidden_field(f"{path}.name", exclusive_msg))
+    errors += validate_label_selector(selector, f"{path}.selector")
     if name and selector is not None:
-        found.append(forbidden_field(f"{path}.selector", both))
+        errors.append(forbidden_field(f"{path}.selector", exclusive_msg))
     if not name and selector is None:
-        found.append(required(path, "one of name or selector must be specified"))
+        errors.append(required(path, "one of name or selector must be specified"))
     action = reference.get("parameterNotFoundAction", "")
     if not action:
-        found.append(required(f"{path}.parameterNotFoundAction"))
+        errors.append(required(f"{path}.parameterNotFoundAction"))
     elif action not in _NOT_FOUND_ACTIONS:
-        found.append(not_supported(f"{path}.parameterNotFoundAction", action, _NOT_FOUND_ACTIONS))
-    return found
+        errors.append(not_supported(f"{path}.parameterNotFoundAction", action, _NOT_FOUND_ACTIONS))
+    return errors
 
 
 def _validate_actions(actions: Sequence[str], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for index, action in enumerate(actions):
         if action not in _ACTIONS:
-            found.append(not_supported(f"{path}[{index}]", action, _ACTIONS))
+            errors.append(not_supported(f"{path}[{index}]", action, _ACTIONS))
         if action in actions[:index]:
-            found.append(duplicate(f"{path}[{index}]", action))
+            errors.append(duplicate(f"{path}[{index}]", action))
     if "Deny" in actions and "Warn" in actions:
         reason = (
             "must not contain both Deny and Warn (repeating the same validation failure information in the API "
             "response and headers serves no purpose)"
         )
-        found.append(invalid_value(path, list(actions), reason))
-    return found if actions else [*found, required(path, "at least one validation action is required")]
+        errors.append(invalid_value(path, list(actions), reason))
+    return errors if actions else [*errors, required(path, "at least one validation action is required")]
 
 
 def validate_policy_status(status: JsonObject) -> list[FieldError]:
     warnings = (status.get("typeChecking") or {}).get("expressionWarnings") or ()
-    found = [
+    errors = [
         required(f"status.typeChecking.expressionWarnings[{index}].{field}")
         for index, warning in enumerate(warnings)
         for field in ("warning", "fieldRef")
         if not warning.get(field)
     ]
-    return found + validate_conditions(status.get("conditions"), "status.conditions")
+    return errors + validate_conditions(status.get("conditions"), "status.conditions")

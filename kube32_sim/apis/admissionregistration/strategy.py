@@ -1,6 +1,6 @@
-"""Admission registration: configurations of webhooks, admission policies of both kinds and their bindings.
+"""Strategies for webhook configurations, admission policies and policy bindings.
 
-What checks them knows CEL and is imported late: a start can do without.
+The validators depend on CEL and are imported lazily to keep startup fast.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ def default_webhook(webhook: JsonObject, *, mutating: bool) -> None:
 
 
 def default_match(match: JsonObject | None) -> None:
-    """Defaults of what an admission policy applies to."""
+    """Set the defaults of a policy's or binding's MatchResources."""
     if match is None:
         return
     match.setdefault("matchPolicy", "Equivalent")
@@ -43,7 +43,7 @@ _GROUP = "admissionregistration.k8s.io"
 
 
 class WebhookConfigurationStrategy(Strategy):
-    """ValidatingWebhookConfiguration and MutatingWebhookConfiguration."""
+    """Strategy for ValidatingWebhookConfiguration and MutatingWebhookConfiguration."""
 
     unconditional_update = False
 
@@ -61,7 +61,7 @@ class WebhookConfigurationStrategy(Strategy):
 
 
 class AdmissionPolicyStrategy(SpecStrategy):
-    """ValidatingAdmissionPolicy and MutatingAdmissionPolicy."""
+    """Strategy for ValidatingAdmissionPolicy and MutatingAdmissionPolicy."""
 
     unconditional_update = False
     status_reset_metadata = ALL_METADATA
@@ -82,8 +82,8 @@ class AdmissionPolicyStrategy(SpecStrategy):
     def _validate(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[FieldError]:
         from kube32_sim.apis.admissionregistration import policy_validation as policies
 
-        found = policies.validate_mutating_policy(obj) if self.mutating else policies.validate_policy(obj)
-        return found or permissions.authorize_policy(obj, old, context)
+        errors = policies.validate_mutating_policy(obj) if self.mutating else policies.validate_policy(obj)
+        return errors or permissions.authorize_policy(obj, old, context)
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         from kube32_sim.apis.admissionregistration.policy_validation import validate_policy_status
@@ -92,6 +92,8 @@ class AdmissionPolicyStrategy(SpecStrategy):
 
 
 class AdmissionPolicyBindingStrategy(SpecStrategy):
+    """Strategy for the bindings of validating and mutating admission policies."""
+
     unconditional_update = False
 
     def __init__(self, *, mutating: bool) -> None:
@@ -103,9 +105,9 @@ class AdmissionPolicyBindingStrategy(SpecStrategy):
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         from kube32_sim.apis.admissionregistration.policy_validation import validate_policy_binding
 
-        found = validate_policy_binding(obj["spec"], validating=not self.mutating)
-        bound = (_GROUP, f"{'mutating' if self.mutating else 'validating'}admissionpolicies")
-        return found or permissions.authorize_binding(obj, bound, context)
+        errors = validate_policy_binding(obj["spec"], validating=not self.mutating)
+        policy_resource = (_GROUP, f"{'mutating' if self.mutating else 'validating'}admissionpolicies")
+        return errors or permissions.authorize_binding(obj, policy_resource, context)
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {

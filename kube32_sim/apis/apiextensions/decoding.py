@@ -1,4 +1,4 @@
-"""Custom resources as bodies hold them: typed metadata, and of everything else what the type's schema knows."""
+"""Decode custom resources from request bodies."""
 
 from __future__ import annotations
 
@@ -10,7 +10,11 @@ from kube32_sim.apimachinery.types import JsonObject
 
 
 def decode_custom(value: JsonObject, kind: str, resource_type: ResourceType) -> tuple[JsonObject, list[str]]:
-    """A custom object without apiVersion and kind, and the paths of unknown fields in its metadata; raises ApiError."""
+    """Decode a custom resource's metadata and prune the rest, raising `ApiError` if it is malformed.
+
+    Returns:
+        The object without apiVersion and kind, and the paths of its unknown fields.
+    """
     metadata = value.get("metadata")
     if metadata is not None and not isinstance(metadata, dict):
         raise bad_request("metadata must be an object")
@@ -19,10 +23,10 @@ def decode_custom(value: JsonObject, kind: str, resource_type: ResourceType) -> 
     except DecodeError as error:
         raise decode_error(resource_type.kind, resource_type.version, resource_type.kind, str(error)) from None
     if kind and kind != resource_type.kind:
-        fault = invalid_value("kind", kind, f"must be {resource_type.kind}")
-        raise invalid(resource_type.group, kind, str(typed.get("name", "")), [fault])
-    made = {name: item for name, item in value.items() if name not in ("apiVersion", "kind", "metadata")}
-    obj, paths = {"metadata": typed, **made}, [f"metadata.{path}" for path in unknown]
+        field_error = invalid_value("kind", kind, f"must be {resource_type.kind}")
+        raise invalid(resource_type.group, kind, str(typed.get("name", "")), [field_error])
+    content = {name: item for name, item in value.items() if name not in ("apiVersion", "kind", "metadata")}
+    obj, paths = {"metadata": typed, **content}, [f"metadata.{path}" for path in unknown]
     if resource_type.custom is None:
         return obj, paths
     try:

@@ -1,7 +1,6 @@
-"""JSONPaths as CustomResourceDefinitions use them: `.spec.replicas`, `.status.conditions[?(@.type=="Ready")].status`.
+"""Evaluate the JSONPath expressions used in CRDs, such as `.status.conditions[?(@.type=="Ready")].status`.
 
-The dialect is client-go's `util/jsonpath`, without its templates' ranges and texts.  A path is compiled once; `find`
-answers all values, in order.  Raises PathError for a path that cannot be read.
+The dialect is that of client-go's `util/jsonpath`, without `range` and literal template text.
 """
 
 from __future__ import annotations
@@ -22,11 +21,11 @@ _LITERAL = re.compile(r"""'([^']*)'|"([^"]*)"|(true|false)|(-?\d+(?:\.\d+)?)""")
 
 
 class PathError(ValueError):
-    """A path that is none; the message says why."""
+    """A JSONPath expression is malformed."""
 
 
 class JSONPath:
-    """text: as in the definition, with or without braces and the leading `$`."""
+    """A compiled JSONPath. Braces and the leading `$` are optional. Invalid syntax raises `PathError`."""
 
     __slots__ = ("_steps", "text")
 
@@ -38,13 +37,13 @@ class JSONPath:
         self._steps = tuple(_parse_steps(inner.removeprefix("$")))
 
     def find(self, value: Any) -> list[Any]:
-        """Every value that is there at the path."""
-        found = [value]
+        """Return all values that match the path, in order."""
+        matches = [value]
         for step in self._steps:
-            found = [inner for each in found for inner in step(each)]
-            if not found:
+            matches = [inner for node in matches for inner in step(node)]
+            if not matches:
                 break
-        return found
+        return matches
 
 
 def _parse_steps(text: str) -> Iterator[Step]:
@@ -54,10 +53,10 @@ def _parse_steps(text: str) -> Iterator[Step]:
             position += 1
             yield _iter_descendants
             continue
-        for pattern, made in _STEP_PARSERS:
+        for pattern, parse in _STEP_PARSERS:
             match = pattern.match(text, position)
             if match is not None:
-                yield made(match)
+                yield parse(match)
                 position = match.end()
                 break
         else:
@@ -123,17 +122,17 @@ def _parse_wildcard(match: re.Match[str]) -> Step:
 
 
 def _parse_filter(match: re.Match[str]) -> Step:
-    holds = _parse_condition(match.group(1).strip())
+    predicate = _parse_condition(match.group(1).strip())
 
     def step(value: Any) -> Iterator[Any]:
         if isinstance(value, list):
-            yield from (item for item in value if holds(item))
+            yield from (item for item in value if predicate(item))
 
     return step
 
 
 def _parse_union(match: re.Match[str]) -> Step:
-    """`[0,2]`, `['a','b']`: what each of the parts finds."""
+    """Compile a union such as `[0,2]` or `['a','b']`."""
     parts = [JSONPath(f"[{part.strip()}]") for part in match.group(1).split(",")]
 
     def step(value: Any) -> Iterator[Any]:
@@ -170,26 +169,28 @@ def _parse_operand(text: str) -> Callable[[Any], Sequence[Any]]:
 
 
 def _comparator(compare: Callable[[Any, Any], bool]) -> Callable[[Sequence[Any], Sequence[Any]], bool]:
-    """Of one value on each side; what is not there, or of another kind, does not compare."""
+    """Wrap `compare` so that it is false unless both sides are single scalars of the same type."""
 
-    def holds(left: Sequence[Any], right: Sequence[Any]) -> bool:
+    def predicate(left: Sequence[Any], right: Sequence[Any]) -> bool:
         if len(left) != 1 or len(right) != 1:
             return False
-        one, other = left[0], right[0]
-        alike = isinstance(one, str) == isinstance(other, str) and isinstance(one, bool) == isinstance(other, bool)
-        scalar = isinstance(one, str | int | float) and isinstance(other, str | int | float)
-        return alike and scalar and compare(one, other)
+        value, other = left[0], right[0]
+        same_type = isinstance(value, str) == isinstance(other, str) and isinstance(value, bool) == isinstance(
+            other, bool
+        )
+        scalar = isinstance(value, str | int | float) and isinstance(other, str | int | float)
+        return same_type and scalar and compare(value, other)
 
-    return holds
+    return predicate
 
 
 _COMPARATORS: dict[str, Callable[[Sequence[Any], Sequence[Any]], bool]] = {
-    "==": _comparator(lambda one, other: one == other),
-    "!=": _comparator(lambda one, other: one != other),
-    "<": _comparator(lambda one, other: one < other),
-    ">": _comparator(lambda one, other: one > other),
-    "<=": _comparator(lambda one, other: one <= other),
-    ">=": _comparator(lambda one, other: one >= other),
+    "==": _comparator(lambda value, other: value == other),
+    "!=": _comparator(lambda value, other: value != other),
+    "<": _comparator(lambda value, other: value < other),
+    ">": _comparator(lambda value, other: value > other),
+    "<=": _comparator(lambda value, other: value <= other),
+    ">=": _comparator(lambda value, other: value >= other),
 }
 
 _STEP_PARSERS: Sequence[tuple[re.Pattern[str], Callable[[re.Match[str]], Step]]] = (
@@ -203,7 +204,7 @@ _STEP_PARSERS: Sequence[tuple[re.Pattern[str], Callable[[re.Match[str]], Step]]]
 
 
 def parse_simple_path(text: str) -> tuple[str, ...]:
-    """The names of a path of plain fields, `.spec.replicas` -> (spec, replicas); () where there is none."""
+    """Split a dotted path such as `.spec.replicas` into field names."""
     if not text:
         return ()
     return tuple(text.removeprefix(".").split("."))

@@ -33,12 +33,12 @@ _AGE: JsonObject = {
 
 
 def build_columns(version: JsonObject) -> Columns:
-    """Of one entry of spec.versions."""
+    """Build the printer columns for one entry of `spec.versions`."""
     definitions, readers = [NAME], []
     for column in version.get("additionalPrinterColumns") or [_AGE]:
         try:
             readers.append(_cell_reader(column))
-        except PathError:  # validation lets more through than can be read: upstream shows the columns before it
+        except PathError:  # validation accepts some unparsable paths; upstream keeps the preceding columns
             break
         definitions.append(_build_definition(column))
 
@@ -50,9 +50,9 @@ def build_columns(version: JsonObject) -> Columns:
 
 def _build_definition(column: JsonObject) -> ColumnDefinition:
     path = column["jsonPath"]
-    described = column.get("description") or f"Custom resource definition column (in JSONPath format): {path}"
+    description = column.get("description") or f"Custom resource definition column (in JSONPath format): {path}"
     return ColumnDefinition(
-        column["name"], described, column["type"], column.get("format", ""), column.get("priority", 0)
+        column["name"], description, column["type"], column.get("format", ""), column.get("priority", 0)
     )
 
 
@@ -61,14 +61,14 @@ def _cell_reader(column: JsonObject) -> Callable[[JsonObject], Cell]:
     convert = _CONVERTERS.get(column["type"], _format_value)
 
     def read(obj: JsonObject) -> Cell:
-        found = path.find(obj)
-        return convert(found[0]) if found else None
+        matches = path.find(obj)
+        return convert(matches[0]) if matches else None
 
     return read
 
 
 def _format_value(value: Any) -> str:
-    """As Go prints the value, or its JSON where it has parts."""
+    """Format a scalar as Go prints it, and a list or object as JSON."""
     if isinstance(value, str):
         return value
     if value is None:
@@ -82,7 +82,7 @@ def _format_value(value: Any) -> str:
 
 
 def _format_float(value: float) -> str:
-    """A float64 as `%v` writes it: no more digits than tell it from others, an exponent below -4 and from 6 on."""
+    """Format a float with the fewest digits, using scientific notation below 1e-4 and from 1e6."""
     exact = Decimal(repr(value)).normalize()
     if -4 <= exact.adjusted() < 6:
         return f"{exact:f}"
@@ -106,7 +106,6 @@ def _boolean_cell(value: Any) -> Cell:
 
 
 def _date_cell(value: Any) -> Cell:
-    """How long ago it was."""
     if not isinstance(value, str):
         return None
     if value in ("", "null"):
@@ -126,7 +125,7 @@ TERMINATING_MSG = "create not allowed while custom resource definition is termin
 
 
 class CustomResourceStrategy(Strategy):
-    """Of one version."""
+    """Strategy for one version of a custom resource."""
 
     unconditional_update = False
 
@@ -140,10 +139,10 @@ class CustomResourceStrategy(Strategy):
         obj.pop("status", None)
 
     def check_served(self, context: WriteContext) -> None:
-        kind = self._version.type
-        if kind.deleted:
+        custom_type = self._version.type
+        if custom_type.deleted:
             raise errors.path_not_found()
-        if kind.terminating:
+        if custom_type.terminating:
             raise errors.crd_terminating(context.resource_type.group, context.resource_type.plural, TERMINATING_MSG)
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
@@ -151,19 +150,19 @@ class CustomResourceStrategy(Strategy):
         super().prepare_create(obj, context)
 
     def spec_of(self, obj: JsonObject) -> JsonObject:
-        """All but the metadata, and the status where that is written by itself."""
-        left = ("metadata", "status") if self._version.has_status else ("metadata",)
-        return {key: value for key, value in obj.items() if key not in left}
+        """Return all fields except the metadata and, if it is a subresource, the status."""
+        excluded = ("metadata", "status") if self._version.has_status else ("metadata",)
+        return {key: value for key, value in obj.items() if key not in excluded}
 
     def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
-        """Only the status changes: of the metadata nothing but who manages it."""
+        """Discard all changes except to the status, managedFields and resourceVersion."""
         super().prepare_status_update(obj, old, context)
-        written = obj["metadata"]
-        kept = dict(old["metadata"])
+        new_metadata = obj["metadata"]
+        metadata = dict(old["metadata"])
         for name in ("managedFields", "resourceVersion"):
-            if name in written:
-                kept[name] = written[name]
-        obj["metadata"] = kept
+            if name in new_metadata:
+                metadata[name] = new_metadata[name]
+        obj["metadata"] = metadata
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return self._version.validate(obj, None)
@@ -182,13 +181,13 @@ VERBS = ("delete", "deletecollection", "get", "list", "patch", "create", "update
 _SUBRESOURCE_VERBS = ("get", "patch", "update")
 
 
-def build_resource_types(crd: JsonObject, kind: CustomType) -> list[ResourceType]:
-    """Of a definition whose names have been accepted.  The first row is the stored version's, served or not."""
+def build_resource_types(crd: JsonObject, custom_type: CustomType) -> list[ResourceType]:
+    """Build the resource types of an accepted CRD. The storage version comes first, even if it is not served."""
     spec = crd["spec"]
     entries = sorted(spec["versions"], key=lambda version: not version.get("storage"))
-    stored = CustomVersion(kind, spec, entries[0], None)
-    versions = [stored, *(CustomVersion(kind, spec, entry, stored) for entry in entries[1:])]
-    kind.versions = {version.api_version: version for version in versions}
+    stored = CustomVersion(custom_type, spec, entries[0], None)
+    versions = [stored, *(CustomVersion(custom_type, spec, entry, stored) for entry in entries[1:])]
+    custom_type.versions = {version.api_version: version for version in versions}
     fields = selectable_paths(versions)
     return [
         _build_resource_type(crd, entry, version, fields if version is stored else version.fields)

@@ -1,7 +1,6 @@
-"""Which fields of a custom object its Scale is made of, and whether they hold what a Scale can.
+"""Read and validate the fields that back a custom resource's scale subresource.
 
-The rules and messages are those of apiextensions-apiserver's validator of custom resources and of
-`unstructured.NestedInt64`.  The Scale itself is made in `apis.autoscaling.scale`.
+Rules and messages follow apiextensions-apiserver's custom resource validator and `unstructured.NestedInt64`.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ _MAX_INT32 = (1 << 31) - 1
 
 
 class ScalePaths(NamedTuple):
-    """Names of the fields that a Scale is made of; () where there is none."""
+    """The paths of the spec replicas, status replicas and label selector. An unset path is empty."""
 
     replicas: tuple[str, ...]
     status: tuple[str, ...]
@@ -25,19 +24,19 @@ class ScalePaths(NamedTuple):
 
 
 class AccessError(ValueError):
-    """A value that is not what it should be; the message is upstream's."""
+    """A nested field has the wrong type. The message matches upstream."""
 
 
 def nested_int(obj: JsonObject, path: Sequence[str]) -> int | None:
-    """The integer at a path, None where nothing is; raises AccessError."""
-    found: int | None = _nested_field(obj, path, "int64")
-    return found
+    """Return the integer at `path`, or None if it is missing. Raise `AccessError` for another type."""
+    value: int | None = _nested_field(obj, path, "int64")
+    return value
 
 
 def nested_string(obj: JsonObject, path: Sequence[str]) -> str | None:
-    """The string at a path, None where nothing is; raises AccessError."""
-    found: str | None = _nested_field(obj, path, "string")
-    return found
+    """Return the string at `path`, or None if it is missing. Raise `AccessError` for another type."""
+    value: str | None = _nested_field(obj, path, "string")
+    return value
 
 
 def _nested_field(obj: JsonObject, path: Sequence[str], kind: str) -> Any:
@@ -56,10 +55,10 @@ def _nested_field(obj: JsonObject, path: Sequence[str], kind: str) -> Any:
 
 
 def _type_error(kind: str, value: Any, path: Sequence[str]) -> AccessError:
-    where = ".".join(("", *path))
-    wanted = kind.replace(" ", "")
+    dotted = ".".join(("", *path))
+    expected = kind.replace(" ", "")
     return AccessError(
-        f"{where} accessor error: {format_value(value)} is of the type {_type_of(value)}, expected {wanted}"
+        f"{dotted} accessor error: {format_value(value)} is of the type {_type_of(value)}, expected {expected}"
     )
 
 
@@ -68,20 +67,20 @@ def _type_of(value: Any) -> str:
 
 
 def validate_scale_spec(paths: ScalePaths, obj: JsonObject) -> list[FieldError]:
-    """What is wrong with the replicas that are wanted."""
+    """Validate the desired replica count."""
     return _validate_replicas(paths.replicas, obj)
 
 
 def validate_scale_status(paths: ScalePaths, obj: JsonObject) -> list[FieldError]:
-    """What is wrong with the replicas that are there, and with the selector."""
-    found = _validate_replicas(paths.status, obj)
-    return found + _validate_readable(nested_string, obj, paths.selector, "") if paths.selector else found
+    """Validate the observed replica count and the label selector."""
+    errors = _validate_replicas(paths.status, obj)
+    return errors + _validate_readable(nested_string, obj, paths.selector, "") if paths.selector else errors
 
 
 def _validate_replicas(path: Sequence[str], obj: JsonObject) -> list[FieldError]:
-    unreadable = _validate_readable(nested_int, obj, path, 0)
-    if unreadable:
-        return unreadable
+    errors = _validate_readable(nested_int, obj, path, 0)
+    if errors:
+        return errors
     number = nested_int(obj, path) or 0
     if 0 <= number <= _MAX_INT32:
         return []

@@ -1,7 +1,7 @@
-"""CustomResourceDefinition: its defaults, which versions it has stored things in, and what its writes are checked for.
+"""Defaulting and write strategy for CustomResourceDefinitions.
 
-The rules are many and imported late: a start can do without.  What it defines comes and goes with it
-(`apiserver/registry/custom_types.py`), and so do conditions and accepted names: they are written to its status.
+Validation is imported lazily to keep startup fast. `apiserver/registry/custom_types.py` registers the defined types and
+maintains the CRD's conditions and accepted names.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from kube32_sim.apis.base_strategies import ConditionalUpdateStrategy
 
 
 class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
-    """A status write changes metadata too: upstream means to keep it, and keeps the new for the new."""
+    """Strategy for CRDs. As upstream, a write to the status subresource can also change metadata."""
 
     returns_deleted = True
     counts_deletion = False
@@ -47,7 +47,7 @@ class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
         }
 
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
-        """A version that becomes the storage version is one that something may be stored in from now on."""
+        """Prepare the update and add a new storage version to `status.storedVersions`."""
         super().prepare_update(obj, old, context)
         status, storage = obj.get("status") or {}, _storage_version(obj)
         stored = status.get("storedVersions") or []
@@ -79,9 +79,9 @@ class CustomResourceDefinitionStrategy(ConditionalUpdateStrategy):
 
 
 def _storage_version(obj: JsonObject) -> str:
-    """The name of the first version that is marked so."""
+    """Return the name of the first version with `storage: true`, or "" if there is none."""
     versions = obj["spec"].get("versions") or ()
-    return next((each.get("name", "") for each in versions if each.get("storage")), "")
+    return next((version.get("name", "") for version in versions if version.get("storage")), "")
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {

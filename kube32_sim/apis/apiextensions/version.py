@@ -1,4 +1,4 @@
-"""One version of a custom type: what its schema does to objects, and how they are shown, scaled and printed."""
+"""Pruning, defaulting, validation and storage conversion for each version of a CRD."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 _BLOCKING_REASONS = frozenset(
     f"FieldValue{kind}" for kind in ("Required", "TooLong", "TooMany", "NotSupported", "TypeInvalid")
 )
-"""Failures after which upstream evaluates no rules."""
+"""Error types that make upstream skip the CEL rules."""
 _RULES_SKIPPED_MSG = (
     "some validation rules were not checked because the object was invalid; correct the existing errors to complete "
     "validation"
@@ -33,11 +33,7 @@ _RULES_SKIPPED_MSG = (
 
 
 class CustomType:
-    """What the versions of one CustomResourceDefinition share.
-
-    terminating: the definition is being deleted, nothing new may be created.  gone: it is deleted.
-    versions: by their apiVersion.
-    """
+    """State shared by all versions of one CRD. `versions` is keyed by apiVersion."""
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -47,12 +43,14 @@ class CustomType:
 
 
 class CustomVersion:
-    """Of one entry of `spec.versions`.  stored: the version that objects are stored in, None where it is this one."""
+    """One entry of a CRD's `spec.versions`. `stored` is the storage version, or None if this is it."""
 
-    def __init__(self, kind: CustomType, spec: JsonObject, version: JsonObject, stored: CustomVersion | None) -> None:
-        self.type = kind
+    def __init__(
+        self, custom_type: CustomType, spec: JsonObject, version: JsonObject, stored: CustomVersion | None
+    ) -> None:
+        self.type = custom_type
         self._raw: JsonObject = (version.get("schema") or {}).get("openAPIV3Schema") or {}
-        self._preserves = bool(spec.get("preserveUnknownFields"))
+        self._preserve_unknown = bool(spec.get("preserveUnknownFields"))
         self._stored = stored
         self._kind: str = spec["names"]["kind"]
         self.api_version = f"{spec['group']}/{version['name']}"
@@ -64,21 +62,23 @@ class CustomVersion:
         self.has_status = "status" in subresources
         self.scale = _parse_scale_paths(subresources.get("scale"))
         self.fields = tuple(
-            each["jsonPath"].removeprefix(".") for each in version.get("selectableFields") or () if each.get("jsonPath")
+            entry["jsonPath"].removeprefix(".")
+            for entry in version.get("selectableFields") or ()
+            if entry.get("jsonPath")
         )
         self.deprecation = _deprecation_warning(version, spec)
 
     @property
     def openapi_schema(self) -> JsonObject:
-        """The schema as the definition has it; never to be changed."""
+        """The version's `openAPIV3Schema`. Do not modify it."""
         return self._raw
 
     @cached_property
     def rules(self) -> SchemaRules | None:
-        """The schema's CEL rules, None where it has none."""
+        """The schema's CEL rules, or None if it has none."""
         if b'"x-kubernetes-validations":' not in orjson.dumps(self._raw):
             return None
-        from kube32_sim.apis.cel.rules import SchemaRules  # its library takes much memory, and few need it
+        from kube32_sim.apis.cel.rules import SchemaRules  # CEL uses a lot of memory, and few CRDs need it
 
         return SchemaRules(self._raw)
 
@@ -89,21 +89,21 @@ class CustomVersion:
         return self.type.versions.get(api_version)
 
     def prune(self, obj: JsonObject) -> tuple[JsonObject, list[str]]:
-        """An object without apiVersion and kind as decoding leaves it, and the paths of unknown fields."""
-        return self.schema.prune(obj, preserve=self._preserves)
+        """Return the object without unknown fields, and the paths of those fields."""
+        return self.schema.prune(obj, preserve=self._preserve_unknown)
 
     def _coerce(self, obj: JsonObject) -> JsonObject:
-        """An object that is stored, or was in another version: what does not fit is left out, not refused."""
-        return self.schema.prune(obj, preserve=self._preserves, stored=True)[0]
+        """Prune a stored or converted object, dropping malformed embedded metadata instead of rejecting it."""
+        return self.schema.prune(obj, preserve=self._preserve_unknown, stored=True)[0]
 
     def from_storage(self, stored: JsonObject) -> JsonObject:
-        """A stored object in this version: no more than its schema knows."""
+        """Convert a stored object to this version, pruning the fields that its schema lacks."""
         return stored if self.as_stored else self._coerce(stored)
 
     def to_storage(self, obj: JsonObject) -> JsonObject:
-        """An object in this version as it is stored: what the stored version does not know is lost, as upstream.
+        """Convert an object to the storage version. As upstream, fields unknown to that version are lost.
 
-        The stored version's defaults come in, which upstream adds whenever it reads the object.
+        The storage version's defaults are applied here, whereas upstream applies them on every read.
         """
         if self.as_stored or self._stored is None:
             return obj
@@ -111,36 +111,36 @@ class CustomVersion:
         return self._stored.migrate(obj)
 
     def apply_defaults(self, obj: JsonObject) -> None:
-        """Give an object its defaults, in place; raises ApiError 413 where there would be far too many."""
+        """Apply defaults in place, raising a 413 if they would make the object too large."""
         try:
             self.schema.default(obj)
         except DefaultingLimitError:
             raise too_large("the object would be too large with its defaults") from None
 
     def migrate(self, obj: JsonObject) -> JsonObject:
-        """An object stored under an earlier schema as this one shows it."""
-        made = self._coerce(obj)
-        with suppress(DefaultingLimitError):  # then it lacks some of those that came with the new schema
-            self.schema.default(made)
-        return made
+        """Prune and default an object that was stored under an earlier schema."""
+        migrated = self._coerce(obj)
+        with suppress(DefaultingLimitError):  # keep the object even if it is only partly defaulted
+            self.schema.default(migrated)
+        return migrated
 
     def validate(self, obj: JsonObject, old: JsonObject | None, *, only_status: bool = False) -> list[FieldError]:
-        """By the schema, and by its rules, unless they could not be evaluated for what is wrong already.
+        """Validate an object against the schema and then, unless there are blocking errors, the CEL rules.
 
-        only_status: the status is written by itself; how many replicas are wanted is not looked at then.
+        Set `only_status` for a write to the status subresource, which skips the check of the desired replicas.
         """
-        shown = self.from_storage(obj)
-        before = None if old is None else self.from_storage(old)
-        found = self.schema.validate(shown, before)
+        new = self.from_storage(obj)
+        previous = None if old is None else self.from_storage(old)
+        errors = self.schema.validate(new, previous)
         if self.scale is not None:
-            found += ([] if only_status else validate_scale_spec(self.scale, shown)) + validate_scale_status(
-                self.scale, shown
+            errors += ([] if only_status else validate_scale_spec(self.scale, new)) + validate_scale_status(
+                self.scale, new
             )
         if self.rules is None:
-            return found
-        if any(fault.reason in _BLOCKING_REASONS for fault in found):
-            return [*found, invalid_value("<nil>", None, _RULES_SKIPPED_MSG)]
-        return found + self.rules.validate(shown, before, api_version=self.api_version, kind=self._kind)
+            return errors
+        if any(error.reason in _BLOCKING_REASONS for error in errors):
+            return [*errors, invalid_value("<nil>", None, _RULES_SKIPPED_MSG)]
+        return errors + self.rules.validate(new, previous, api_version=self.api_version, kind=self._kind)
 
 
 def _parse_scale_paths(scale: JsonObject | None) -> ScalePaths | None:
@@ -157,11 +157,11 @@ def _deprecation_warning(version: JsonObject, spec: JsonObject) -> str | None:
     if (custom := version.get("deprecationWarning")) is not None:
         return custom or None
     group, name, kind = spec["group"], version["name"], spec["names"]["kind"]
-    supported = [each["name"] for each in spec["versions"] if each.get("served") and not each.get("deprecated")]
+    supported = [entry["name"] for entry in spec["versions"] if entry.get("served") and not entry.get("deprecated")]
     best = min([name, *supported], key=version_rank)
     return f"{group}/{name} {kind} is deprecated" + (f"; use {group}/{best} {kind}" if best != name else "")
 
 
 def selectable_paths(versions: Sequence[CustomVersion]) -> tuple[str, ...]:
-    """All that objects may be selected by in any version."""
+    """Return the union of the selectable fields of all versions."""
     return tuple(dict.fromkeys(path for version in versions for path in version.fields))

@@ -1,7 +1,4 @@
-"""What the Deployment loop notes of rollouts in a Deployment's annotations, and that nobody loses it.
-
-Upstream counts revisions by ReplicaSets, which kube32 does not have.
-"""
+"""Annotations that track a Deployment's revision, because kube32 has no ReplicaSets to derive it from."""
 
 from __future__ import annotations
 
@@ -9,13 +6,12 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import PREFIX
 
 REVISION_ANNOTATION = "deployment.kubernetes.io/revision"
-TEMPLATE_HASH_ANNOTATION = PREFIX + "pod-template-hash"
-"""The template that the current revision stands for."""
+TEMPLATE_HASH_ANNOTATION = PREFIX + "pod-template-hash"  # hash of the current revision's pod template
 
 
-def preserve_rollout_annotations(metadata: JsonObject, before: JsonObject) -> None:
-    """Keep them in new metadata, whoever replaces the object with one that knows nothing of it."""
-    noted = before.get("annotations") or {}
-    if TEMPLATE_HASH_ANNOTATION in noted:
-        kept = {name: noted[name] for name in (REVISION_ANNOTATION, TEMPLATE_HASH_ANNOTATION) if name in noted}
-        metadata["annotations"] = {**(metadata.get("annotations") or {}), **kept}
+def preserve_rollout_annotations(metadata: JsonObject, old_metadata: JsonObject) -> None:
+    """Carry the rollout annotations over to new metadata, so that replacing a Deployment does not drop them."""
+    old = old_metadata.get("annotations") or {}
+    if TEMPLATE_HASH_ANNOTATION in old:
+        preserved = {name: old[name] for name in (REVISION_ANNOTATION, TEMPLATE_HASH_ANNOTATION) if name in old}
+        metadata["annotations"] = {**(metadata.get("annotations") or {}), **preserved}

@@ -1,8 +1,4 @@
-"""Workloads: Deployment, ReplicaSet, DaemonSet, StatefulSet, ReplicationController, and what they are made of
-(PodTemplate, ControllerRevision).  Jobs are in `apis.batch.strategy`.
-
-Their validation is in `apis.apps.validation`; pod templates are defaulted as pods are.
-"""
+"""Defaults and write strategies for the apps kinds, ReplicationController and PodTemplate."""
 
 from __future__ import annotations
 
@@ -28,30 +24,28 @@ _NUMBER = re.compile(r"-?[0-9]{1,18}").fullmatch
 
 
 def template_warnings(template: JsonObject, old: JsonObject | None, path: str) -> list[str]:
-    """Warnings about a pod template; none where it is the old one."""
+    """Return the warnings for a pod template, unless it is unchanged."""
     return [] if template == old else pod_template_warnings(template, path)
 
 
 def is_same_generation(obj: JsonObject, old: JsonObject | None) -> bool:
-    """Whether an update has changed nothing that counts, so that nobody is warned again."""
+    """Return whether this is an update that left the generation unchanged."""
     return old is not None and obj["metadata"].get("generation") == old["metadata"].get("generation")
 
 
 def name_warnings(obj: JsonObject, old: JsonObject | None) -> list[str]:
-    """Pods take the names of their owners, and hosts the names of pods: one that is no DNS label earns a warning."""
+    """Warn on create if a workload's name is not a DNS label, because pod hostnames derive from it."""
     return name_warning(obj["metadata"].get("name", ""), "Pod names and hostnames") if old is None else []
 
 
 class WorkloadStrategy(SpecStrategy):
-    """A kind whose spec has a pod template at `spec.template`."""
+    """Base strategy for kinds with a pod template at `spec.template`."""
 
-    #: the selector may not change.
     immutable_selector = True
-    #: how often upstream validates the new spec of an update: its causes are told so often.
-    checks_of_update = 1
-    #: pods take their names from it: one that is no DNS label is warned about.
+    # Upstream validates the spec of some updates twice, which duplicates the errors.
+    update_validation_passes = 1
+    # Pod names derive from the object's name, so warn if it is not a DNS label.
     names_pods = False
-    #: what its status may say.
     counts = validation.StatusCounters(())
 
     def default(self, obj: JsonObject) -> None:
@@ -60,25 +54,27 @@ class WorkloadStrategy(SpecStrategy):
         self.default_spec(obj, spec)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        found = self.validate(obj, context) * self.checks_of_update
+        errors = self.validate(obj, context) * self.update_validation_passes
         if self.immutable_selector:
             new = obj["spec"].get("selector")
             if new != old["spec"].get("selector"):
-                shown = format_selector(new)
-                found += validate_immutable(new, old["spec"].get("selector"), "spec.selector", shown)
-        return found
+                formatted = format_selector(new)
+                errors += validate_immutable(new, old["spec"].get("selector"), "spec.selector", formatted)
+        return errors
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         if is_same_generation(obj, old):
             return []
-        found = name_warnings(obj, old) if self.names_pods else []
-        return found + pod_template_warnings(obj["spec"].get("template") or {}, "spec.template")
+        warnings = name_warnings(obj, old) if self.names_pods else []
+        return warnings + pod_template_warnings(obj["spec"].get("template") or {}, "spec.template")
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return validation.validate_counts(obj.get("status") or {}, old.get("status") or {}, self.counts)
 
 
 class DeploymentStrategy(WorkloadStrategy):
+    """Strategy for Deployment, which preserves the rollout annotations across updates."""
+
     status_reset_metadata = ("labels",)
     annotations_bump_generation = True
     names_pods = True
@@ -103,8 +99,10 @@ class DeploymentStrategy(WorkloadStrategy):
 
 
 class ReplicaSetStrategy(WorkloadStrategy):
+    """Defaults and validation for ReplicaSet."""
+
     counters = ("replicas",)
-    checks_of_update = 2
+    update_validation_passes = 2
     names_pods = True
     counts = validation.REPLICA_SET
 
@@ -116,26 +114,26 @@ class ReplicaSetStrategy(WorkloadStrategy):
 
 
 class ReplicationControllerStrategy(WorkloadStrategy):
-    """The first of its kind: its selector is a plain map, and its pods are orphaned unless the deletion says else."""
+    """Strategy for ReplicationController, which has a mutable map selector and orphans its pods by default."""
 
     counters = ("replicas",)
     immutable_selector = False
-    checks_of_update = 2
+    update_validation_passes = 2
     names_pods = True
     counts = validation.REPLICATION_CONTROLLER
     orphans_by_default = True
 
     def default(self, obj: JsonObject) -> None:
-        """Its template may be missing, which is told then."""
+        """Apply defaults, leaving a missing template for validation to report."""
         spec = obj.setdefault("spec", {})
         template = spec.get("template")
         if template is not None:
             default_pod_template(template)
-            self._take_labels(obj, spec, apps.template_labels(template))
+            self._default_from_labels(obj, spec, apps.template_labels(template))
         spec.setdefault("replicas", 1)
 
     @staticmethod
-    def _take_labels(obj: JsonObject, spec: JsonObject, labels: Mapping[str, str]) -> None:
+    def _default_from_labels(obj: JsonObject, spec: JsonObject, labels: Mapping[str, str]) -> None:
         if not labels:
             return
         if not spec.get("selector"):
@@ -148,10 +146,10 @@ class ReplicationControllerStrategy(WorkloadStrategy):
 
 
 class DaemonSetStrategy(WorkloadStrategy):
-    """Besides `metadata.generation` it counts the changes of its template, in an annotation kept for old clients."""
+    """Strategy for DaemonSet, which also maintains the deprecated template generation annotation."""
 
     counters = ("currentNumberScheduled", "numberMisscheduled", "desiredNumberScheduled", "numberReady")
-    checks_of_update = 2
+    update_validation_passes = 2
     counts = validation.DAEMON_SET
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
@@ -193,6 +191,8 @@ def _set_template_generation(obj: JsonObject, generation: int) -> None:
 
 
 class StatefulSetStrategy(WorkloadStrategy):
+    """Defaults, validation and warnings for StatefulSet."""
+
     counters = ("replicas", "availableReplicas")
     counts = validation.STATEFUL_SET
 
@@ -224,22 +224,22 @@ class StatefulSetStrategy(WorkloadStrategy):
         return validate_dns1123_label(name, prefix=prefix)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        return apps.validate_stateful_set(obj["spec"], new=True)
+        return apps.validate_stateful_set(obj["spec"], is_create=True)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        found = apps.validate_stateful_set(obj["spec"], new=False)
-        return found + apps.validate_stateful_set_update(obj["spec"], old["spec"])
+        errors = apps.validate_stateful_set(obj["spec"], is_create=False)
+        return errors + apps.validate_stateful_set_update(obj["spec"], old["spec"])
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         if context.subresource == "status":
             return []
-        found = super().warnings(obj, old, context)
+        warnings = super().warnings(obj, old, context)
         for index, claim in enumerate(obj["spec"].get("volumeClaimTemplates") or ()):
             path = f"spec.volumeClaimTemplates[{index}]"
-            found += claim_warnings(claim.get("spec") or {}, path if old is None else f"{path}.Spec")
+            warnings += claim_warnings(claim.get("spec") or {}, path if old is None else f"{path}.Spec")
         if obj["spec"].get("revisionHistoryLimit", 0) < 0:
-            found.append(_NEGATIVE_LIMIT_WARNING)
-        return found
+            warnings.append(_NEGATIVE_LIMIT_WARNING)
+        return warnings
 
 
 _NEGATIVE_LIMIT_WARNING = (
@@ -248,7 +248,7 @@ _NEGATIVE_LIMIT_WARNING = (
 
 
 def _drop_max_unavailable(obj: JsonObject) -> None:
-    """How many pods may be unavailable belongs to a feature that is off where upstream's defaults rule."""
+    """Drop `maxUnavailable`, whose feature gate is disabled by default upstream."""
     rolling = (obj["spec"].get("updateStrategy") or {}).get("rollingUpdate")
     if rolling is not None:
         rolling.pop("maxUnavailable", None)
@@ -263,6 +263,8 @@ def _default_claim(claim: JsonObject) -> None:
 
 
 class PodTemplateStrategy(Strategy):
+    """Defaults, validation and warnings for PodTemplate."""
+
     returns_deleted = True
 
     def default(self, obj: JsonObject) -> None:
@@ -276,16 +278,16 @@ class PodTemplateStrategy(Strategy):
 
 
 class ControllerRevisionStrategy(Strategy):
-    """A snapshot: its data never changes."""
+    """Strategy for ControllerRevision, whose `data` is immutable."""
 
     def default(self, obj: JsonObject) -> None:
         obj.setdefault("revision", 0)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        found = [required("data", "data is mandatory")] if obj.get("data") is None else []
+        errors = [required("data", "data is mandatory")] if obj.get("data") is None else []
         if obj["revision"] < 0:
-            found.append(invalid_value("revision", obj["revision"], NON_NEGATIVE_MSG))
-        return found
+            errors.append(invalid_value("revision", obj["revision"], NON_NEGATIVE_MSG))
+        return errors
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return self.validate(obj, context) + validate_immutable(obj.get("data"), old.get("data"), "data")

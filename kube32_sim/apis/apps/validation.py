@@ -34,59 +34,56 @@ def selector_mismatch(template: JsonObject, path: str) -> FieldError:
 
 
 def validate_restart_always(template: JsonObject, path: str, kind: str) -> list[FieldError]:
-    """Pods that a controller keeps running restart always and have no deadline."""
+    """Validate that a pod template has `restartPolicy: Always` and no `activeDeadlineSeconds`."""
     spec = template.get("spec") or {}
-    found = []
+    errors = []
     policy = spec.get("restartPolicy", "")
     if policy != "Always":
-        found.append(not_supported(f"{path}.spec.restartPolicy", policy, ("Always",)))
+        errors.append(not_supported(f"{path}.spec.restartPolicy", policy, ("Always",)))
     if spec.get("activeDeadlineSeconds") is not None:
         reason = f"activeDeadlineSeconds in {kind} is not Supported"
-        found.append(forbidden_field(f"{path}.spec.activeDeadlineSeconds", reason))
-    return found
+        errors.append(forbidden_field(f"{path}.spec.activeDeadlineSeconds", reason))
+    return errors
 
 
-def _validate_selector_and_template(spec: JsonObject, empty: str, unusable: str) -> tuple[list[FieldError], bool]:
-    """Failures of a required selector, and whether it can be compared to labels.
-
-    empty: the kind that messages name; unusable: the message for a selector with failures.
-    """
+def _validate_selector(spec: JsonObject, kind: str, invalid_message: str) -> tuple[list[FieldError], bool]:
+    """Validate `spec.selector`. Return its errors and whether it can be matched against labels."""
     selector = spec.get("selector")
     if selector is None:
         return [required("spec.selector")], True
-    broken = validate_label_selector(selector, "spec.selector")
-    found = list(broken)
+    syntax_errors = validate_label_selector(selector, "spec.selector")
+    errors = list(syntax_errors)
     if is_empty_selector(selector):
-        found.append(
-            invalid_value("spec.selector", format_selector(selector), f"empty selector is invalid for {empty}")
+        errors.append(
+            invalid_value("spec.selector", format_selector(selector), f"empty selector is invalid for {kind}")
         )
-    if broken:
-        found.append(invalid_value("spec.selector", format_selector(selector), unusable))
-    return found, not broken
+    if syntax_errors:
+        errors.append(invalid_value("spec.selector", format_selector(selector), invalid_message))
+    return errors, not syntax_errors
 
 
 def _validate_matching_template(spec: JsonObject, kind: str) -> list[FieldError]:
     template, path, selector = spec["template"], "spec.template", spec.get("selector")
-    found = []
+    errors = []
     if (selector is None or not is_empty_selector(selector)) and not selector_matches(
         selector, template_labels(template)
     ):
-        found.append(selector_mismatch(template, path))
-    return [*found, *validate_pod_template(template, path), *validate_restart_always(template, path, kind)]
+        errors.append(selector_mismatch(template, path))
+    return [*errors, *validate_pod_template(template, path), *validate_restart_always(template, path, kind)]
 
 
 def validate_deployment(spec: JsonObject) -> list[FieldError]:
-    found = validate_non_negative(spec, "spec", "replicas")
-    selector, usable = _validate_selector_and_template(spec, "deployment", "invalid label selector")
-    found += selector
+    errors = validate_non_negative(spec, "spec", "replicas")
+    selector_errors, usable = _validate_selector(spec, "deployment", "invalid label selector")
+    errors += selector_errors
     if usable:
-        found += _validate_matching_template(spec, "ReplicaSet")
-    found += _validate_deployment_strategy(spec.get("strategy") or {})
-    found += validate_non_negative(spec, "spec", "minReadySeconds", "revisionHistoryLimit", "progressDeadlineSeconds")
+        errors += _validate_matching_template(spec, "ReplicaSet")
+    errors += _validate_deployment_strategy(spec.get("strategy") or {})
+    errors += validate_non_negative(spec, "spec", "minReadySeconds", "revisionHistoryLimit", "progressDeadlineSeconds")
     deadline = spec.get("progressDeadlineSeconds")
     if deadline is not None and deadline <= spec.get("minReadySeconds", 0):
-        found.append(invalid_value("spec.progressDeadlineSeconds", deadline, "must be greater than minReadySeconds"))
-    return found
+        errors.append(invalid_value("spec.progressDeadlineSeconds", deadline, "must be greater than minReadySeconds"))
+    return errors
 
 
 def _validate_deployment_strategy(strategy: JsonObject) -> list[FieldError]:
@@ -102,59 +99,59 @@ def _validate_deployment_strategy(strategy: JsonObject) -> list[FieldError]:
 
 
 def _format_strategy(strategy: JsonObject, fields: Sequence[str]) -> JsonObject:
-    """A strategy as messages show it: Go's struct, whose names begin with a capital."""
+    """Convert an update strategy to the Go struct that upstream prints in error messages."""
     rolling = strategy.get("rollingUpdate")
-    shown = None
+    formatted = None
     if rolling is not None:
-        shown = {field[:1].upper() + field[1:]: rolling.get(field, 0) for field in fields}
-    return {"Type": strategy.get("type", ""), "RollingUpdate": shown}
+        formatted = {field[:1].upper() + field[1:]: rolling.get(field, 0) for field in fields}
+    return {"Type": strategy.get("type", ""), "RollingUpdate": formatted}
 
 
 def _validate_rolling_update(rolling: JsonObject, path: str) -> list[FieldError]:
     unavailable, surge = rolling.get("maxUnavailable", 0), rolling.get("maxSurge", 0)
-    found = validate_int_or_percent(unavailable, f"{path}.maxUnavailable") + validate_int_or_percent(
+    errors = validate_int_or_percent(unavailable, f"{path}.maxUnavailable") + validate_int_or_percent(
         surge, f"{path}.maxSurge"
     )
     if int_or_percent_value(unavailable) == 0 and int_or_percent_value(surge) == 0:
-        found.append(invalid_value(f"{path}.maxUnavailable", unavailable, "may not be 0 when `maxSurge` is 0"))
-    return found + validate_max_100_percent(unavailable, f"{path}.maxUnavailable")
+        errors.append(invalid_value(f"{path}.maxUnavailable", unavailable, "may not be 0 when `maxSurge` is 0"))
+    return errors + validate_max_100_percent(unavailable, f"{path}.maxUnavailable")
 
 
 def validate_replica_set(spec: JsonObject) -> list[FieldError]:
-    found = validate_non_negative(spec, "spec", "replicas", "minReadySeconds")
-    selector, usable = _validate_selector_and_template(spec, "deployment", "invalid label selector")
-    return found + selector + (_validate_matching_template(spec, "ReplicaSet") if usable else [])
+    errors = validate_non_negative(spec, "spec", "replicas", "minReadySeconds")
+    selector_errors, usable = _validate_selector(spec, "deployment", "invalid label selector")
+    return errors + selector_errors + (_validate_matching_template(spec, "ReplicaSet") if usable else [])
 
 
 def validate_replication_controller(spec: JsonObject) -> list[FieldError]:
-    found = validate_non_negative(spec, "spec", "minReadySeconds")
+    errors = validate_non_negative(spec, "spec", "minReadySeconds")
     selector = spec.get("selector")
     if not selector:
-        found.append(required("spec.selector"))
-    found += (
+        errors.append(required("spec.selector"))
+    errors += (
         [required("spec.replicas")] if spec.get("replicas") is None else validate_non_negative(spec, "spec", "replicas")
     )
     template, path = spec.get("template"), "spec.template"
     if template is None:
-        return [*found, required(path)]
+        return [*errors, required(path)]
     if selector and not selector_matches({"matchLabels": selector}, template_labels(template)):
-        found.append(selector_mismatch(template, path))
-    found += validate_pod_template(template, path)
-    return found + validate_restart_always(template, path, "ReplicationController")
+        errors.append(selector_mismatch(template, path))
+    errors += validate_pod_template(template, path)
+    return errors + validate_restart_always(template, path, "ReplicationController")
 
 
 def validate_daemon_set(spec: JsonObject) -> list[FieldError]:
     selector, template, path = spec.get("selector"), spec["template"], "spec.template"
-    found = validate_label_selector(selector, "spec.selector")
-    if not found and not selector_matches(selector, template_labels(template)):
-        found.append(selector_mismatch(template, path))
+    errors = validate_label_selector(selector, "spec.selector")
+    if not errors and not selector_matches(selector, template_labels(template)):
+        errors.append(selector_mismatch(template, path))
     if selector is not None and is_empty_selector(selector):
         reason = "empty selector is invalid for daemonset"
-        found.append(invalid_value("spec.selector", format_selector(selector), reason))
-    found += validate_pod_template(template, path) + validate_restart_always(template, path, "DaemonSet")
-    found += validate_non_negative(spec, "spec", "minReadySeconds")
-    found += _validate_daemon_set_strategy(spec.get("updateStrategy") or {})
-    return found + validate_non_negative(spec, "spec", "revisionHistoryLimit")
+        errors.append(invalid_value("spec.selector", format_selector(selector), reason))
+    errors += validate_pod_template(template, path) + validate_restart_always(template, path, "DaemonSet")
+    errors += validate_non_negative(spec, "spec", "minReadySeconds")
+    errors += _validate_daemon_set_strategy(spec.get("updateStrategy") or {})
+    return errors + validate_non_negative(spec, "spec", "revisionHistoryLimit")
 
 
 def _validate_daemon_set_strategy(strategy: JsonObject) -> list[FieldError]:
@@ -162,90 +159,92 @@ def _validate_daemon_set_strategy(strategy: JsonObject) -> list[FieldError]:
     if strategy.get("type") == "OnDelete":
         return []
     if strategy.get("type") != "RollingUpdate":
-        shown = _format_strategy(strategy, ("maxUnavailable", "maxSurge"))
-        return [not_supported(path, shown, ("RollingUpdate", "OnDelete"))]
+        formatted = _format_strategy(strategy, ("maxUnavailable", "maxSurge"))
+        return [not_supported(path, formatted, ("RollingUpdate", "OnDelete"))]
     path += ".rollingUpdate"
     rolling = strategy.get("rollingUpdate")
     if rolling is None:
         return [required(path)]
     unavailable, surge = rolling.get("maxUnavailable", 0), rolling.get("maxSurge", 0)
-    found = validate_int_or_percent(unavailable, f"{path}.maxUnavailable") + validate_int_or_percent(
+    errors = validate_int_or_percent(unavailable, f"{path}.maxUnavailable") + validate_int_or_percent(
         surge, f"{path}.maxSurge"
     )
-    found += validate_max_100_percent(unavailable, f"{path}.maxUnavailable") + validate_max_100_percent(
+    errors += validate_max_100_percent(unavailable, f"{path}.maxUnavailable") + validate_max_100_percent(
         surge, f"{path}.maxSurge"
     )
     if int_or_percent_value(unavailable) and int_or_percent_value(surge):
-        found.append(invalid_value(f"{path}.maxSurge", surge, "may not be set when maxUnavailable is non-zero"))
+        errors.append(invalid_value(f"{path}.maxSurge", surge, "may not be set when maxUnavailable is non-zero"))
     elif not int_or_percent_value(unavailable) and not int_or_percent_value(surge):
-        found.append(required(f"{path}.maxUnavailable", "cannot be 0 when maxSurge is 0"))
-    return found
+        errors.append(required(f"{path}.maxUnavailable", "cannot be 0 when maxSurge is 0"))
+    return errors
 
 
-def validate_stateful_set(spec: JsonObject, *, new: bool) -> list[FieldError]:
-    """new: claims and the name of the Service are looked at as well, which an update cannot change anyway."""
-    found = _validate_stateful_set_policies(spec)
-    for index, claim in enumerate(spec.get("volumeClaimTemplates") or () if new else ()):
-        found += validate_claim(claim.get("spec") or {}, f"spec.volumeClaimTemplates[{index}].spec")
-    found += validate_non_negative(spec, "spec", "replicas", "minReadySeconds")
-    found += validate_non_negative(spec.get("ordinals") or {}, "spec.ordinals", "start")
+def validate_stateful_set(spec: JsonObject, *, is_create: bool) -> list[FieldError]:
+    """Validate a StatefulSet spec. The immutable claim templates and `serviceName` are checked only on create."""
+    errors = _validate_stateful_set_policies(spec)
+    for index, claim in enumerate(spec.get("volumeClaimTemplates") or () if is_create else ()):
+        errors += validate_claim(claim.get("spec") or {}, f"spec.volumeClaimTemplates[{index}].spec")
+    errors += validate_non_negative(spec, "spec", "replicas", "minReadySeconds")
+    errors += validate_non_negative(spec.get("ordinals") or {}, "spec.ordinals", "start")
     service = spec.get("serviceName", "")
-    if new and service:
-        found += [
+    if is_create and service:
+        errors += [
             invalid_value("spec.serviceName", service, reason) for reason in names.validate_dns1123_label(service)
         ]
-    selector, usable = _validate_selector_and_template(spec, "statefulset", "")
-    found += selector
+    selector_errors, usable = _validate_selector(spec, "statefulset", "")
+    errors += selector_errors
     template, path = spec["template"], "spec.template"
     if usable:
         if (spec.get("selector") is None or not is_empty_selector(spec["selector"])) and not selector_matches(
             spec.get("selector"), template_labels(template)
         ):
-            found.append(selector_mismatch(template, path))
-        found += validate_pod_template(template, path, _claim_names(spec))
-    return found + validate_restart_always(template, path, "StatefulSet")
+            errors.append(selector_mismatch(template, path))
+        errors += validate_pod_template(template, path, _claim_names(spec))
+    return errors + validate_restart_always(template, path, "StatefulSet")
 
 
 def _claim_names(spec: JsonObject) -> list[str]:
-    """Claims that each pod of a StatefulSet gets: containers mount them by the names of their templates."""
+    """Return the names of the volume claim templates, which containers can mount as volumes."""
     metadata = ((claim or {}).get("metadata") or {} for claim in spec.get("volumeClaimTemplates") or ())
-    return [name for each in metadata if (name := each.get("name"))]
+    return [name for meta in metadata if (name := meta.get("name"))]
 
 
-_RETENTION = ("Retain", "Delete")
+_RETENTION_POLICIES = ("Retain", "Delete")
 
 
 def _validate_stateful_set_policies(spec: JsonObject) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     management = spec.get("podManagementPolicy", "")
     if not management:
-        found.append(required("spec.podManagementPolicy"))
+        errors.append(required("spec.podManagementPolicy"))
     elif management not in ("OrderedReady", "Parallel"):
         reason = "must be 'OrderedReady' or 'Parallel'"
-        found.append(invalid_value("spec.podManagementPolicy", management, reason))
-    found += _validate_stateful_set_strategy(spec.get("updateStrategy") or {})
+        errors.append(invalid_value("spec.podManagementPolicy", management, reason))
+    errors += _validate_stateful_set_strategy(spec.get("updateStrategy") or {})
     retention = spec.get("persistentVolumeClaimRetentionPolicy")
     if retention is not None:
         for field in ("whenDeleted", "whenScaled"):
             path = "spec.persistentVolumeClaimRetentionPolicy"
             value = retention.get(field, "")
-            if value not in _RETENTION:
-                found.append(not_supported(f"{path}.{field}", value, _RETENTION))
-    return found
+            if value not in _RETENTION_POLICIES:
+                errors.append(not_supported(f"{path}.{field}", value, _RETENTION_POLICIES))
+    return errors
 
 
 def _validate_stateful_set_strategy(strategy: JsonObject) -> list[FieldError]:
     path, kind, rolling = "spec.updateStrategy", strategy.get("type", ""), strategy.get("rollingUpdate")
-    shown = None
+    formatted = None
     if rolling is not None:
-        shown = {"Partition": rolling.get("partition", 0), "MaxUnavailable": rolling.get("maxUnavailable")}
+        formatted = {"Partition": rolling.get("partition", 0), "MaxUnavailable": rolling.get("maxUnavailable")}
     if not kind:
         return [required(path)]
     if kind == "OnDelete":
         reason = "only allowed for updateStrategy 'RollingUpdate'"
-        return [] if rolling is None else [invalid_value(f"{path}.rollingUpdate", shown, reason)]
+        return [] if rolling is None else [invalid_value(f"{path}.rollingUpdate", formatted, reason)]
     if kind != "RollingUpdate":
-        return [invalid_value(path, {"Type": kind, "RollingUpdate": shown}, "must be 'RollingUpdate' or 'OnDelete'")]
+        return [
+            invalid_value(path, {"Type": kind, "RollingUpdate": formatted}, "must be 'RollingUpdate' or 'OnDelete'")
+        ]
     return validate_non_negative(rolling or {}, f"{path}.rollingUpdate", "partition")
 
 
@@ -261,7 +260,7 @@ _STATEFUL_SET_MUTABLE = (
 
 
 def validate_stateful_set_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
-    """Failures of a changed spec: only some fields of a StatefulSet may change."""
+    """Reject changes to the immutable fields of a StatefulSet spec."""
     if _omit_fields(new, _STATEFUL_SET_MUTABLE) == _omit_fields(old, _STATEFUL_SET_MUTABLE):
         return []
     head = ", ".join(f"'{field}'" for field in _STATEFUL_SET_MUTABLE[:-1])
@@ -273,21 +272,19 @@ def _omit_fields(spec: JsonObject, fields: Sequence[str]) -> JsonObject:
     return {key: value for key, value in spec.items() if key not in fields}
 
 
-# What a workload's status may say: no count is negative, parts are no more than the whole. Rules, order and words are
-# upstream's `Validate…Status` of `pkg/apis/apps/validation` and `pkg/apis/core/validation`. A Job's status has rules of
-# its own, in `apis/batch/status_validation.py`.
-
-
 @dataclass(frozen=True, slots=True)
 class StatusCounters:
-    """counts: all of them, in the order they are looked at.  parts: those that are at most `replicas`.
+    """The counter fields in the status of one workload kind.
 
-    ready: how the message calls the ready replicas, which the available ones are at most ("" where there are none).
+    Attributes:
+        fields: All counters, in validation order.
+        replica_subsets: Counters that must not exceed `replicas`.
+        ready_field: Name of `readyReplicas` in error messages, or "" if the kind has no such field.
     """
 
-    counts: tuple[str, ...]
-    parts: tuple[str, ...] = ()
-    ready: str = ""
+    fields: tuple[str, ...]
+    replica_subsets: tuple[str, ...] = ()
+    ready_field: str = ""
 
 
 DEPLOYMENT = StatusCounters(
@@ -349,18 +346,20 @@ DAEMON_SET = StatusCounters(
 )
 
 
-def validate_counts(status: JsonObject, before: JsonObject, rules: StatusCounters) -> list[FieldError]:
-    """Failures of a changed status; before: the old one, whose count of collisions never goes back."""
-    found = validate_non_negative(status, "status", *rules.counts)
-    whole, available = status.get("replicas", 0), status.get("availableReplicas", 0)
-    found += [
-        invalid_value(f"status.{part}", status.get(part, 0), "cannot be greater than status.replicas")
-        for part in rules.parts
-        if status.get(part, 0) > whole
+def validate_counts(status: JsonObject, old_status: JsonObject, counters: StatusCounters) -> list[FieldError]:
+    """Validate a workload's status counters, as the status validators in upstream's `pkg/apis/apps` do."""
+    errors = validate_non_negative(status, "status", *counters.fields)
+    replicas, available = status.get("replicas", 0), status.get("availableReplicas", 0)
+    errors += [
+        invalid_value(f"status.{field}", status.get(field, 0), "cannot be greater than status.replicas")
+        for field in counters.replica_subsets
+        if status.get(field, 0) > replicas
     ]
-    if rules.ready and available > status.get("readyReplicas", 0):
-        found.append(invalid_value("status.availableReplicas", available, f"cannot be greater than {rules.ready}"))
+    if counters.ready_field and available > status.get("readyReplicas", 0):
+        errors.append(
+            invalid_value("status.availableReplicas", available, f"cannot be greater than {counters.ready_field}")
+        )
     collisions = status.get("collisionCount", 0)
-    if "collisionCount" in rules.counts and collisions < before.get("collisionCount", 0):
-        found.append(invalid_value("status.collisionCount", collisions, "cannot be decremented"))
-    return found
+    if "collisionCount" in counters.fields and collisions < old_status.get("collisionCount", 0):
+        errors.append(invalid_value("status.collisionCount", collisions, "cannot be decremented"))
+    return errors

@@ -1,7 +1,7 @@
-"""HorizontalPodAutoscaler between autoscaling/v2 (stored) and autoscaling/v1.
+"""Convert HorizontalPodAutoscalers between autoscaling/v2 (the storage version) and autoscaling/v1.
 
-v1 knows one metric, average CPU utilization.  As upstream does it, everything else travels in annotations of the v1
-form and comes back from there, so that nothing is lost by a client that reads and writes v1.
+The only metric in v1 is average CPU utilization. As upstream, all other v2 fields are stored in annotations, so that
+they survive a round trip through a v1 client.
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ CONDITIONS = f"{_PREFIX}conditions"
 BEHAVIOR = f"{_PREFIX}behavior"
 _ANNOTATIONS = (METRICS, CURRENT_METRICS, CONDITIONS, BEHAVIOR)
 
-_TARGETS = {"averageUtilization": "Utilization", "averageValue": "AverageValue", "value": "Value"}
-_SOURCES = {
+_TARGET_TYPES = {"averageUtilization": "Utilization", "averageValue": "AverageValue", "value": "Value"}
+_SOURCE_FIELDS = {
     "Resource": "resource",
     "ContainerResource": "containerResource",
     "Pods": "pods",
@@ -29,7 +29,7 @@ _SOURCES = {
     "External": "external",
 }
 _V1_FIELD_MAPPINGS: dict[str, tuple[dict[str, str], dict[str, str], dict[str, str]]] = {
-    # by type: fields of the source, of its target, and of its current values: path in v2 -> name in v1
+    # Metric type -> (source fields, target fields, current fields). Each maps a v2 path to a v1 name.
     "Resource": (
         {"name": "name"},
         {"averageUtilization": "targetAverageUtilization", "averageValue": "targetAverageValue"},
@@ -58,16 +58,16 @@ _V1_FIELD_MAPPINGS: dict[str, tuple[dict[str, str], dict[str, str], dict[str, st
 }
 
 
-def _cpu_utilization(metric: JsonObject, part: str) -> int | None:
-    """The average utilization that v1 has a field for; part: `target` or `current`."""
+def _cpu_utilization(metric: JsonObject, section: str) -> int | None:
+    """Return the average CPU utilization in the `target` or `current` section of a metric, if any."""
     source = metric.get("resource") or {}
     if metric.get("type") != "Resource" or source.get("name") != "cpu":
         return None
-    value: int | None = (source.get(part) or {}).get("averageUtilization")
+    value: int | None = (source.get(section) or {}).get("averageUtilization")
     return value
 
 
-_V1_ORDER = (
+_V1_FIELD_ORDER = (
     "name",
     "target",
     "metricName",
@@ -82,9 +82,9 @@ _V1_ORDER = (
     "selector",
     "averageValue",
 )
-"""Fields of v1's metrics in the order of its structs, which the texts of annotations show."""
+"""Field order of the v1 Go structs, which determines the order of the JSON keys in annotations."""
 
-_ALWAYS_WRITTEN = {
+_V1_REQUIRED_QUANTITIES = {
     ("Object", "target"): "targetValue",
     ("Object", "current"): "currentValue",
     ("Pods", "target"): "targetAverageValue",
@@ -93,55 +93,59 @@ _ALWAYS_WRITTEN = {
     ("ContainerResource", "current"): "currentAverageValue",
     ("External", "current"): "currentValue",
 }
-"""Quantities that are no pointers in v1: 0 where there is none."""
+"""Quantities that are not optional in v1, and are therefore serialized as "0" when unset."""
 
 
-def _metric_to_v1(metric: JsonObject, part: str) -> JsonObject:
+def _metric_to_v1(metric: JsonObject, section: str) -> JsonObject:
     kind = metric.get("type", "")
-    key = _SOURCES.get(kind, "")
+    key = _SOURCE_FIELDS.get(kind, "")
     if not key:
         return metric
     fields, targets, currents = _V1_FIELD_MAPPINGS[kind]
     source = metric.get(key) or {}
-    values = source.get(part) or {}
+    values = source.get(section) or {}
     flat = {**source, **{f"metric.{name}": value for name, value in (source.get("metric") or {}).items()}}
-    form = {new: flat[old] for old, new in fields.items() if old in flat}
-    form.update((new, values[old]) for old, new in (targets if part == "target" else currents).items() if old in values)
-    if always := _ALWAYS_WRITTEN.get((kind, part)):
-        form.setdefault(always, "0")
-    return {"type": kind, key: {field: form[field] for field in _V1_ORDER if field in form}}
+    v1_source = {new: flat[old] for old, new in fields.items() if old in flat}
+    v1_source.update(
+        (new, values[old]) for old, new in (targets if section == "target" else currents).items() if old in values
+    )
+    if required_field := _V1_REQUIRED_QUANTITIES.get((kind, section)):
+        v1_source.setdefault(required_field, "0")
+    return {"type": kind, key: {field: v1_source[field] for field in _V1_FIELD_ORDER if field in v1_source}}
 
 
-def _metric_to_v2(metric: Any, part: str) -> JsonObject | None:
-    """The way back; None for what is no metric."""
+def _metric_to_v2(metric: Any, section: str) -> JsonObject | None:
+    """Convert a v1 metric from an annotation to v2. Return None if the metric is malformed."""
     kind = metric.get("type") if isinstance(metric, dict) else None
     if not isinstance(kind, str) or kind not in _V1_FIELD_MAPPINGS:
         return None
-    key = _SOURCES[kind]
-    form = metric.get(key)
-    if not isinstance(form, dict):
+    key = _SOURCE_FIELDS[kind]
+    v1_source = metric.get(key)
+    if not isinstance(v1_source, dict):
         return None
     fields, targets, currents = _V1_FIELD_MAPPINGS[kind]
     source: JsonObject = {}
     for old, new in fields.items():
-        if new in form:
-            holder = source.setdefault("metric", {}) if old.startswith("metric.") else source
-            holder[old.removeprefix("metric.")] = form[new]
-    names = {new: old for old, new in (targets if part == "target" else currents).items() if new in form}
-    always = _ALWAYS_WRITTEN.get((kind, part), "")
-    if len(names) > 1 and form.get(always) == "0":
-        del names[always]  # it is there only because v1 cannot leave it out
-    values = {old: form[new] for new, old in names.items()}
-    if part == "target":
-        named = next((_TARGETS[name] for name in ("averageUtilization", "averageValue", "value") if name in values), "")
-        source[part] = {"type": named, **values}
+        if new in v1_source:
+            parent = source.setdefault("metric", {}) if old.startswith("metric.") else source
+            parent[old.removeprefix("metric.")] = v1_source[new]
+    names = {new: old for old, new in (targets if section == "target" else currents).items() if new in v1_source}
+    required_field = _V1_REQUIRED_QUANTITIES.get((kind, section), "")
+    if len(names) > 1 and v1_source.get(required_field) == "0":
+        del names[required_field]  # The zero is only present because v1 cannot omit the field.
+    values = {old: v1_source[new] for new, old in names.items()}
+    if section == "target":
+        target_type = next(
+            (_TARGET_TYPES[name] for name in ("averageUtilization", "averageValue", "value") if name in values), ""
+        )
+        source[section] = {"type": target_type, **values}
     else:
-        source[part] = values
-    return _try_decode({"type": kind, key: source}, "MetricSpec" if part == "target" else "MetricStatus")
+        source[section] = values
+    return _try_decode({"type": kind, key: source}, "MetricSpec" if section == "target" else "MetricStatus")
 
 
 def _encode_behavior(behavior: JsonObject) -> str:
-    """As Go writes a struct without field names: keys begin with a capital, and what is not there is null."""
+    """Encode `behavior` like a Go struct without JSON tags: capitalized keys, and null for unset fields."""
     return _to_json(
         {"ScaleUp": _encode_rules(behavior.get("scaleUp")), "ScaleDown": _encode_rules(behavior.get("scaleDown"))}
     )
@@ -151,8 +155,12 @@ def _encode_rules(rules: JsonObject | None) -> JsonObject | None:
     if rules is None:
         return None
     policies = [
-        {"Type": each.get("type", ""), "Value": each.get("value", 0), "PeriodSeconds": each.get("periodSeconds", 0)}
-        for each in rules.get("policies") or ()
+        {
+            "Type": policy.get("type", ""),
+            "Value": policy.get("value", 0),
+            "PeriodSeconds": policy.get("periodSeconds", 0),
+        }
+        for policy in rules.get("policies") or ()
     ]
     return {
         "StabilizationWindowSeconds": rules.get("stabilizationWindowSeconds"),
@@ -164,27 +172,27 @@ def _encode_rules(rules: JsonObject | None) -> JsonObject | None:
 
 def _uncapitalize_keys(value: Any) -> Any:
     if isinstance(value, dict):
-        return {key[:1].lower() + key[1:]: _uncapitalize_keys(part) for key, part in value.items() if part is not None}
-    return [_uncapitalize_keys(part) for part in value] if isinstance(value, list) else value
+        return {key[:1].lower() + key[1:]: _uncapitalize_keys(item) for key, item in value.items() if item is not None}
+    return [_uncapitalize_keys(item) for item in value] if isinstance(value, list) else value
 
 
 def _to_json(value: Any) -> str:
     return orjson.dumps(value).decode()
 
 
-_V2 = "io.k8s.api.autoscaling.v2."
+_V2_SCHEMA_PREFIX = "io.k8s.api.autoscaling.v2."
 
 
 def _try_decode(value: Any, kind: str) -> JsonObject | None:
-    """The value as a v2 type; None where it does not fit (annotations are whatever a client wrote)."""
+    """Decode an unvalidated annotation value as a v2 type. Return None if it does not match the schema."""
     try:
-        return decode_value(value, f"{_V2}{kind}")[0] if isinstance(value, dict) else None
+        return decode_value(value, f"{_V2_SCHEMA_PREFIX}{kind}")[0] if isinstance(value, dict) else None
     except DecodeError:
         return None
 
 
 def _try_parse_json(text: Any) -> Any:
-    """The JSON of an annotation; None where it is none (upstream ignores it then)."""
+    """Parse a JSON annotation. Return None if it is missing or invalid, because upstream ignores it."""
     try:
         return orjson.loads(text) if isinstance(text, str) else None
     except orjson.JSONDecodeError:
@@ -231,7 +239,9 @@ def _status_to_v1(status: JsonObject, annotations: dict[str, str]) -> JsonObject
         annotations[CURRENT_METRICS] = _to_json([_metric_to_v1(metric, "current") for metric in metrics])
     if status.get("conditions"):
         order = ("type", "status", "lastTransitionTime", "reason", "message")
-        ordered = [{field: each[field] for field in order if field in each} for each in status["conditions"]]
+        ordered = [
+            {field: condition[field] for field in order if field in condition} for condition in status["conditions"]
+        ]
         annotations[CONDITIONS] = _to_json(ordered)
     return result
 
@@ -239,10 +249,10 @@ def _status_to_v1(status: JsonObject, annotations: dict[str, str]) -> JsonObject
 def hpa_v1_to_v2(hpa: JsonObject) -> JsonObject:
     metadata = dict(hpa.get("metadata") or {})
     annotations: JsonObject = metadata.get("annotations") or {}
-    kept = {key: value for key, value in annotations.items() if key not in _ANNOTATIONS}
-    if len(kept) != len(annotations):
-        metadata["annotations"] = kept
-        if not kept:
+    remaining = {key: value for key, value in annotations.items() if key not in _ANNOTATIONS}
+    if len(remaining) != len(annotations):
+        metadata["annotations"] = remaining
+        if not remaining:
             del metadata["annotations"]
     result = {**hpa, "metadata": metadata}
     if "spec" in hpa:
@@ -252,14 +262,14 @@ def hpa_v1_to_v2(hpa: JsonObject) -> JsonObject:
     return result
 
 
-def _metrics_to_v2(text: Any, part: str) -> list[JsonObject]:
+def _metrics_to_v2(text: Any, section: str) -> list[JsonObject]:
     parsed = _try_parse_json(text)
-    converted = [_metric_to_v2(metric, part) for metric in parsed] if isinstance(parsed, list) else []
+    converted = [_metric_to_v2(metric, section) for metric in parsed] if isinstance(parsed, list) else []
     return [metric for metric in converted if metric is not None]
 
 
-def _cpu_metric(part: str, values: JsonObject) -> JsonObject:
-    return {"type": "Resource", "resource": {"name": "cpu", part: values}}
+def _cpu_metric(section: str, values: JsonObject) -> JsonObject:
+    return {"type": "Resource", "resource": {"name": "cpu", section: values}}
 
 
 def _spec_to_v2(spec: JsonObject, annotations: JsonObject) -> JsonObject:
@@ -286,10 +296,10 @@ def _status_to_v2(status: JsonObject, annotations: JsonObject) -> JsonObject:
         metrics.append(_cpu_metric("current", {"averageUtilization": utilization}))
     result["currentMetrics"] = metrics or None
     parsed = _try_parse_json(annotations.get(CONDITIONS))
-    fitting = (
+    decoded = (
         [_try_decode(item, "HorizontalPodAutoscalerCondition") for item in parsed] if isinstance(parsed, list) else []
     )
-    conditions = [condition for condition in fitting if condition]
+    conditions = [condition for condition in decoded if condition]
     if conditions:
         result["conditions"] = conditions
     return result

@@ -1,7 +1,4 @@
-"""The scale subresource: a Scale (autoscaling/v1) made of a Deployment, ReplicaSet, StatefulSet,
-ReplicationController or custom object, and put back into one.  Pure; the write itself is an ordinary update of the
-object.
-"""
+"""Convert between scalable objects and the autoscaling/v1 Scale of their `scale` subresource."""
 
 from __future__ import annotations
 
@@ -22,18 +19,19 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.scale import AccessError, ScalePaths, nested_int, nested_string
 
 API_VERSION, KIND = "autoscaling/v1", "Scale"
-UNSET = -(1 << 31)
-"""The replicas of a Scale that is about to be changed, where the custom object has none."""
-_METADATA = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
+UNSET_REPLICAS = -(1 << 31)
+"""Placeholder replica count for updating the Scale of a custom resource whose replicas field is unset."""
+_COPIED_METADATA = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
 
 
-def to_scale(resource_type: ResourceType, obj: JsonObject, unset: int | None = None) -> JsonObject:
-    """The Scale of an object, with apiVersion and kind; `spec.replicas` is left out where it is 0, as Go does.
+def to_scale(resource_type: ResourceType, obj: JsonObject, default_replicas: int | None = None) -> JsonObject:
+    """Return the Scale of an object. As in Go, `spec.replicas` is omitted if it is 0.
 
-    unset: the replicas of a custom object that does not say how many it wants; None: its Scale is refused.
+    Raises:
+        ApiError: A custom resource has no replicas field and `default_replicas` is None.
     """
     if resource_type.custom is not None:
-        return _custom_scale(resource_type, obj, unset)
+        return _custom_scale(resource_type, obj, default_replicas)
     spec = obj.get("spec") or {}
     status = {
         "replicas": (obj.get("status") or {}).get("replicas", 0),
@@ -46,7 +44,7 @@ def _build_scale(metadata: JsonObject, replicas: int, status: JsonObject) -> Jso
     return {
         "kind": KIND,
         "apiVersion": API_VERSION,
-        "metadata": {key: metadata[key] for key in _METADATA if key in metadata},
+        "metadata": {key: metadata[key] for key in _COPIED_METADATA if key in metadata},
         "spec": {"replicas": replicas} if replicas else {},
         "status": status,
     }
@@ -61,13 +59,13 @@ def _scale_paths(resource_type: ResourceType) -> ScalePaths | None:
 
 
 def replicas_path(resource_type: ResourceType) -> tuple[str, ...]:
-    """The names of the fields that lead to the replicas of an object."""
+    """Return the field path of the desired replica count."""
     paths = _scale_paths(resource_type)
     return paths.replicas if paths is not None else ("spec", "replicas")
 
 
-def _custom_scale(resource_type: ResourceType, obj: JsonObject, unset: int | None) -> JsonObject:
-    """Of a custom object, by the paths that its definition gives; raises ApiError where that has no replicas."""
+def _custom_scale(resource_type: ResourceType, obj: JsonObject, default_replicas: int | None) -> JsonObject:
+    """Build the Scale of a custom resource from the paths in its CRD."""
     paths = _scale_paths(resource_type)
     if paths is None:
         raise path_not_found()
@@ -79,11 +77,11 @@ def _custom_scale(resource_type: ResourceType, obj: JsonObject, unset: int | Non
         raise bad_request(str(error)) from None
     if selector:
         status["selector"] = selector
-    if replicas is None and unset is None:
+    if replicas is None and default_replicas is None:
         raise scale_missing(
             resource_type.group, resource_type.plural, obj["metadata"].get("name", ""), ".".join(("", *paths.replicas))
         )
-    return _build_scale(obj["metadata"], (unset or 0) if replicas is None else replicas, status)
+    return _build_scale(obj["metadata"], (default_replicas or 0) if replicas is None else replicas, status)
 
 
 def _format_selector(resource_type: ResourceType, spec: JsonObject) -> str:
@@ -96,39 +94,40 @@ def _format_selector(resource_type: ResourceType, spec: JsonObject) -> str:
 
 
 def apply_scale(resource_type: ResourceType, obj: JsonObject, scale: JsonObject) -> JsonObject:
-    """`obj` (changed in place) with the replicas of a decoded Scale.
+    """Copy the replica count from a Scale to `obj` in place, and return `obj`.
 
-    Raises ApiError: 400 for another object's Scale and one without replicas, 409 for one of another state, 422 for a
-    negative number.
+    Raises:
+        ApiError: 400 for a wrong name or namespace or missing replicas, 409 for a UID or resourceVersion mismatch, or
+            422 for a negative count.
     """
-    metadata, asked = obj["metadata"], scale.get("metadata") or {}
+    metadata, scale_metadata = obj["metadata"], scale.get("metadata") or {}
     name = metadata.get("name", "")
-    _check_identity(metadata, asked, name)
+    _check_identity(metadata, scale_metadata, name)
     replicas = (scale.get("spec") or {}).get("replicas", 0)
-    if resource_type.custom is not None and replicas == UNSET:
+    if resource_type.custom is not None and replicas == UNSET_REPLICAS:
         raise bad_request(f'the spec replicas field ".{".".join(replicas_path(resource_type))}" cannot be empty')
     if replicas < 0 and resource_type.custom is None:
         raise invalid("autoscaling", KIND, name, [invalid_value("spec.replicas", replicas, NON_NEGATIVE_MSG)])
-    version, uid = asked.get("resourceVersion", ""), asked.get("uid", "")
+    version, uid = scale_metadata.get("resourceVersion", ""), scale_metadata.get("uid", "")
     if uid not in ("", metadata.get("uid")):
         reason = f"Precondition failed: UID in precondition: {uid}, UID in object meta: {metadata.get('uid', '')}"
         raise conflict(resource_type.group, f"{resource_type.plural}/scale", name, reason)
     if parse_revision(version) not in (0, parse_revision(metadata.get("resourceVersion", ""))):
         raise conflict(resource_type.group, resource_type.plural, name, OPTIMISTIC_LOCK_MSG)
-    *above, last = replicas_path(resource_type)
-    part = obj
-    for field in above:
-        part[field] = part.get(field) or {}
-        part = part[field]
-    part[last] = replicas
+    *parents, last = replicas_path(resource_type)
+    parent = obj
+    for field in parents:
+        parent[field] = parent.get(field) or {}
+        parent = parent[field]
+    parent[last] = replicas
     return obj
 
 
-def _check_identity(metadata: JsonObject, asked: JsonObject, name: str) -> None:
-    given = asked.get("name", "")
-    if not given:
+def _check_identity(metadata: JsonObject, scale_metadata: JsonObject, name: str) -> None:
+    scale_name = scale_metadata.get("name", "")
+    if not scale_name:
         raise bad_request(f"the name of the object ({name} based on URL) was undeterminable: name must be provided")
-    if given != name:
-        raise bad_request(f"the name of the object ({given}) does not match the name on the URL ({name})")
-    if asked.get("namespace", metadata.get("namespace")) != metadata.get("namespace"):
+    if scale_name != name:
+        raise bad_request(f"the name of the object ({scale_name}) does not match the name on the URL ({name})")
+    if scale_metadata.get("namespace", metadata.get("namespace")) != metadata.get("namespace"):
         raise bad_request("the namespace of the provided object does not match the namespace sent on the request")

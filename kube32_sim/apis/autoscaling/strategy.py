@@ -12,7 +12,7 @@ _DEFAULT_CPU_UTILIZATION = 80
 
 
 class HorizontalPodAutoscalerStrategy(SpecStrategy):
-    """Defaults of autoscaling/v2, which v1 is a view of: average CPU use of 80 % where no metric is named."""
+    """Strategy for autoscaling/v2 autoscalers. The default metric is 80% average CPU utilization."""
 
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("minReplicas", 1)

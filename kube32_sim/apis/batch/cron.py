@@ -1,7 +1,7 @@
-"""Whether a CronJob's schedule and time zone can be read.
+"""Validate the schedule and time zone of a CronJob.
 
-Syntax and messages are those of the parser that Kubernetes uses (robfig/cron, five standard fields): numbers, names of
-months and weekdays, `*`, `?`, lists, ranges and steps; or a descriptor such as `@daily` or `@every 1h30m`.
+The syntax and messages are those of robfig/cron, which Kubernetes uses: five standard fields, or a descriptor such as
+`@daily` or `@every 1h30m`.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ def _split_names(text: str) -> list[str]:
 
 _MONTHS = {name: n for n, name in enumerate(_split_names("jan feb mar apr may jun jul aug sep oct nov dec"), 1)}
 _DAYS = {name: n for n, name in enumerate(_split_names("sun mon tue wed thu fri sat"))}
-_FIELDS: tuple[tuple[int, int, dict[str, int]], ...] = (
+_FIELD_RANGES: tuple[tuple[int, int, dict[str, int]], ...] = (
     (0, 59, {}),
     (0, 23, {}),
     (1, 31, {}),
@@ -33,16 +33,16 @@ _ZONE_PART = re.compile(r"[A-Za-z._0-9+-]{1,14}").fullmatch
 _LOCAL_MSG = "timeZone must be an explicit time zone as defined in https://www.iana.org/time-zones"
 
 
-def validate_schedule(schedule: str, zone: str | None, *, zoned_before: bool) -> list[str]:
-    """Why a schedule is refused.  zoned_before: the old one named a time zone in the schedule, as one could once."""
-    wrong = _schedule_error(schedule)
-    found = [wrong] if wrong else []
+def validate_schedule(schedule: str, zone: str | None, *, allow_inline_zone: bool) -> list[str]:
+    """Return the error messages for a schedule. `allow_inline_zone` permits the legacy `TZ=` prefix."""
+    syntax_error = _schedule_error(schedule)
+    errors = [syntax_error] if syntax_error else []
     if "TZ" in schedule:
-        if not zoned_before:
-            found.append("cannot use TZ or CRON_TZ in schedule, use timeZone field instead")
+        if not allow_inline_zone:
+            errors.append("cannot use TZ or CRON_TZ in schedule, use timeZone field instead")
         elif zone is not None:
-            found.append("cannot use both timeZone field and TZ or CRON_TZ in schedule")
-    return found
+            errors.append("cannot use both timeZone field and TZ or CRON_TZ in schedule")
+    return errors
 
 
 def _schedule_error(schedule: str) -> str:
@@ -56,7 +56,7 @@ def _schedule_error(schedule: str) -> str:
     fields = schedule.split()
     if len(fields) != 5:
         return f"expected exactly 5 fields, found {len(fields)}: [{' '.join(fields)}]"
-    for text, (low, high, names) in zip(fields, _FIELDS, strict=True):
+    for text, (low, high, names) in zip(fields, _FIELD_RANGES, strict=True):
         for part in text.split(","):
             if part and (reason := _part_error(part, low, high, names)):
                 return reason
@@ -74,30 +74,30 @@ def _descriptor_error(schedule: str) -> str:
 
 
 def _duration_error(text: str) -> str:
-    """What Go's `time.ParseDuration` says of a duration it does not take."""
+    """Return the error message of Go's `time.ParseDuration`, or "" if the duration is valid."""
     rest = text[1:] if text[:1] in ("-", "+") else text
-    shown = json.dumps(text, ensure_ascii=False)
+    quoted = json.dumps(text, ensure_ascii=False)
     if rest == "0":
         return ""
     if not rest:
-        return f"invalid duration {shown}"
+        return f"invalid duration {quoted}"
     while rest:
         amount = _AMOUNT(rest)
         if amount is None:
-            return f"invalid duration {shown}"
+            return f"invalid duration {quoted}"
         rest = rest[amount.end() :]
         unit = _UNIT(rest)
         name = unit[0] if unit else ""
         if not name:
-            return f"missing unit in duration {shown}"
+            return f"missing unit in duration {quoted}"
         if name not in _UNITS:
-            return f"unknown unit {json.dumps(name, ensure_ascii=False)} in duration {shown}"
+            return f"unknown unit {json.dumps(name, ensure_ascii=False)} in duration {quoted}"
         rest = rest[len(name) :]
     return ""
 
 
 def _part_error(part: str, low: int, high: int, names: dict[str, int]) -> str:
-    """One item of a list: `N`, `N-M`, `*`, each with or without `/STEP`."""
+    """Return the error message for one list item (`N`, `N-M` or `*`, with an optional `/STEP`), or ""."""
     pieces = part.split("/")
     ends = pieces[0].split("-")
     start, end = low, high
@@ -135,11 +135,11 @@ def _parse_number(text: str, names: dict[str, int]) -> tuple[int, str]:
     if text.lower() in names:
         return names[text.lower()], ""
     digits = text[1:] if text[:1] in ("-", "+") else text
-    cannot = f"failed to parse int from {text}: strconv.Atoi: parsing {json.dumps(text, ensure_ascii=False)}"
+    error_prefix = f"failed to parse int from {text}: strconv.Atoi: parsing {json.dumps(text, ensure_ascii=False)}"
     if not digits.isascii() or not digits.isdigit():
-        return 0, f"{cannot}: invalid syntax"
+        return 0, f"{error_prefix}: invalid syntax"
     if len(digits.lstrip("0")) > 19 or int(digits) > _MAX_INT64:
-        return 0, f"{cannot}: value out of range"
+        return 0, f"{error_prefix}: value out of range"
     number = -int(digits) if text.startswith("-") else int(digits)
     return number, f"negative number ({number}) not allowed: {text}" if number < 0 else ""
 
@@ -153,17 +153,17 @@ def _time_zone_names() -> frozenset[str]:
 
 
 def _is_known_time_zone(zone: str) -> bool:
-    """Whether Go's `time.LoadLocation` knows a time zone."""
+    """Return whether Go's `time.LoadLocation` accepts the time zone."""
     return zone in ("", "Local") or zone in _time_zone_names()
 
 
 def validate_time_zone(zone: str) -> list[str]:
-    """Why a time zone is refused."""
+    """Return the error messages for `spec.timeZone`."""
     if not zone:
         return ["timeZone must be nil or non-empty string"]
     unknown = f"unknown time zone {zone}"
     for part in zone.split("/"):
         if part in (".", "..") or part.startswith("-") or not _ZONE_PART(part):
             return [unknown]
-    found = [_LOCAL_MSG] if zone.lower() == "local" else []
-    return found if _is_known_time_zone(zone) else [*found, unknown]
+    errors = [_LOCAL_MSG] if zone.lower() == "local" else []
+    return errors if _is_known_time_zone(zone) else [*errors, unknown]

@@ -1,7 +1,4 @@
-"""Job and CronJob.
-
-Their validation is in `kube32_sim.apis.batch.validation` and its neighbours.
-"""
+"""Write strategies for Job and CronJob."""
 
 from __future__ import annotations
 
@@ -18,7 +15,7 @@ from kube32_sim.apis.core.pod.validation.warnings import pod_template_warnings
 
 
 class JobStrategy(WorkloadStrategy):
-    """Selector and labels are made from the Job's own uid and name (which must be set before `prepare_create`)."""
+    """Strategy for Jobs. The UID and name must be set before `prepare_create`, which generates the selector."""
 
     immutable_selector = False
     orphans_by_default = True
@@ -89,17 +86,24 @@ def _default_labels(obj: JsonObject) -> None:
 
 
 def _generate_selector(job: JsonObject) -> None:
-    """Label the template with the Job's name and uid, and select by the uid; labels a user gave stay as they are."""
+    """Add the Job's name and UID to the template labels and select by UID, preserving user-set labels."""
     spec, metadata = job["spec"], job["metadata"]
     uid, name = metadata.get("uid", ""), metadata.get("name", "")
     template = spec["template"]["metadata"]
-    made = {batch.LEGACY_NAME_LABEL: name, batch.NAME_LABEL: name, batch.LEGACY_UID_LABEL: uid, batch.UID_LABEL: uid}
-    template["labels"] = made | (template.get("labels") or {})
+    generated = {
+        batch.LEGACY_NAME_LABEL: name,
+        batch.NAME_LABEL: name,
+        batch.LEGACY_UID_LABEL: uid,
+        batch.UID_LABEL: uid,
+    }
+    template["labels"] = generated | (template.get("labels") or {})
     selector = spec.setdefault("selector", {})
     selector["matchLabels"] = {batch.UID_LABEL: uid} | (selector.get("matchLabels") or {})
 
 
 class CronJobStrategy(SpecStrategy):
+    """Strategy for CronJobs."""
+
     def default_spec(self, obj: JsonObject, spec: JsonObject) -> None:
         spec.setdefault("concurrencyPolicy", "Allow")
         spec.setdefault("suspend", False)
@@ -120,12 +124,12 @@ class CronJobStrategy(SpecStrategy):
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         if context.subresource == "status":
             return []
-        found = name_warnings(obj, old)
+        warnings = name_warnings(obj, old)
         if not is_same_generation(obj, old):
-            found += _job_warnings(obj["spec"]["jobTemplate"]["spec"], "spec.jobTemplate.spec")
+            warnings += _job_warnings(obj["spec"]["jobTemplate"]["spec"], "spec.jobTemplate.spec")
         if old is not None and "TZ" in obj["spec"].get("schedule", ""):
-            found.append(_ZONE_IN_SCHEDULE_MSG)
-        return found
+            warnings.append(_ZONE_IN_SCHEDULE_MSG)
+        return warnings
 
 
 _ZONE_IN_SCHEDULE_MSG = (

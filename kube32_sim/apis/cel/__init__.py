@@ -1,7 +1,5 @@
-"""CEL, the expressions of validation rules, admission policies and match conditions.
+"""CEL support for CRD validation rules, admission policies and match conditions.
 
-`environment.py` compiles and evaluates one expression, `cost.py` estimates what it costs; `rules.py` evaluates the
-rules of a custom resource's schema, which `apis.apiextensions.validation.expressions` has checked when its definition
-was created.
-`library.py` alone knows the library behind it.
+`environment` compiles and evaluates expressions, `cost` estimates their cost, and `rules` evaluates the validation
+rules of a custom resource. Only `library` imports the third-party CEL runtime.
 """

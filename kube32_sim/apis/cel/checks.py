@@ -10,38 +10,39 @@ from kube32_sim.apis.cel.messages import CompileError
 from kube32_sim.apis.cel.tree import Call, Comprehension, Constant, Expr, ListExpr, Select, StructExpr, Tree, Type, walk
 
 _NEEDS_CHECK_RE = re.compile(r"[\[{?]|\b(?:matches|duration|timestamp|optional|dyn)\b")
-_NULLABLE = ("message", "timestamp", "duration", "opaque", "any")
-_NAMES = {"timestamp": "google.protobuf.Timestamp", "duration": "google.protobuf.Duration", "null": "null_type"}
+_NULLABLE_KINDS = ("message", "timestamp", "duration", "opaque", "any")
+_TYPE_NAMES = {"timestamp": "google.protobuf.Timestamp", "duration": "google.protobuf.Duration", "null": "null_type"}
 
 
 def needs_literal_check(source: str) -> bool:
-    """Whether an expression may have literals, or optional values in places that are to be looked at."""
+    """Return whether the source may contain literals or optional values that need these checks."""
     return _NEEDS_CHECK_RE.search(source) is not None
 
 
-def check_literals(tree: Tree, source: str, fault_of: Callable[[str, str], str]) -> None:
-    """Raises CompileError for a literal that is none.
+def check_literals(tree: Tree, source: str, literal_error: Callable[[str, str], str]) -> None:
+    """Raise `CompileError` for mixed-type lists and maps and for invalid string literals.
 
-    fault_of: why a function (`duration`, `timestamp`, `matches`) does not take a text, "" where it does.
+    `literal_error(function, text)` returns the reason why `duration`, `timestamp` or `matches` rejects the text, or ""
+    if it is valid.
     """
-    faults = [*_find_mixed_types(tree), *_find_invalid_literals(tree, fault_of)]
-    if faults:
+    errors = [*_find_mixed_types(tree), *_find_invalid_literals(tree, literal_error)]
+    if errors:
         positions = _positions(tree)
-        raise CompileError("\n".join(_format_error(source, positions.get(id_, 0), reason) for id_, reason in faults))
+        raise CompileError("\n".join(_format_error(source, positions.get(id_, 0), reason) for id_, reason in errors))
 
 
-def _find_invalid_literals(tree: Tree, fault_of: Callable[[str, str], str]) -> Iterator[tuple[int, str]]:
+def _find_invalid_literals(tree: Tree, literal_error: Callable[[str, str], str]) -> Iterator[tuple[int, str]]:
     for expr in walk(tree.root):
         if isinstance(expr, Call) and expr.function in ("duration", "timestamp", "matches"):
             text = expr.args[-1] if expr.args else None
             if not isinstance(text, Constant) or not isinstance(text.value, str):
                 continue
-            if fault_of(expr.function, text.value):
+            if literal_error(expr.function, text.value):
                 yield text.id, f"invalid {expr.function} argument"
 
 
 def _find_mixed_types(tree: Tree) -> Iterator[tuple[int, str]]:
-    """Elements, keys and values whose types are not that of those before them."""
+    """Yield the list elements, map keys and map values whose type differs from that of the preceding ones."""
     for expr in walk(tree.root):
         if isinstance(expr, ListExpr):
             plain = (item for index, item in enumerate(expr.elements) if index not in expr.optional)
@@ -52,33 +53,33 @@ def _find_mixed_types(tree: Tree) -> Iterator[tuple[int, str]]:
 
 
 def _find_mismatches(tree: Tree, elements: Iterable[Expr]) -> Iterator[tuple[int, str]]:
-    before: Type | None = None
+    expected: Type | None = None
     for element in elements:
         kind = tree.type_of(element)
-        if before is not None and not _are_compatible(before, kind):
-            yield element.id, f"expected type '{_format_type(before)}' but found '{_format_type(kind)}'"
+        if expected is not None and not _are_compatible(expected, kind):
+            yield element.id, f"expected type '{_format_type(expected)}' but found '{_format_type(kind)}'"
             return
-        before = kind if before is None or before.kind == "null" else before
+        expected = kind if expected is None or expected.kind == "null" else expected
 
 
-def _are_compatible(one: Type, other: Type) -> bool:
-    if "dyn" in (one.kind, other.kind) or "type_param" in (one.kind, other.kind):
+def _are_compatible(left: Type, right: Type) -> bool:
+    if "dyn" in (left.kind, right.kind) or "type_param" in (left.kind, right.kind):
         return True
-    if "null" in (one.kind, other.kind):
-        return one.kind == other.kind or one.kind in _NULLABLE or other.kind in _NULLABLE
-    if one.kind != other.kind or one.name != other.name or len(one.params) != len(other.params):
+    if "null" in (left.kind, right.kind):
+        return left.kind == right.kind or left.kind in _NULLABLE_KINDS or right.kind in _NULLABLE_KINDS
+    if left.kind != right.kind or left.name != right.name or len(left.params) != len(right.params):
         return False
-    return all(map(_are_compatible, one.params, other.params))
+    return all(map(_are_compatible, left.params, right.params))
 
 
 def _format_type(kind: Type) -> str:
-    name = kind.name or _NAMES.get(kind.kind, kind.kind)
+    name = kind.name or _TYPE_NAMES.get(kind.kind, kind.kind)
     return f"{name}({', '.join(map(_format_type, kind.params))})" if kind.params else name
 
 
 def _positions(tree: Tree) -> dict[int, int]:
-    """Where expressions begin, by their ids: characters from the start."""
-    return {one.number(1): one.number(2) for one in (read(raw) for raw in read(tree.source_info).raws(4))}
+    """Return the character offset of each expression, by expression ID."""
+    return {entry.number(1): entry.number(2) for entry in (read(raw) for raw in read(tree.source_info).raws(4))}
 
 
 def _format_error(source: str, position: int, reason: str) -> str:
@@ -88,25 +89,24 @@ def _format_error(source: str, position: int, reason: str) -> str:
     return f"ERROR: <input>:{line}:{column + 1}: {reason}\n | {text}\n | {'.' * column}^"
 
 
-# Optional values in places where the library would end the process over them, found before an expression runs. It
-# cannot make Python values of maps with optional values; so these must not come about, neither in the open nor behind
-# the type dyn. Upstream takes such expressions; what they would be good for is hard to say.
-
 _OPTIONAL_PRODUCERS = ("_?._", "_[?_]", "first", "last", "or")
-"""Functions that may make optional values even where the checker is not sure of it."""
-_OPTIONAL_PROPAGATORS = ("_[_]", "_?._", "_[?_]")
-"""Operators whose first argument is what a method is called on."""
+"""Functions that may return an optional value even if the type checker does not infer one."""
+_OPTIONAL_PROPAGATORS = ("_[_]", "_?._", "_[?_]")  # Their first argument is a receiver and may be optional.
 
 
 def reject_hidden_optionals(tree: Tree) -> None:
-    """Raises CompileError where an optional value may get into a map, or where nobody knows that it is one."""
+    """Raise `CompileError` if an optional value could end up in a map or behind the type `dyn`.
+
+    Kubernetes accepts such expressions, but the CEL library aborts the process when it converts a map with optional
+    values to Python.
+    """
     for expr in walk(tree.root):
         if any(_hides_optional(tree, expr)):
             raise CompileError("optional values in maps, in lists of other values or of unknown type are not supported")
 
 
 def _hides_optional(tree: Tree, expr: Expr) -> Iterator[bool]:
-    """Whether an expression puts optional values where they must not be, part by part."""
+    """Yield for each operand whether it is an optional value in an unsupported position."""
     if isinstance(expr, StructExpr):
         yield from _holds_optional(tree, ((entry.value, entry.optional) for entry in expr.entries))
     elif isinstance(expr, ListExpr) and not _has_optional(tree.type_of(expr)):
@@ -114,12 +114,12 @@ def _hides_optional(tree: Tree, expr: Expr) -> Iterator[bool]:
     elif isinstance(expr, Call) and _may_contain_optional(tree.type_of(expr)):
         typed = _has_optional(tree.type_of(expr))
         for arg in expr.args[1:] if expr.function in _OPTIONAL_PROPAGATORS else expr.args:
-            open_place = typed or expr.function not in ("dyn", "_?_:_")
-            yield _is_hidden(tree, arg) or (not open_place and _may_be_optional(tree, arg))
+            allows_optional = typed or expr.function not in ("dyn", "_?_:_")
+            yield _is_hidden(tree, arg) or (not allows_optional and _may_be_optional(tree, arg))
 
 
 def _holds_optional(tree: Tree, values: Iterable[tuple[Expr, bool]]) -> Iterator[bool]:
-    """Whether elements are optional; of those written `?x`, whether what is in them is."""
+    """Yield for each element whether it is optional. For `?x`, check the unwrapped value."""
     for value, optional in values:
         yield any(map(_has_optional, tree.type_of(value).params)) if optional else _may_be_optional(tree, value)
 
@@ -135,7 +135,7 @@ def _may_be_optional(tree: Tree, expr: Expr) -> bool:
         return not expr.test_only and _may_be_optional(tree, expr.operand)
     if not _may_contain_optional(tree.type_of(expr)):
         return False
-    if isinstance(expr, Comprehension):  # optMap is one, too
+    if isinstance(expr, Comprehension):  # includes optMap
         return any(_may_be_optional(tree, part) for part in (expr.accu_init, expr.loop_step, expr.result))
     if not isinstance(expr, Call):
         return False
@@ -147,7 +147,6 @@ def _may_be_optional(tree: Tree, expr: Expr) -> bool:
 
 
 def _may_contain_optional(kind: Type) -> bool:
-    """Whether a value of a type can be optional, or have optional ones in it."""
     return (
         kind.kind in ("dyn", "type_param")
         or kind.name == "optional_type"

@@ -1,7 +1,7 @@
-"""Values of custom resources as expressions see them: typed by their schema, properties under their CEL identifiers.
+"""Convert the JSON values of custom resources to CEL values according to their schema.
 
-JSON has no times, durations or bytes, and 1 for 1.0; identifiers cannot have dashes.  Where a schema has none of this,
-values are left as they are and nothing is walked through.
+JSON has no timestamps, durations or bytes and does not distinguish 1 from 1.0, and some property names must be escaped.
+Subtrees that need no conversion are not traversed.
 """
 
 from __future__ import annotations
@@ -23,19 +23,19 @@ from kube32_sim.apis.cel.library import duration, timestamp
 Converter = Callable[[Any], Any]
 
 _DURATION_PART = re.compile(r"([0-9]*\.?[0-9]+)\s*([a-zA-Zµμ]+)")
-_SECONDS = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0, "w": 604800.0}
-_ALIASES = {"µs": "us", "μs": "us", "hr": "h"}
+_SECONDS_PER_UNIT = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0, "w": 604800.0}
+_UNIT_ALIASES = {"µs": "us", "μs": "us", "hr": "h"}
 
 
 def build_converter(schema: JsonObject) -> Converter | None:
-    """What makes values of this schema; None where they are as they should be."""
+    """Return a function that converts values of this schema, or None if they need no conversion."""
     if schema.get("x-kubernetes-int-or-string"):
         return None
     match schema.get("type"):
         case "number":
             return _convert_number
         case "string":
-            return _FORMATS.get(schema.get("format", ""))
+            return _FORMAT_CONVERTERS.get(schema.get("format", ""))
         case "array":
             inner = build_converter(schema.get("items") or {})
             return None if inner is None else partial(_convert_list, inner)
@@ -60,11 +60,11 @@ def _object_converter(schema: JsonObject) -> Converter | None:
 def _convert_object(fields: dict[str, tuple[str, Converter | None]], value: Any) -> Any:
     if not isinstance(value, dict):
         return value
-    made = {}
+    converted = {}
     for name, item in value.items():
         identifier, inner = fields.get(name, (name, None))
-        made[identifier] = item if inner is None else inner(item)
-    return made
+        converted[identifier] = item if inner is None else inner(item)
+    return converted
 
 
 def _convert_map(inner: Converter, value: Any) -> Any:
@@ -79,12 +79,12 @@ def _convert_number(value: Any) -> Any:
     return float(value) if isinstance(value, int) and not isinstance(value, bool) else value
 
 
-def _string_converter(read: Callable[[str], Any]) -> Converter:
-    """What has not the format of its schema stays a text: the schema's own validation says so."""
+def _string_converter(parse: Callable[[str], Any]) -> Converter:
+    """Wrap a parser so that invalid strings pass through unchanged. Schema validation reports them."""
 
     def convert(value: Any) -> Any:
         try:
-            return read(value) if isinstance(value, str) else value
+            return parse(value) if isinstance(value, str) else value
         except (ValueError, OverflowError):
             return value
 
@@ -92,8 +92,8 @@ def _string_converter(read: Callable[[str], Any]) -> Converter:
 
 
 def _parse_date_time(text: str) -> Message:
-    made = datetime.fromisoformat(re.sub(r"(\.[0-9]{6})[0-9]+", r"\1", text.upper()))
-    return timestamp(made if made.tzinfo else made.replace(tzinfo=UTC))
+    parsed = datetime.fromisoformat(re.sub(r"(\.[0-9]{6})[0-9]+", r"\1", text.upper()))
+    return timestamp(parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC))
 
 
 def _parse_date(text: str) -> Message:
@@ -101,21 +101,21 @@ def _parse_date(text: str) -> Message:
 
 
 def _parse_duration(text: str) -> Message:
-    """Go's (`1h30m`), or numbers with words (`3 days`)."""
+    """Parse a duration in Go syntax (`1h30m`) or with spelled-out units (`3 days`)."""
     seconds = 0.0
     for amount, word in _DURATION_PART.findall(text):
-        seconds += float(amount) * _SECONDS[_parse_unit(word)]
+        seconds += float(amount) * _SECONDS_PER_UNIT[_parse_unit(word)]
     return duration(timedelta(seconds=-seconds if text.startswith("-") else seconds))
 
 
 def _parse_unit(word: str) -> str:
-    word = _ALIASES.get(word, word.lower())
-    if word in _SECONDS:
+    word = _UNIT_ALIASES.get(word, word.lower())
+    if word in _SECONDS_PER_UNIT:
         return word
     for start, unit in (("milli", "ms"), ("micro", "us"), ("nano", "ns")):
         if word.startswith(start):
             return unit
-    return word[0] if word[0] in _SECONDS else "s"
+    return word[0] if word[0] in _SECONDS_PER_UNIT else "s"
 
 
 def _parse_bytes(text: str) -> bytes:
@@ -125,7 +125,7 @@ def _parse_bytes(text: str) -> bytes:
         raise ValueError(str(error)) from None
 
 
-_FORMATS: dict[str, Converter] = {
+_FORMAT_CONVERTERS: dict[str, Converter] = {
     "date-time": _string_converter(_parse_date_time),
     "date": _string_converter(_parse_date),
     "duration": _string_converter(_parse_duration),
@@ -134,17 +134,17 @@ _FORMATS: dict[str, Converter] = {
 
 
 def has_unordered_list(schema: JsonObject) -> bool:
-    """Whether somewhere in a schema is a list whose order does not matter."""
+    """Return whether a schema contains a list of type `set` or `map` at any depth."""
     if schema.get("x-kubernetes-list-type") in ("set", "map"):
         return True
     inner = [*(schema.get("properties") or {}).values(), schema.get("items"), schema.get("additionalProperties")]
-    return any(has_unordered_list(each) for each in inner if isinstance(each, dict))
+    return any(has_unordered_list(child) for child in inner if isinstance(child, dict))
 
 
 def align_lists(schema: JsonObject, new: Any, old: Any) -> Any:
-    """The old value with lists that are sets or maps in the order of the new one, as far as they have the same items.
+    """Return `old` with its set and map lists reordered to match `new`, if they have the same items.
 
-    Upstream compares such lists without looking at order: this way `self.list == oldSelf.list` comes to the same.
+    Kubernetes ignores order when comparing such lists. Reordering gives `self.list == oldSelf.list` the same result.
     """
     if isinstance(new, dict) and isinstance(old, dict):
         properties, values = schema.get("properties") or {}, schema.get("additionalProperties")
@@ -166,10 +166,10 @@ def align_lists(schema: JsonObject, new: Any, old: Any) -> Any:
 
 def _align_map_list(items: JsonObject, keys: Any, new: list[Any], old: list[Any]) -> list[Any]:
     by_key = {_item_key(item, keys): item for item in old}
-    wanted = [_item_key(item, keys) for item in new]
-    if len(by_key) != len(old) or set(wanted) != by_key.keys():
+    new_keys = [_item_key(item, keys) for item in new]
+    if len(by_key) != len(old) or set(new_keys) != by_key.keys():
         return old
-    return [align_lists(items, item, by_key[key]) for item, key in zip(new, wanted, strict=True)]
+    return [align_lists(items, item, by_key[key]) for item, key in zip(new, new_keys, strict=True)]
 
 
 def _item_key(item: Any, keys: Any) -> str:

@@ -1,8 +1,7 @@
 """Statically estimate the maximum cost of a CEL expression, in Kubernetes cost units.
 
-The walk is that of cel-go's `checker/cost.go` as Kubernetes sets it up (`has()` costs nothing itself); figures must be
-upstream's to the unit, for `CostBudget` decides by them whether a CustomResourceDefinition is accepted.
-`cost_calls` estimates function calls.
+The algorithm is that of cel-go's `checker/cost.go` as Kubernetes configures it (`has()` itself is free). Estimates must
+match upstream exactly, because `CostBudget` uses them to accept or reject a CRD.
 """
 
 from __future__ import annotations
@@ -28,22 +27,15 @@ from kube32_sim.apis.cel.tree import (
     Type,
 )
 
-# What is known of the parts of an expression while its cost is estimated: their places in the schema, their sizes.
-# Follows the bookkeeping of cel-go's `checker/cost.go`: a size comes from a literal, from the schema at a part's path,
-# from the functions that made a value, or from the variable that a macro binds.
-
 Path = tuple[str, ...]
 
-_ROOTS = {"self", "oldSelf"}
+_ROOT_VARIABLES = {"self", "oldSelf"}
 _ARITHMETIC = {"_+_", "_-_", "_*_", "_/_", "_%_"}
 _SCALARS = {"bool", "int", "uint", "double", "timestamp", "duration"}
 
 
 class EntrySizes(NamedTuple):
-    """Sizes of the keys and values of a map, or of the items of a list that the expression itself makes.
-
-    kind: list or map.
-    """
+    """Key and value sizes of a list or map that the expression builds. `kind` is "list" or "map"."""
 
     kind: str
     key: Range
@@ -54,7 +46,7 @@ class EntrySizes(NamedTuple):
 
 
 class Variable(NamedTuple):
-    """What a macro binds: a variable that runs over a range, an accumulator, or one of `cel.bind`."""
+    """A variable bound by a macro: a loop variable, an accumulator or a `cel.bind` variable."""
 
     path: Path
     size: Range | None
@@ -62,7 +54,10 @@ class Variable(NamedTuple):
 
 
 class CostContext:
-    """Of one tree.  Parts are told apart by their ids."""
+    """Schema paths and sizes of the subexpressions of one syntax tree, by expression ID.
+
+    As in cel-go, a size comes from a literal, the schema, a function result or a bound variable.
+    """
 
     def __init__(self, tree: Tree, root: SizedType | None) -> None:
         self._tree = tree
@@ -77,7 +72,7 @@ class CostContext:
 
     @contextmanager
     def bind(self, name: str, variable: Variable) -> Iterator[None]:
-        """While the part is looked at in which the variable has its value."""
+        """Bring a variable into scope for the duration of the `with` block."""
         stack = self._variables.setdefault(name, [])
         stack.append(variable)
         yield
@@ -87,32 +82,36 @@ class CostContext:
         stack = self._variables.get(expr.name) if isinstance(expr, Ident) else None
         return stack[-1] if stack else None
 
-    def local(self, expr: Expr) -> Variable:
-        """A variable with the value of an expression."""
+    def variable_for(self, expr: Expr) -> Variable:
+        """Return a variable that holds the value of `expr`."""
         return Variable(self.path(expr), self.size(expr), self.entries(expr))
 
-    def each_key(self, over: Expr) -> Variable:
-        """The first of two variables that run over a list or a map."""
-        entries = self.entries(over)
-        step = "@indices" if self._container(over) == "list" else "@keys"
-        return Variable((*self.path(over), step), entries and entries.key)
+    def key_variable(self, container: Expr) -> Variable:
+        """Return the index or key variable of a two-variable comprehension."""
+        entries = self.entries(container)
+        step = "@indices" if self._container_kind(container) == "list" else "@keys"
+        return Variable((*self.path(container), step), entries and entries.key)
 
-    def each_value(self, over: Expr) -> Variable:
-        """The second of two variables."""
-        entries = self.entries(over)
-        step = "@items" if self._container(over) == "list" else "@values"
-        return Variable((*self.path(over), step), entries and entries.value)
+    def value_variable(self, container: Expr) -> Variable:
+        """Return the value variable of a two-variable comprehension."""
+        entries = self.entries(container)
+        step = "@items" if self._container_kind(container) == "list" else "@values"
+        return Variable((*self.path(container), step), entries and entries.value)
 
-    def each(self, over: Expr) -> Variable:
-        """The only variable that runs over a list's items or a map's keys."""
-        return self.each_value(over) if self._container(over) == "list" else self.each_key(over)
+    def loop_variable(self, container: Expr) -> Variable:
+        """Return the variable of a one-variable comprehension: a list item or a map key."""
+        return (
+            self.value_variable(container)
+            if self._container_kind(container) == "list"
+            else self.key_variable(container)
+        )
 
-    def _container(self, over: Expr) -> str:
-        entries = self.entries(over)
-        return entries.kind if entries else self.type(over).kind
+    def _container_kind(self, container: Expr) -> str:
+        entries = self.entries(container)
+        return entries.kind if entries else self.type(container).kind
 
     def path(self, expr: Expr) -> Path:
-        """Where the value lies in the schema, () if nowhere."""
+        """Return the schema path of an expression, or `()` if it has none."""
         variable = self._variable(expr)
         return variable.path if variable else self._paths.get(expr.id, ())
 
@@ -123,27 +122,27 @@ class CostContext:
         variable = self._variable(expr)
         return variable.path if variable else (expr.name,)
 
-    def _declared(self, expr: Expr) -> SizedType | None:
+    def _declared_type(self, expr: Expr) -> SizedType | None:
         return self._root.at(self.path(expr)) if self._root else None
 
     def type(self, expr: Expr) -> Type:
-        """What the checker found; where it knew nothing (lists in lists have no protobuf form), what the schema has."""
-        found = self._tree.type_of(expr)
-        if found != DYN and DYN not in found.params:
-            return found
+        """Return the checked type, or the schema type if the checker inferred `dyn` (as for nested lists)."""
+        checked = self._tree.type_of(expr)
+        if checked != DYN and DYN not in checked.params:
+            return checked
         if isinstance(expr, Call) and expr.function in _ARITHMETIC:
             return self.type(expr.args[0])
         path = self.path(expr)
-        if not path or path[0] not in _ROOTS:
-            return found
-        declared = self._declared(expr)
-        return declared.type if declared else found
+        if not path or path[0] not in _ROOT_VARIABLES:
+            return checked
+        declared = self._declared_type(expr)
+        return declared.type if declared else checked
 
     def size(self, expr: Expr) -> Range | None:
-        known = self._sizes.get(expr.id) or _literal_size(expr)
-        if known:
-            return known
-        declared = self._declared(expr)
+        size = self._sizes.get(expr.id) or _literal_size(expr)
+        if size:
+            return size
+        declared = self._declared_type(expr)
         if declared:
             self._sizes[expr.id] = declared.size
             return declared.size
@@ -157,14 +156,13 @@ class CostContext:
             self._sizes[expr.id] = size
 
     def size_or_unknown(self, expr: Expr) -> Range:
-        """The size, even if nothing is known."""
         size = self.size(expr)
         return UNKNOWN if size is None else size
 
     def entries(self, expr: Expr) -> EntrySizes | None:
-        known = self._entries.get(expr.id)
-        if known:
-            return known
+        entries = self._entries.get(expr.id)
+        if entries:
+            return entries
         variable = self._variable(expr)
         return variable.entries if variable else None
 
@@ -172,10 +170,10 @@ class CostContext:
         if entries is not None:
             self._entries[expr.id] = entries
 
-    def copy(self, to: Expr, of: Expr) -> None:
-        """Sizes, where an expression has the value of another."""
-        self.set_size(to, self.size(of))
-        self.set_entries(to, self.entries(of))
+    def copy_sizes(self, target: Expr, source: Expr) -> None:
+        """Copy the size information of one expression to another that has the same value."""
+        self.set_size(target, self.size(source))
+        self.set_entries(target, self.entries(source))
 
     def operand(self, expr: Expr) -> Operand:
         kind = self.type(expr)
@@ -186,7 +184,7 @@ class CostContext:
 
 
 def _is_scalar(kind: Type) -> bool:
-    """Of a size that does not depend on the value."""
+    """Return whether all values of a type have the same size."""
     if kind.kind == "opaque" and kind.name == "optional_type":
         return _is_scalar(kind.params[0])
     return kind.kind in _SCALARS
@@ -214,17 +212,18 @@ _OPT_MAP_TARGET = "@target"
 
 
 def estimate(tree: Tree, root: SizedType | None = None) -> Range:
-    """The least and the most that an evaluation costs.
+    """Return the minimum and maximum cost of evaluating an expression.
 
-    tree: of a checked expression; functions of one that is not checked count for nothing.
-    root: what the variables `self` and `oldSelf` are; without it nothing bounds strings, lists and maps.
+    Args:
+        tree: A type-checked syntax tree. Calls in an unchecked tree have no cost.
+        root: The type of `self` and `oldSelf`. If None, strings, lists and maps are unbounded.
     """
     return _CostEstimator(CostContext(tree, root)).cost(tree.root)
 
 
 class _CostEstimator:
-    def __init__(self, known: CostContext) -> None:
-        self._known = known
+    def __init__(self, context: CostContext) -> None:
+        self._context = context
         self._target_costs: list[Range] = []
 
     def cost(self, expr: Expr) -> Range:
@@ -232,175 +231,181 @@ class _CostEstimator:
             case Constant():
                 return ZERO
             case Ident():
-                self._known.set_path(expr, self._known.ident_path(expr))
+                self._context.set_path(expr, self._context.ident_path(expr))
                 return self._target_costs[-1] if expr.name == _OPT_MAP_TARGET else ONE
             case Select():
-                return self._select(expr)
+                return self._select_cost(expr)
             case Call():
-                return self._call(expr)
+                return self._call_cost(expr)
             case ListExpr():
-                return self._list(expr)
+                return self._list_cost(expr)
             case StructExpr():
-                return self._struct(expr)
+                return self._struct_cost(expr)
             case Comprehension() if expr.accu_var == _OPT_MAP_TARGET:
-                return self._opt_map(expr)
+                return self._opt_map_cost(expr)
             case Comprehension():
-                return self._bind(expr) if _is_bind(expr) else self._comprehension(expr)
+                return self._bind_cost(expr) if _is_bind(expr) else self._comprehension_cost(expr)
 
-    def _select(self, expr: Select) -> Range:
+    def _select_cost(self, expr: Select) -> Range:
         cost = self.cost(expr.operand)
         if expr.test_only:
             return cost
-        # The type first: a path of its own would be the operand's.
-        fields = self._known.type(expr.operand).kind in _SELECTABLE_KINDS
-        self._known.set_path(expr, (*self._known.path(expr.operand), expr.field))
-        return cost.plus(ONE) if fields else cost
+        is_selectable = self._context.type(expr.operand).kind in _SELECTABLE_KINDS
+        self._context.set_path(expr, (*self._context.path(expr.operand), expr.field))
+        return cost.plus(ONE) if is_selectable else cost
 
-    def _call(self, expr: Call) -> Range:
-        known = self._known
+    def _call_cost(self, expr: Call) -> Range:
+        context = self._context
         if expr.function == "dyn":
             cost = self.cost(expr.args[0]).plus(ONE)
-            known.copy(expr, expr.args[0])
+            context.copy_sizes(expr, expr.args[0])
             return cost
         costs, args = [], []
         for arg in expr.args:
             costs.append(self.cost(arg))
-            args.append(known.operand(arg))
-        overloads = known.overloads_of(expr)
+            args.append(context.operand(arg))
+        overloads = context.overloads_of(expr)
         if not overloads:
             return ZERO
         total, target = ZERO, None
         if expr.target is not None:
             total = self.cost(expr.target)
-            target = known.operand(expr.target)
+            target = context.operand(expr.target)
         call, size = EMPTY_RANGE, None
         for overload in _matching_overloads(overloads, args):
-            one, made = self._function(expr, overload, target, args, costs)
-            call = call.union(one)
-            size = made if size is None else size.union(made or size)
-            size = self._indexed(expr, overload, size)
-            size = known.size(expr) if size is None else size
-        known.set_size(expr, size)
+            overload_cost, result_size = self._overload_cost(expr, overload, target, args, costs)
+            call = call.union(overload_cost)
+            size = result_size if size is None else size.union(result_size or size)
+            size = self._resolve_index(expr, overload, size)
+            size = context.size(expr) if size is None else size
+        context.set_size(expr, size)
         return total.plus(call)
 
-    def _indexed(self, expr: Call, overload: str, size: Range | None) -> Range | None:
-        """An element of a list or a map has a path of its own."""
+    def _resolve_index(self, expr: Call, overload: str, size: Range | None) -> Range | None:
+        """Record the schema path of an index expression and return the element size. Other calls keep `size`."""
         step = {"index_list": "@items", "index_map": "@values"}.get(overload)
         if step is None:
             return size
-        known, of = self._known, expr.args[0]
-        entries = known.entries(of)
-        known.set_path(expr, (*known.path(of), step))
+        context, container = self._context, expr.args[0]
+        entries = context.entries(container)
+        context.set_path(expr, (*context.path(container), step))
         return entries.value if entries else None
 
-    def _function(
+    def _overload_cost(
         self, expr: Call, overload: str, target: Operand | None, args: list[Operand], costs: list[Range]
     ) -> tuple[Range, Range | None]:
-        """Cost of a call with its arguments, and the size of what it makes, if that is known."""
+        """Return the cost of a call including its arguments, and the result size if it is known."""
         match overload:
             case "logical_or" | "logical_and":
                 return Range(costs[0].min, costs[0].plus(costs[1]).max), None
             case "conditional":
-                return self._conditional(expr, args, costs)
+                return self._conditional_cost(expr, args, costs)
             case "add_string" | "add_bytes" | "add_list":
-                left, right = (self._known.entries(arg.expr) for arg in args)
-                self._known.set_entries(expr, left and left.union(right))
-        found = call_cost(expr.function, overload, target, args)
-        return reduce(Range.plus, costs, found.cost), found.size
+                left, right = (self._context.entries(arg.expr) for arg in args)
+                self._context.set_entries(expr, left and left.union(right))
+        result = call_cost(expr.function, overload, target, args)
+        return reduce(Range.plus, costs, result.cost), result.size
 
-    def _conditional(self, expr: Call, args: list[Operand], costs: list[Range]) -> tuple[Range, Range | None]:
-        yes, no = args[1], args[2]
-        entries = self._known.entries(yes.expr)
-        self._known.set_entries(expr, entries and entries.union(self._known.entries(no.expr)))
-        return costs[0].plus(costs[1].union(costs[2])), yes.size_or_unknown.union(no.size_or_unknown)
+    def _conditional_cost(self, expr: Call, args: list[Operand], costs: list[Range]) -> tuple[Range, Range | None]:
+        if_true, if_false = args[1], args[2]
+        entries = self._context.entries(if_true.expr)
+        self._context.set_entries(expr, entries and entries.union(self._context.entries(if_false.expr)))
+        return costs[0].plus(costs[1].union(costs[2])), if_true.size_or_unknown.union(if_false.size_or_unknown)
 
-    def _list(self, expr: ListExpr) -> Range:
+    def _list_cost(self, expr: ListExpr) -> Range:
         cost, size = _LIST_CREATE_COST, EMPTY_RANGE if expr.elements else ZERO
         for element in expr.elements:
             cost = cost.plus(self.cost(element))
-            size = size.union(self._known.size_or_unknown(element))
-        self._known.set_entries(expr, EntrySizes("list", ONE, size))
+            size = size.union(self._context.size_or_unknown(element))
+        self._context.set_entries(expr, EntrySizes("list", ONE, size))
         return cost
 
-    def _struct(self, expr: StructExpr) -> Range:
+    def _struct_cost(self, expr: StructExpr) -> Range:
         cost = _MESSAGE_CREATE_COST if expr.message else _MAP_CREATE_COST
         keys = values = EMPTY_RANGE if expr.entries else ZERO
         for entry in expr.entries:
             if not isinstance(entry.key, str):
                 cost = cost.plus(self.cost(entry.key))
-                keys = keys.union(self._known.size_or_unknown(entry.key))
+                keys = keys.union(self._context.size_or_unknown(entry.key))
             cost = cost.plus(self.cost(entry.value))
-            values = values.union(self._known.size_or_unknown(entry.value))
+            values = values.union(self._context.size_or_unknown(entry.value))
         if not expr.message:
-            self._known.set_entries(expr, EntrySizes("map", keys, values))
+            self._context.set_entries(expr, EntrySizes("map", keys, values))
         return cost
 
-    def _opt_map(self, expr: Comprehension) -> Range:
+    def _opt_map_cost(self, expr: Comprehension) -> Range:
         """Estimate `optMap` or `optFlatMap` as Kubernetes expands it.
 
         The library evaluates the receiver once and binds it to a variable, whereas Kubernetes repeats the receiver.
         The binding is therefore free, and each use of the variable costs as much as the receiver.
         """
-        known = self._known
+        context = self._context
         self._target_costs.append(self.cost(expr.accu_init))
-        with known.bind(expr.accu_var, known.local(expr.accu_init)):
+        with context.bind(expr.accu_var, context.variable_for(expr.accu_init)):
             cost = self.cost(expr.result)
         self._target_costs.pop()
-        known.copy(expr, expr.result)
+        context.copy_sizes(expr, expr.result)
         return cost
 
-    def _bind(self, expr: Comprehension) -> Range:
-        known = self._known
+    def _bind_cost(self, expr: Comprehension) -> Range:
+        context = self._context
         cost = self.cost(expr.iter_range).plus(self.cost(expr.accu_init))
-        with known.bind(expr.accu_var, known.local(expr.accu_init)):
+        with context.bind(expr.accu_var, context.variable_for(expr.accu_init)):
             cost = cost.plus(self.cost(expr.result))
-        known.copy(expr, expr.result)
+        context.copy_sizes(expr, expr.result)
         return cost
 
-    def _comprehension(self, expr: Comprehension) -> Range:
-        known = self._known
+    def _comprehension_cost(self, expr: Comprehension) -> Range:
+        context = self._context
         cost = self.cost(expr.iter_range).plus(self.cost(expr.accu_init))
-        with known.bind(expr.accu_var, known.local(expr.accu_init)):
-            loop = self._loop(expr)
+        with context.bind(expr.accu_var, context.variable_for(expr.accu_init)):
+            loop = self._iteration_cost(expr)
             cost = cost.plus(self.cost(expr.result))
-        rounds = known.size_or_unknown(expr.iter_range)
+        iterations = context.size_or_unknown(expr.iter_range)
         if isinstance(expr.accu_init, Constant):
-            known.set_size(expr, known.size(expr.accu_init))
+            context.set_size(expr, context.size(expr.accu_init))
         elif isinstance(expr.accu_init, (ListExpr, StructExpr)):
-            known.set_size(expr, rounds)
-            known.set_entries(expr, known.entries(expr.loop_step))
-        return cost.plus(rounds.times(loop))
+            context.set_size(expr, iterations)
+            context.set_entries(expr, context.entries(expr.loop_step))
+        return cost.plus(iterations.times(loop))
 
-    def _loop(self, expr: Comprehension) -> Range:
-        """Cost of one round."""
-        known, over = self._known, expr.iter_range
+    def _iteration_cost(self, expr: Comprehension) -> Range:
+        context, container = self._context, expr.iter_range
         if not expr.iter_var2:
-            with known.bind(expr.iter_var, known.each(over)):
+            with context.bind(expr.iter_var, context.loop_variable(container)):
                 return self.cost(expr.loop_condition).plus(self.cost(expr.loop_step))
-        with known.bind(expr.iter_var, known.each_key(over)), known.bind(expr.iter_var2, known.each_value(over)):
+        with (
+            context.bind(expr.iter_var, context.key_variable(container)),
+            context.bind(expr.iter_var2, context.value_variable(container)),
+        ):
             return self.cost(expr.loop_condition).plus(self.cost(expr.loop_step))
 
 
 def _is_bind(expr: Comprehension) -> bool:
-    """Whether this is `cel.bind`: a loop over nothing, only for its accumulator."""
-    over, goes_on = expr.iter_range, expr.loop_condition
-    return isinstance(over, ListExpr) and not over.elements and isinstance(goes_on, Constant) and goes_on.value is False
+    """Return whether a comprehension is a `cel.bind`, which is an empty loop that only sets its accumulator."""
+    container, condition = expr.iter_range, expr.loop_condition
+    return (
+        isinstance(container, ListExpr)
+        and not container.elements
+        and isinstance(condition, Constant)
+        and condition.value is False
+    )
 
 
 _SEQUENCE_KINDS = ("string", "bytes", "list")
 
 
 def _matching_overloads(overloads: tuple[str, ...], args: list[Operand]) -> tuple[str, ...]:
-    """Of several overloads, those for the types that schemas tell of where the checker knew none.
+    """Narrow ambiguous overloads by the argument types from the schema.
 
-    Only the ones that differ in cost matter: those of texts, bytes, lists and maps.
+    Only strings, bytes, lists and maps are distinguished, because all other overloads cost the same.
     """
     kinds = {arg.type.kind for arg in args} - {"dyn"}
     if len(overloads) == 1 or not kinds:
         return overloads
     if kinds.isdisjoint((*_SEQUENCE_KINDS, "map", "message")):
-        fitting = [one for one in overloads if not one.rstrip("_").endswith(_SEQUENCE_KINDS)]
+        matching = [overload for overload in overloads if not overload.rstrip("_").endswith(_SEQUENCE_KINDS)]
     else:
-        wanted = tuple("map" if kind == "message" else kind for kind in kinds)
-        fitting = [one for one in overloads if one.rstrip("_").endswith(wanted)]
-    return tuple(fitting) or overloads
+        suffixes = tuple("map" if kind == "message" else kind for kind in kinds)
+        matching = [overload for overload in overloads if overload.rstrip("_").endswith(suffixes)]
+    return tuple(matching) or overloads

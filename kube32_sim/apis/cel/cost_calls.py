@@ -1,7 +1,7 @@
-"""What calls of functions cost, beyond one unit and their arguments: those whose work grows with what they are given.
+"""Estimate the cost of CEL functions whose work depends on the size of their arguments.
 
-The figures are cel-go's (`checker/cost.go`, `ext/sets.go`, `ext/strings.go`) and those of apiserver's
-`pkg/cel/library/cost.go` for Kubernetes' functions.  Functions that are not here cost one unit.
+The formulas come from cel-go (`checker/cost.go`, `ext/sets.go`, `ext/strings.go`) and from apiserver's
+`pkg/cel/library/cost.go`. All other functions cost one unit.
 """
 
 from __future__ import annotations
@@ -12,17 +12,14 @@ from dataclasses import dataclass
 from kube32_sim.apis.cel.cost_sizes import MAX_UINT64, ONE, UNKNOWN, ZERO, Range, fixed_range
 from kube32_sim.apis.cel.tree import DYN, Constant, Expr, Type
 
-TRAVERSAL_FACTOR = 0.1
-"""Per character of a string that is looked at."""
-_REGEX_FACTOR = 0.25
-"""Per character of a regular expression."""
+TRAVERSAL_FACTOR = 0.1  # cost per character of a scanned string
+_REGEX_FACTOR = 0.25  # cost per character of a regular expression
 _MAX_NAME_FORMAT_REGEX = 128
 _MAX_FORMAT_NAME = 64
 _AUTHZ_CHECK_COST = 350_000
 _LIST_CREATE = 10
 _STRUCT_CREATE = 40
-_IP_SIZE = Range(4, 16)
-"""Bytes of an IP address."""
+_IP_SIZE = Range(4, 16)  # bytes
 _CONSTANT_EQUALITY_TYPES = {
     "kubernetes.Quantity",
     "kubernetes.Semver",
@@ -38,10 +35,7 @@ _CONSTANT_EQUALITY_TYPES = {
 
 @dataclass(frozen=True, slots=True)
 class Operand:
-    """A target or an argument of a call.
-
-    size: None where nothing is known of it.  element: of a list: its type and, where a schema tells it, its size.
-    """
+    """The receiver or an argument of a call. Unknown sizes are None, and `element_*` describe list items."""
 
     expr: Expr
     type: Type
@@ -56,7 +50,7 @@ class Operand:
 
 @dataclass(frozen=True, slots=True)
 class CallCost:
-    """cost: of the call without its target and arguments.  size: of the result, if that is known."""
+    """The cost of a call, excluding its receiver and arguments, and the result size if it is known."""
 
     cost: Range
     size: Range | None = None
@@ -66,19 +60,19 @@ CostFunction = Callable[[str, Operand | None, list[Operand]], CallCost | None]
 
 
 def call_cost(function: str, overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
-    """overload: the id of the declaration that is called; those of the standard library are named alike everywhere."""
-    for calculation in (_FUNCTIONS.get(function), _STANDARD.get(overload)):
-        found = calculation(overload, target, args) if calculation else None
-        if found is not None:
-            return found
+    """Estimate the cost of a call, looking it up by function name and then by overload ID."""
+    for estimator in (_COST_BY_FUNCTION.get(function), _COST_BY_OVERLOAD.get(overload)):
+        result = estimator(overload, target, args) if estimator else None
+        if result is not None:
+            return result
     return CallCost(ONE)
 
 
-def _method_only(calculation: Callable[[Operand, list[Operand]], CallCost]) -> CostFunction:
-    """Of a function that is only known as a method."""
+def _method_only(estimator: Callable[[Operand, list[Operand]], CallCost]) -> CostFunction:
+    """Wrap a cost function so that it applies only to calls with a receiver."""
 
     def cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
-        return calculation(target, args) if target else None
+        return estimator(target, args) if target else None
 
     return cost
 
@@ -101,13 +95,13 @@ def _selector_cost(overload: str, target: Operand | None, args: list[Operand]) -
 
 
 def _scan_cost(target: Operand, args: list[Operand]) -> CallCost:
-    """isSorted, sum, max, min of lists; indexOf and lastIndexOf of lists and strings."""
+    """Estimate a linear scan of a list or string, as in `isSorted`, `sum` or `indexOf`."""
     if target.element_type is None:
         return CallCost(target.size_or_unknown.scaled(TRAVERSAL_FACTOR))
-    each = ONE
+    element_cost = ONE
     if target.element_type.kind in ("string", "bytes"):
-        each = each.plus((target.element_size or UNKNOWN).scaled(TRAVERSAL_FACTOR))
-    return CallCost(target.size_or_unknown.times(each))
+        element_cost = element_cost.plus((target.element_size or UNKNOWN).scaled(TRAVERSAL_FACTOR))
+    return CallCost(target.size_or_unknown.times(element_cost))
 
 
 def _sized_parse_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
@@ -115,12 +109,12 @@ def _sized_parse_cost(overload: str, target: Operand | None, args: list[Operand]
 
 
 def _parse_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
-    """Functions that make a value of a text; None for `ip()` of a CIDR, which has none."""
+    """Estimate parsing a string argument. Return None for a CIDR's `ip()`, which has no argument."""
     return CallCost(args[0].size_or_unknown.scaled(TRAVERSAL_FACTOR)) if args else None
 
 
 def _canonical_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
-    """Read, and compared with what it would be written as."""
+    """Estimate two traversals: one to parse the address and one to compare it with its canonical form."""
     return CallCost(args[0].size_or_unknown.scaled(2 * TRAVERSAL_FACTOR))
 
 
@@ -130,25 +124,24 @@ def _traversal_cost(target: Operand, args: list[Operand]) -> CallCost:
 
 def _replace_cost(target: Operand, args: list[Operand]) -> CallCost:
     size, old, new = target.size_or_unknown, args[0].size_or_unknown, args[1].size_or_unknown
-    most_replaced, most_kept = _count_replacements(size.max, old.min, grows=new.max > old.min)
-    least_replaced, least_kept = _count_replacements(size.min, old.max, grows=old.max > new.min)
-    made = Range(least_replaced, most_replaced).times(new).plus(Range(least_kept, most_kept))
-    return CallCost(size.scaled(2 * TRAVERSAL_FACTOR), made)
+    max_replaced, max_retained = _count_replacements(size.max, old.min, replace_all=new.max > old.min)
+    min_replaced, min_retained = _count_replacements(size.min, old.max, replace_all=old.max > new.min)
+    result_size = Range(min_replaced, max_replaced).times(new).plus(Range(min_retained, max_retained))
+    return CallCost(size.scaled(2 * TRAVERSAL_FACTOR), result_size)
 
 
-def _count_replacements(size: int, old: int, *, grows: bool) -> tuple[int, int]:
-    """How often a text of `old` characters is replaced in one of `size`, and how many characters are kept at least.
+def _count_replacements(size: int, old: int, *, replace_all: bool) -> tuple[int, int]:
+    """Return the number of replacements and of retained characters for one bound of the result size.
 
-    grows: the result is at its longest (or shortest) with as many replacements as fit.
+    `replace_all` is true if that bound is reached by making as many replacements as possible.
     """
-    if old == 0:  # between all characters
+    if old == 0:  # An empty string matches between all characters.
         return min(size + 1, MAX_UINT64), size
-    return (_ceil_div(size, old), 0) if grows else (0, size)
+    return (_ceil_div(size, old), 0) if replace_all else (0, size)
 
 
-def _ceil_div(size: int, old: int) -> int:
-    """Rounded up."""
-    return min(-(-size // old), MAX_UINT64)
+def _ceil_div(dividend: int, divisor: int) -> int:
+    return min(-(-dividend // divisor), MAX_UINT64)
 
 
 def _split_cost(target: Operand, args: list[Operand]) -> CallCost:
@@ -171,7 +164,7 @@ def _join_cost(target: Operand, args: list[Operand]) -> CallCost:
 
 
 def _regex_cost(text: Operand, pattern: Range) -> Range:
-    """Even an empty text costs what the pattern does."""
+    """Estimate a regex match. One is added to the text size so that an empty string is not free."""
     return text.size_or_unknown.plus(ONE).scaled(TRAVERSAL_FACTOR).times(pattern.scaled(_REGEX_FACTOR))
 
 
@@ -196,32 +189,32 @@ def _contains_cidr_cost(target: Operand, args: list[Operand]) -> CallCost:
 
 
 def _equal_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
-    """Of values that only Kubernetes' functions make; None for all others."""
-    one, other = args
-    if one.type != other.type or one.type == DYN:
+    """Estimate `==` for the types of the Kubernetes CEL library. Return None for other types."""
+    left, right = args
+    if left.type != right.type or left.type == DYN:
         return None
-    name = one.type.name
+    name = left.type.name
     if name in _CONSTANT_EQUALITY_TYPES:
         return CallCost(ONE)
     if name == "kubernetes.NamedFormat":
         return CallCost(Range(1, _MAX_FORMAT_NAME).scaled(TRAVERSAL_FACTOR))
     if name == "kubernetes.URL":
-        return CallCost(Range(1, other.size.max if other.size else 1).scaled(TRAVERSAL_FACTOR))
+        return CallCost(Range(1, right.size.max if right.size else 1).scaled(TRAVERSAL_FACTOR))
     return None
 
 
 def _ordering_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost | None:
-    """Of texts and bytes; the overloads are declared with more types than the standard library has, under other ids."""
+    """Estimate an ordering operator on strings or bytes, whose overloads have nonstandard IDs here."""
     return _comparison_cost(overload, target, args) if "string" in overload or "bytes" in overload else None
 
 
 def _comparison_cost(overload: str, target: Operand | None, args: list[Operand]) -> CallCost:
-    """Up to the end of the shorter one."""
+    """Estimate a comparison, which stops at the end of the shorter operand."""
     maximum = min(args[0].size_or_unknown.max, args[1].size_or_unknown.max)
     return CallCost(Range(min(maximum, 1), maximum).scaled(TRAVERSAL_FACTOR))
 
 
-_FUNCTIONS: dict[str, CostFunction] = {
+_COST_BY_FUNCTION: dict[str, CostFunction] = {
     "sets.contains": _sets_cost(1),
     "sets.intersects": _sets_cost(1),
     "sets.equivalent": _sets_cost(2),
@@ -289,7 +282,7 @@ def _concat_cost(overload: str, target: Operand | None, args: list[Operand]) -> 
     return CallCost(ONE if overload == "add_list" else size.scaled(TRAVERSAL_FACTOR), size)
 
 
-_STANDARD: dict[str, CostFunction] = {
+_COST_BY_OVERLOAD: dict[str, CostFunction] = {
     "string_format": _method_only(_format_cost),
     "string_to_bytes": _to_bytes_cost,
     "bytes_to_string": _to_string_cost,

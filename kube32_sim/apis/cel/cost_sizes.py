@@ -1,7 +1,7 @@
-"""Bound the size and cardinality of a schema's values, and enforce the cost budget of its CEL rules.
+"""Limit the size and cardinality of a schema's values, and enforce the cost budget of its CEL rules.
 
-Where a schema has no maxLength, maxItems or maxProperties, a request of 3 MiB is the bound.  The figures and rules are
-those of apiserver's `pkg/cel/limits.go` and `pkg/cel/common/schemas.go`.
+Without maxLength, maxItems or maxProperties, a value is limited only by the 3 MiB request size. The rules follow
+apiserver's `pkg/cel/limits.go` and `pkg/cel/common/schemas.go`.
 """
 
 from __future__ import annotations
@@ -15,15 +15,14 @@ from typing import Any, NamedTuple
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field
 from kube32_sim.apis.cel.tree import Type
 
-# From-to numbers that costs and sizes of CEL expressions are reckoned in: unsigned, 64 bits, and never overflowing. The
-# arithmetic is that of cel-go's `SizeEstimate` and `CostEstimate`, rounding included: whether a rule is accepted
-# depends on it.
-
 MAX_UINT64 = (1 << 64) - 1
 
 
 class Range(NamedTuple):
-    """At least `min`, at most `max`: units of cost, or a size (characters, bytes, items, entries)."""
+    """An inclusive range of costs or sizes, with saturating uint64 arithmetic.
+
+    The arithmetic, including rounding, must match cel-go's `SizeEstimate` and `CostEstimate`.
+    """
 
     min: int
     max: int
@@ -35,15 +34,14 @@ class Range(NamedTuple):
         return Range(saturating_multiply(self.min, other.min), saturating_multiply(self.max, other.max))
 
     def scaled(self, factor: float) -> Range:
-        """Each end multiplied and rounded up."""
         return Range(_scale(self.min, factor), _scale(self.max, factor))
 
     def union(self, other: Range) -> Range:
         return Range(min(self.min, other.min), max(self.max, other.max))
 
 
-def saturating_multiply(one: int, other: int) -> int:
-    return min(one * other, MAX_UINT64)
+def saturating_multiply(left: int, right: int) -> int:
+    return min(left * right, MAX_UINT64)
 
 
 def _scale(number: int, factor: float) -> int:
@@ -57,14 +55,12 @@ def fixed_range(number: int) -> Range:
 ZERO = Range(0, 0)
 ONE = Range(1, 1)
 UNKNOWN = Range(0, MAX_UINT64)
-EMPTY_RANGE = Range(MAX_UINT64, 0)
-"""What a union of ranges starts with."""
+EMPTY_RANGE = Range(MAX_UINT64, 0)  # the identity element of `Range.union`
 
 
 JsonObject = Mapping[str, Any]
 
-MAX_REQUEST_SIZE = 3 * 1024 * 1024
-"""Bytes; not what the server accepts, but what upstream estimates with."""
+MAX_REQUEST_SIZE = 3 * 1024 * 1024  # bytes, as assumed by upstream's cost estimates
 _MAX_STRING = MAX_REQUEST_SIZE - 2
 _MIN_STRING = 2
 _STRING_SCHEMA = {"type": "string"}
@@ -72,12 +68,13 @@ _STRING_SCHEMA = {"type": "string"}
 
 @dataclass(frozen=True, slots=True)
 class SizedType:
-    """The type of a schema, with sizes.
+    """The CEL type of a schema, with size limits.
 
-    kind: dyn, bool, int, double, string, bytes, timestamp, duration, list, map or object.
-    max_size: the most characters, bytes, items or entries a value has; 0 for numbers, booleans and objects.
-    min_bytes: the least that a value takes in JSON.
-    key and element: of a map (and the element of a list).  fields: of an object, by CEL identifier.
+    Attributes:
+        kind: dyn, bool, int, double, string, bytes, timestamp, duration, list, map or object.
+        max_size: Maximum number of characters, bytes, items or entries. 0 for numbers, booleans and objects.
+        min_bytes: Minimum size of a value in JSON.
+        fields: The fields of an object, by CEL identifier.
     """
 
     kind: str
@@ -88,26 +85,26 @@ class SizedType:
     fields: Mapping[str, SizedType] = field(default_factory=dict)
 
     def at(self, path: Sequence[str]) -> SizedType | None:
-        """The type a path of an expression leads to: names of fields, `@items`, `@values` and `@keys`.
+        """Return the type at a path of field names, `@items`, `@values` and `@keys`, or None.
 
-        The first part is the variable (`self`, `oldSelf`), which stands for this type whatever its name.
+        The first path element is the variable name (`self` or `oldSelf`) and always refers to this type.
         """
-        found: SizedType | None = self if path else None
+        current: SizedType | None = self if path else None
         for part in path[1:]:
-            if found is None:
+            if current is None:
                 return None
             match part:
                 case "@items" | "@values":
-                    found = found.element
+                    current = current.element
                 case "@keys":
-                    found = found.key
+                    current = current.key
                 case _:
-                    found = found.fields.get(part)
-        return found
+                    current = current.fields.get(part)
+        return current
 
     @property
     def type(self) -> Type:
-        """As the checker would call it, but for the names of objects."""
+        """The corresponding checker type. Object types are unnamed."""
         if self.kind == "object":
             return Type("message")
         return Type(self.kind, tuple(part.type for part in (self.key, self.element) if part))
@@ -118,16 +115,16 @@ class SizedType:
 
     @property
     def cardinality(self) -> int:
-        """How often such a value fits into a request: how often a rule may run below lists and maps without bounds."""
+        """The number of such values that fit in a request, which limits unbounded lists and maps."""
         return MAX_REQUEST_SIZE // (self.min_bytes + 1)
 
 
-_FORMATS = {
+_FORMAT_TYPES = {
     "duration": SizedType("duration", 32, 3),
     "date": SizedType("timestamp", 12, 12),
     "date-time": SizedType("timestamp", 32, 21),
 }
-_NUMBERS = {
+_SCALAR_TYPES = {
     "boolean": SizedType("bool", min_bytes=4),
     "number": SizedType("double"),
     "integer": SizedType("int"),
@@ -135,9 +132,9 @@ _NUMBERS = {
 
 
 def sized_type(schema: JsonObject, *, resource_root: bool = False) -> SizedType | None:
-    """The type of a structural schema in JSON; None where CEL has none for it (no type, lists of such).
+    """Return the sized type of a structural schema, or None if it has no CEL type.
 
-    resource_root: of a whole custom resource, which has apiVersion, kind and the names of metadata without being told.
+    If `resource_root` is true, apiVersion, kind, metadata.name and metadata.generateName are implied.
     """
     if schema.get("x-kubernetes-int-or-string"):
         return SizedType("dyn", _max_length(schema, 4))
@@ -149,7 +146,7 @@ def sized_type(schema: JsonObject, *, resource_root: bool = False) -> SizedType 
             return _map_type(schema, values) if isinstance(values, Mapping) else _object_type(schema, resource_root)
         case "string":
             return _string_type(schema)
-    return _NUMBERS.get(schema.get("type", ""))
+    return _SCALAR_TYPES.get(schema.get("type", ""))
 
 
 def _list_type(schema: JsonObject) -> SizedType | None:
@@ -166,11 +163,10 @@ def _map_type(schema: JsonObject, values: JsonObject) -> SizedType | None:
     if element is None:
         return None
     maximum = _limit(schema.get("maxProperties"), (MAX_REQUEST_SIZE - 2) // (element.min_bytes + 6))
-    return SizedType("map", maximum, 2, key=_KEY, element=element)
+    return SizedType("map", maximum, 2, key=_MAP_KEY_TYPE, element=element)
 
 
-_KEY = SizedType("string", 0, _MIN_STRING)
-"""Upstream takes keys for free, too."""
+_MAP_KEY_TYPE = SizedType("string", 0, _MIN_STRING)  # Upstream also gives map keys a size of 0.
 
 
 def _object_type(schema: JsonObject, resource_root: bool) -> SizedType:
@@ -191,22 +187,22 @@ def _object_type(schema: JsonObject, resource_root: bool) -> SizedType:
 
 
 def _with_object_meta(properties: Mapping[str, JsonObject]) -> Mapping[str, JsonObject]:
-    """With what is always there: a schema that declares all of it is left alone, one that declares a part overruled."""
+    """Add the implicit apiVersion, kind and metadata properties, unless the schema declares all of them."""
     metadata = properties.get("metadata", {})
     names = metadata.get("properties") or {}
     strings = (properties.get("kind"), properties.get("apiVersion"), names.get("name"), names.get("generateName"))
-    if metadata.get("type") == "object" and all(one and one.get("type") == "string" for one in strings):
+    if metadata.get("type") == "object" and all(schema and schema.get("type") == "string" for schema in strings):
         return properties
-    named = {"type": "object", "properties": {"name": _STRING_SCHEMA, "generateName": _STRING_SCHEMA}}
-    return {**properties, "kind": _STRING_SCHEMA, "apiVersion": _STRING_SCHEMA, "metadata": named}
+    metadata_schema = {"type": "object", "properties": {"name": _STRING_SCHEMA, "generateName": _STRING_SCHEMA}}
+    return {**properties, "kind": _STRING_SCHEMA, "apiVersion": _STRING_SCHEMA, "metadata": metadata_schema}
 
 
 def _string_type(schema: JsonObject) -> SizedType:
-    form = schema.get("format")
-    if form == "byte":
+    string_format = schema.get("format")
+    if string_format == "byte":
         return SizedType("bytes", _max_length(schema, 1), _MIN_STRING)
-    if form in _FORMATS:
-        return _FORMATS[form]
+    if string_format in _FORMAT_TYPES:
+        return _FORMAT_TYPES[string_format]
     values = schema.get("enum")
     if values and schema.get("maxLength") is None:
         longest = max((len(value.encode()) for value in values if isinstance(value, str)), default=0)
@@ -218,17 +214,17 @@ def _nested_type(schema: JsonObject) -> SizedType | None:
     return sized_type(schema, resource_root=bool(schema.get("x-kubernetes-embedded-resource")))
 
 
-def _max_length(schema: JsonObject, bytes_each: int) -> int:
-    """maxLength counts code points, which take up to four bytes each in a request."""
+def _max_length(schema: JsonObject, bytes_per_char: int) -> int:
+    """Return the maximum length of a string in bytes, given that `maxLength` counts code points."""
     length = schema.get("maxLength")
-    return _MAX_STRING if length is None else max(length, 0) * bytes_each
+    return _MAX_STRING if length is None else max(length, 0) * bytes_per_char
 
 
 def _limit(declared: int | None, estimate: int) -> int:
     return estimate if declared is None else max(declared, 0)
 
 
-_RESERVED = frozenset(
+_RESERVED_WORDS = frozenset(
     (
         *("true", "false", "null", "in", "as", "break", "const", "continue", "else", "for", "function"),
         *("if", "import", "let", "loop", "package", "namespace", "return", "var", "void", "while"),
@@ -240,22 +236,17 @@ _PROPERTY = re.compile(r"[A-Za-z_./-][A-Za-z0-9_./-]*")
 
 
 def escape(name: str) -> str | None:
-    """The CEL identifier of a property: `a-b` is `a__dash__b`, `if` is `__if__`; None for names that have none."""
-    if name in _RESERVED:
+    """Escape a property name as a CEL identifier (`a-b` becomes `a__dash__b`), or return None if impossible."""
+    if name in _RESERVED_WORDS:
         return f"__{name}__"
-    return _ESCAPED.sub(lambda found: _ESCAPES[found[0]], name) if _PROPERTY.fullmatch(name) else None
+    return _ESCAPED.sub(lambda match: _ESCAPES[match[0]], name) if _PROPERTY.fullmatch(name) else None
 
 
-# What the rules of a CustomResourceDefinition may cost: the limits, how often a rule runs, and what is said of excess.
-# Upstream's apiextensions-apiserver does this in `validation/cel_validation.go` and `validation/validation.go`.
-# `apis.apiextensions.validation.expressions` walks the schema with a `Cardinality`, and hands the estimates of `cost`
-# to the `CostBudget` of the version.
+# The cost budget follows `validation/cel_validation.go` and `validation/validation.go` in apiextensions-apiserver.
 
 
-STATIC_ESTIMATED_COST_LIMIT = 10_000_000
-"""Of one rule or messageExpression."""
-STATIC_ESTIMATED_CRD_COST_LIMIT = 100_000_000
-"""Of all of one OpenAPI schema, which is one version's."""
+STATIC_ESTIMATED_COST_LIMIT = 10_000_000  # per rule or messageExpression
+STATIC_ESTIMATED_CRD_COST_LIMIT = 100_000_000  # per schema of a CRD version
 _MAX_REPORTED_RULES = 4
 _MIN_REPORTED_COST = STATIC_ESTIMATED_CRD_COST_LIMIT // 100
 
@@ -264,14 +255,16 @@ _TOTAL_MSG = "x-kubernetes-validations estimated rule cost total for entire Open
 
 
 class Cardinality(NamedTuple):
-    """How often a place of a schema can occur in one object; None where a list or map above it has no bound."""
+    """The maximum number of occurrences of a schema node in one object, or None if it is unbounded."""
 
     maximum: int | None = 1
 
     def child(self, schema: Mapping[str, Any]) -> Cardinality:
-        """That of the properties, items or additional properties of the schema at this place."""
-        each = _max_elements(schema)
-        return Cardinality(None if self.maximum is None or each is None else saturating_multiply(self.maximum, each))
+        """Return the cardinality of the properties, items or additional properties of `schema`."""
+        max_elements = _max_elements(schema)
+        return Cardinality(
+            None if self.maximum is None or max_elements is None else saturating_multiply(self.maximum, max_elements)
+        )
 
 
 def _max_elements(schema: Mapping[str, Any]) -> int | None:
@@ -292,10 +285,9 @@ class _RuleCost(NamedTuple):
 
 
 class CostBudget:
-    """The estimates of one version's rules: every one is checked when it comes, their sum at the end.
+    """Cost limits for the CEL rules of one CRD version, both individually and in total.
 
-    per_expression: whether a single rule may be too expensive; upstream lets it be where an update leaves the schema
-    of a version as it was.
+    `per_expression=False` disables the individual limit, as upstream does if an update leaves the schema unchanged.
     """
 
     def __init__(self, *, per_expression: bool = True) -> None:
@@ -303,42 +295,44 @@ class CostBudget:
         self._most_expensive: list[_RuleCost] = []
         self.total = 0
 
-    def rule(self, field: str, cost: int, place: SizedType, cardinality: Cardinality) -> list[FieldError]:
-        """field: path of the `rule`.  cost: the most that one evaluation costs.  place: what it runs on."""
-        times = place.cardinality if cardinality.maximum is None else cardinality.maximum
+    def rule(self, field: str, cost: int, self_type: SizedType, cardinality: Cardinality) -> list[FieldError]:
+        """Add the cost of the rule at `field`, multiplied by how often it can run, and return any error."""
+        times = self_type.cardinality if cardinality.maximum is None else cardinality.maximum
         return self._observe(field, "estimated rule cost", saturating_multiply(cost, times))
 
     def message_expression(self, field: str, cost: int) -> list[FieldError]:
-        """field: path of the `messageExpression`; it runs once, however often its rule fails."""
+        """Add the cost of the messageExpression at `field`, counted once, and return any error."""
         return self._observe(field, "estimated messageExpression cost", cost)
 
-    def _observe(self, field: str, what: str, cost: int) -> list[FieldError]:
+    def _observe(self, field: str, subject: str, cost: int) -> list[FieldError]:
         self.total = min(self.total + cost, MAX_UINT64)
         if cost >= _MIN_REPORTED_COST:
-            known = [*self._most_expensive, _RuleCost(field, cost)]
-            self._most_expensive = sorted(known, key=lambda one: -one.cost)[:_MAX_REPORTED_RULES]
+            candidates = [*self._most_expensive, _RuleCost(field, cost)]
+            self._most_expensive = sorted(candidates, key=lambda rule: -rule.cost)[:_MAX_REPORTED_RULES]
         if not self._per_expression or cost <= STATIC_ESTIMATED_COST_LIMIT:
             return []
-        return [forbidden_field(field, _over_budget_message(what, cost, STATIC_ESTIMATED_COST_LIMIT))]
+        return [forbidden_field(field, _over_budget_message(subject, cost, STATIC_ESTIMATED_COST_LIMIT))]
 
     def validate_total(self, field: str) -> list[FieldError]:
-        """Once all has been observed.  field: path of the whole schema (`….openAPIV3Schema`)."""
+        """Validate the total cost after all rules have been added. `field` is the path of the schema."""
         if self.total <= STATIC_ESTIMATED_CRD_COST_LIMIT:
             return []
-        contributors = [forbidden_field(one.field, _CONTRIBUTED_MSG) for one in self._most_expensive]
-        whole = forbidden_field(field, _over_budget_message(_TOTAL_MSG, self.total, STATIC_ESTIMATED_CRD_COST_LIMIT))
-        return [*contributors, whole]
+        contributors = [forbidden_field(rule.field, _CONTRIBUTED_MSG) for rule in self._most_expensive]
+        total_error = forbidden_field(
+            field, _over_budget_message(_TOTAL_MSG, self.total, STATIC_ESTIMATED_CRD_COST_LIMIT)
+        )
+        return [*contributors, total_error]
 
 
-def _over_budget_message(what: str, cost: int, limit: int) -> str:
+def _over_budget_message(subject: str, cost: int, limit: int) -> str:
     return (
-        f"{what} exceeds budget by factor of {_format_factor(cost / limit)} "
+        f"{subject} exceeds budget by factor of {_format_factor(cost / limit)} "
         "(try simplifying the rule, or adding maxItems, "
         "maxProperties, and maxLength where arrays, maps, and strings are declared)"
     )
 
 
-def _format_factor(times: float) -> str:
-    if times > 100:
+def _format_factor(factor: float) -> str:
+    if factor > 100:
         return "more than 100x"
-    return f"{times:f}x" if times < 1.5 else f"{times:.1f}x"
+    return f"{factor:f}x" if factor < 1.5 else f"{factor:.1f}x"

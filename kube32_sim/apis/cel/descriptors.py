@@ -1,6 +1,6 @@
-"""Object types as protobuf messages, the form in which the CEL library knows types with fields.
+"""Describe object types as protobuf messages, which is how the CEL library represents types with fields.
 
-The checker only looks at the names and kinds of fields; no value is ever a message of these types.
+The descriptors are used only for type checking. At run time, objects are plain dicts.
 """
 
 from __future__ import annotations
@@ -26,9 +26,9 @@ KUBERNETES_TYPES = (
     "kubernetes.authorization.ResourceCheck",
     "kubernetes.authorization.Decision",
 )
-"""The types of values that only Kubernetes' functions make and take."""
+"""The opaque types of the Kubernetes CEL libraries."""
 
-_KINDS = {
+_SCALAR_FIELD_TYPES = {
     BOOL.name: FieldDescriptorProto.TYPE_BOOL,
     INT.name: FieldDescriptorProto.TYPE_INT64,
     UINT.name: FieldDescriptorProto.TYPE_UINT64,
@@ -36,14 +36,14 @@ _KINDS = {
     STRING.name: FieldDescriptorProto.TYPE_STRING,
     BYTES.name: FieldDescriptorProto.TYPE_BYTES,
 }
-_MESSAGES = {TIMESTAMP.name, DURATION.name, *KUBERNETES_TYPES}
+_MESSAGE_TYPES = {TIMESTAMP.name, DURATION.name, *KUBERNETES_TYPES}
 _WELL_KNOWN = (timestamp_pb2, duration_pb2, struct_pb2, wrappers_pb2, any_pb2)
 
 
 def new_pool(types: Iterable[CelType], *, with_value: bool = False) -> DescriptorPool:
-    """A pool of all object types that the types mention, and of Kubernetes' own.
+    """Create a descriptor pool with the opaque Kubernetes types and all object types reachable from `types`.
 
-    with_value: Kubernetes' types have a field `value` for what they stand for (running); else none (checking).
+    `with_value` gives the opaque types a `value` field. Evaluation needs it, but the type checker must not see it.
     """
     pool = DescriptorPool()
     for module in _WELL_KNOWN:
@@ -52,58 +52,58 @@ def new_pool(types: Iterable[CelType], *, with_value: bool = False) -> Descripto
     for name in KUBERNETES_TYPES:
         message = _new_message(files, name)
         if with_value:
-            message.field.add(name="value", number=1, type=_KINDS[STRING.name], label=1)
+            message.field.add(name="value", number=1, type=_SCALAR_FIELD_TYPES[STRING.name], label=1)
     objects = collect_object_types(types)
-    for name, found in objects.items():
-        _add_fields(_new_message(files, name), found.fields or {})
+    for name, object_type in objects.items():
+        _add_fields(_new_message(files, name), object_type.fields or {})
     for file in _sort_files(files, bool(objects)):
         pool.AddSerializedFile(file.SerializeToString())
     return pool
 
 
 def collect_object_types(types: Iterable[CelType]) -> dict[str, CelType]:
-    """The object types that types mention, by name."""
-    found: dict[str, CelType] = {}
-    waiting = list(types)
-    while waiting:
-        kind = waiting.pop()
-        waiting.extend(kind.parameters)
-        if kind.fields is not None and kind.name not in found:
-            found[kind.name] = kind
-            waiting.extend(kind.fields.values())
-    return found
+    """Return all object types that are reachable from `types`, by name."""
+    object_types: dict[str, CelType] = {}
+    pending = list(types)
+    while pending:
+        kind = pending.pop()
+        pending.extend(kind.parameters)
+        if kind.fields is not None and kind.name not in object_types:
+            object_types[kind.name] = kind
+            pending.extend(kind.fields.values())
+    return object_types
 
 
 def _new_message(files: dict[str, FileDescriptorProto], name: str) -> DescriptorProto:
-    package, _, short = name.rpartition(".")
+    package, _, short_name = name.rpartition(".")
     file = files.get(package)
     if file is None:
         file = files[package] = FileDescriptorProto(
             name=f"{package or 'types'}.proto", package=package, syntax="proto2"
         )
-    return file.message_type.add(name=short)
+    return file.message_type.add(name=short_name)
 
 
-def _sort_files(files: Mapping[str, FileDescriptorProto], objects: bool) -> list[FileDescriptorProto]:
-    """Kubernetes' own first, which the others may use."""
-    own = {name.rpartition(".")[0] for name in KUBERNETES_TYPES}
-    first = [file for package, file in files.items() if package in own]
-    rest = [file for package, file in files.items() if package not in own]
-    if objects:
-        known = [module.DESCRIPTOR.name for module in _WELL_KNOWN]
+def _sort_files(files: Mapping[str, FileDescriptorProto], has_objects: bool) -> list[FileDescriptorProto]:
+    """Add dependencies to the files and return them in dependency order, Kubernetes types first."""
+    kubernetes_packages = {name.rpartition(".")[0] for name in KUBERNETES_TYPES}
+    first = [file for package, file in files.items() if package in kubernetes_packages]
+    rest = [file for package, file in files.items() if package not in kubernetes_packages]
+    if has_objects:
+        well_known = [module.DESCRIPTOR.name for module in _WELL_KNOWN]
         for file in first:
-            file.dependency.extend(known)
+            file.dependency.extend(well_known)
         for file in rest:
-            file.dependency.extend([*known, *(own_file.name for own_file in first)])
+            file.dependency.extend([*well_known, *(dependency.name for dependency in first)])
     return [*first, *rest]
 
 
 def _add_fields(message: DescriptorProto, fields: Mapping[str, CelType]) -> None:
-    """Names in JSON are given, since those that protobuf makes of field names can be the same (`a_b`, `aB`).
+    """Add fields to a message, skipping names that are not valid CEL identifiers.
 
-    What is no name in CEL, no expression can ask for: it is left out.
+    JSON names are set explicitly because the generated ones can collide (`a_b` and `aB`).
     """
-    message.options.deprecated_legacy_json_field_conflicts = True  # or it warns on stderr
+    message.options.deprecated_legacy_json_field_conflicts = True  # Avoid a warning on stderr.
     taken = set(fields)
     named = ((name, kind) for name, kind in fields.items() if name.isascii() and name.isidentifier())
     for number, (name, kind) in enumerate(named, 1):
@@ -117,25 +117,25 @@ def _add_fields(message: DescriptorProto, fields: Mapping[str, CelType]) -> None
 
 
 def _entry_name(field: str) -> str:
-    """What protobuf calls the entries of a map field; two fields (`a_b`, `aB`) can come to the same."""
+    """Return protobuf's name for the entry message of a map field. `a_b` and `aB` get the same name."""
     return "".join(part[:1].upper() + part[1:] for part in field.split("_")) + "Entry"
 
 
 def _add_map(message: DescriptorProto, name: str, number: int, kind: CelType) -> None:
-    """A map field: protobuf wants a nested message for its entries, named after the field."""
+    """Add a map field and the nested entry message that protobuf requires."""
     entry = message.nested_type.add(name=_entry_name(name))
     entry.options.map_entry = True
     _set_type(entry.field.add(name="key", number=1, label=1), kind.parameters[0])
     _set_type(entry.field.add(name="value", number=2, label=1), kind.parameters[1])
     field = message.field.add(name=name, json_name=name, number=number, label=3)
     field.type = FieldDescriptorProto.TYPE_MESSAGE
-    # A name relative to this message: protobuf finds the nested one first.
+    # Protobuf resolves a relative name to the nested message first.
     field.type_name = entry.name
 
 
 def _set_type(field: FieldDescriptorProto, kind: CelType) -> None:
-    """Lists and maps inside lists and maps have no protobuf form: their elements are of any type."""
-    simple = _KINDS.get(kind.name)
+    """Set the type of a field. Nested lists and maps become dynamic, because protobuf cannot express them."""
+    simple = _SCALAR_FIELD_TYPES.get(kind.name)
     if simple is not None:
         field.type = simple
         return
@@ -144,7 +144,7 @@ def _set_type(field: FieldDescriptorProto, kind: CelType) -> None:
         field.type_name = ".google.protobuf.ListValue"
     elif kind.name == "map":
         field.type_name = ".google.protobuf.Struct"
-    elif kind.fields is not None or kind.name in _MESSAGES:
+    elif kind.fields is not None or kind.name in _MESSAGE_TYPES:
         field.type_name = f".{kind.name}"
     else:
         field.type_name = ".google.protobuf.Value"

@@ -1,18 +1,16 @@
-"""Compiling and evaluating single expressions: what admission policies, webhooks' matchConditions and rules build on.
+"""Compile and evaluate CEL expressions for admission policies, match conditions and CRD rules.
 
-    environment = Environment({"object": DYN, "request": REQUEST})
+Example:
+    environment = Environment({"object": DYN})
     program = environment.compile("object.spec.replicas <= 5", returns=(BOOL,))
-    program.evaluate({"object": {...}, "request": {...}})        # True
+    program.evaluate({"object": {"spec": {"replicas": 3}}})  # True
 
-Values are plain Python (dict, list, str, int, float, bool, None, bytes; datetime and timedelta not within a dict),
-`OptionalValue` for variables of the type `optional_of(...)`, and for an authorizer
-`apis.cel.functions.authorizer.AuthorizerValue`.
-So are results; one of Kubernetes' own types is a `OpaqueValue`.  A field that a dict lacks is absent: `has()` says no,
-selecting it is the error `no such key: x`.
+Inputs and results are plain Python values, `OptionalValue` or `OpaqueValue`. An authorizer is passed as an
+`AuthorizerValue`. `datetime` and `timedelta` values must not be nested in a dict.
 
-Limits of the library's own: it does not measure upstream's cost units, but stops an expression after 10,000 iterations
-of its comprehensions, which is told as upstream's `operation cancelled: actual cost limit exceeded`; and it takes
-expressions nested up to 32 deep (upstream: 250), where a chain of `+` nests with every summand.
+Unlike Kubernetes, the CEL library does not track runtime cost. It stops after 10,000 comprehension iterations, which is
+reported as `operation cancelled: actual cost limit exceeded`. It also limits nesting to 32 levels instead of 250, and
+each operand in a chain of `+` adds a level.
 """
 
 from __future__ import annotations
@@ -36,36 +34,39 @@ _MAX_CODE_POINTS = 100_000
 
 
 class Activation:
-    """Values of variables, converted once for all programs that are evaluated with them."""
+    """Variable values, converted once so that several programs can share them."""
 
     __slots__ = ("_values", "native")
 
     def __init__(self, values: Mapping[str, Any]) -> None:
-        self._values = values  # authorizers must live as long as this
+        self._values = values  # Keep the weakly referenced authorizers alive.
         self.native = library.new_activation({name: _convert_value(value) for name, value in values.items()})
 
 
 class Environment:
-    """Variables, and with them what an expression may mention besides Kubernetes' functions.
+    """The typed variables that are available to expressions, in addition to the Kubernetes functions.
 
-    variables: by name; a name may be dotted (`authorizer.requestResource`).  Making one costs nothing until the first
-    expression is compiled.
+    Names may contain dots (`authorizer.requestResource`). The type checker is created on first use.
     """
 
     def __init__(self, variables: Mapping[str, CelType]) -> None:
         self.variables = dict(variables)
-        self._objects = collect_object_types(self.variables.values())
-        self._checking: library.LibraryEnvironment | None = None
+        self._object_types = collect_object_types(self.variables.values())
+        self._checker: library.LibraryEnvironment | None = None
 
     def extend(self, variables: Mapping[str, CelType]) -> Environment:
-        """An environment with more variables."""
+        """Return a new environment with additional variables."""
         return Environment({**self.variables, **variables})
 
     def compile(self, expression: str, *, returns: Sequence[CelType] = ()) -> Program:
-        """Checks an expression.  returns: the types that it may have (DYN is always one); none for any.
+        """Type-check an expression and return a program that evaluates it.
 
-        Raises CompileError: `ERROR: <input>:1:1: undeclared reference to 'x' (in container '')…` (which Kubernetes
-        shows after `compilation failed: `), or `must evaluate to bool`.
+        Args:
+            expression: The CEL source.
+            returns: The allowed result types, in addition to `dyn`. If empty, any type is allowed.
+
+        Raises:
+            CompileError: The expression is invalid or has the wrong result type.
         """
         kind = self.check(expression)
         if returns and kind.name != "dyn" and kind not in returns:
@@ -73,39 +74,39 @@ class Environment:
         return Program(self, expression, kind)
 
     def check(self, expression: str) -> CelType:
-        """The type that an expression has; raises CompileError."""
-        return self._type_of(self.checked(expression))
+        """Return the result type of an expression, or raise `CompileError`."""
+        return self._type_of(self.compile_checked(expression))
 
     def _type_of(self, checked: library.Expression) -> CelType:
-        return parse_type(str(checked.return_type()), self._objects)
+        return parse_type(str(checked.return_type()), self._object_types)
 
-    def checked(self, expression: str) -> library.Expression:
-        """The checked expression of the library; raises CompileError."""
-        compiled, tree = self._compiled(expression)
+    def compile_checked(self, expression: str) -> library.Expression:
+        """Return the CEL library's type-checked expression, or raise `CompileError`."""
+        compiled, tree = self._compile(expression)
         if tree is not None:
             check_literals(tree, expression, library.literal_error)
         return compiled
 
     def checked_tree(self, expression: str) -> tuple[CelType, Tree]:
-        """The type of an expression, and its tree, which cost estimation reads; raises CompileError."""
-        compiled, tree = self._compiled(expression)
+        """Return the result type and the checked syntax tree of an expression, or raise `CompileError`."""
+        compiled, tree = self._compile(expression)
         if tree is None:
             tree = decode(compiled.serialize())
         else:
             check_literals(tree, expression, library.literal_error)
         return self._type_of(compiled), tree
 
-    def _compiled(self, expression: str) -> tuple[library.Expression, Tree | None]:
-        """The tree only where something in it was to be looked at."""
+    def _compile(self, expression: str) -> tuple[library.Expression, Tree | None]:
+        """Compile an expression. Also return its syntax tree if its literals need to be checked."""
         if len(expression) > _MAX_CODE_POINTS:
             raise CompileError(
                 "ERROR: <input>:-1:0: expression code point size exceeds limit: "
                 f"size: {len(expression)}, limit {_MAX_CODE_POINTS}"
             )
-        if self._checking is None:
-            self._checking = library.checker_environment(self.variables)
+        if self._checker is None:
+            self._checker = library.checker_environment(self.variables)
         try:
-            compiled = self._checking.compile(expression)
+            compiled = self._checker.compile(expression)
         except RuntimeError as error:
             raise CompileError(translate_compile_error(str(error))) from None
         if not needs_literal_check(expression):
@@ -114,24 +115,24 @@ class Environment:
         reject_hidden_optionals(tree)
         return compiled, tree
 
-    def runnable(self, expression: str) -> tuple[library.Expression, bool]:
-        """An expression as it is evaluated, and whether it gives an optional value; raises CompileError.
+    def compile_for_runtime(self, expression: str) -> tuple[library.Expression, bool]:
+        """Compile an expression for evaluation, and return it with whether its result is optional.
 
-        What `check` asks of literals is not asked of it: maps may have values of all types.
+        Literals are not checked, so maps may have values of mixed types.
         """
-        checked, _ = self._compiled(expression)
+        checked, _ = self._compile(expression)
         optional = str(checked.return_type()).startswith("optional_type")
         names = [name for name, kind in self.variables.items() if kind.name == "optional_type"]
         tree = rewrite_for_runtime(checked.serialize(), expression, names, optional_result=optional)
         return library.runtime_environment().deserialize(tree), optional
 
     def activation(self, values: Mapping[str, Any]) -> Activation:
-        """The values of variables for several evaluations: converting them is most of what a small one costs."""
+        """Convert variable values for reuse. Conversion dominates the cost of evaluating a small expression."""
         return Activation(values)
 
 
 class Program:
-    """An expression that has been checked.  type: what it evaluates to."""
+    """A type-checked CEL expression whose result has the type `type`."""
 
     __slots__ = ("_environment", "_expression", "_optional", "source", "type")
 
@@ -143,10 +144,10 @@ class Program:
         self._optional = False
 
     def evaluate(self, values: Mapping[str, Any] | Activation) -> Any:
-        """The value of the expression; raises EvaluationError."""
+        """Evaluate the expression and return its value, or raise `EvaluationError`."""
         activation = values if isinstance(values, Activation) else Activation(values)
         if self._expression is None:
-            self._expression, self._optional = self._environment.runnable(self.source)
+            self._expression, self._optional = self._environment.compile_for_runtime(self.source)
         result = library.evaluate(self._expression, activation.native)
         return OptionalValue(bool(result), *result) if self._optional else result
 
@@ -160,7 +161,7 @@ def _convert_value(value: Any) -> Any:
 
 
 def _wrong_type_message(returns: Sequence[CelType]) -> str:
-    shown = [kind.display_name() for kind in returns]
-    if len(shown) == 1:
-        return f"must evaluate to {shown[0]}"
-    return f"must evaluate to one of [{' '.join(shown)}]"
+    names = [kind.display_name() for kind in returns]
+    if len(names) == 1:
+        return f"must evaluate to {names[0]}"
+    return f"must evaluate to one of [{' '.join(names)}]"

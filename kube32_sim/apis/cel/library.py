@@ -1,9 +1,8 @@
-"""The CEL library and the environments made with it; the only module that imports it.
+"""Adapter for `cel-expr-python`, Google's C++ implementation of CEL.
 
-`cel-expr-python` is Google's C++ implementation.  It takes some 20 MB, so it is imported with the first expression.
-An expression meets two environments.  A *checking* one knows the types of variables and functions as Kubernetes
-declares them and gives a checked tree; the *running* one, of which there is one for all, evaluates such trees with
-values as they come, plain Python ones: that is what absent fields, `has()` and int-or-string want.
+The library uses about 20 MB of memory, so it is imported lazily, and only here. A checker environment type-checks an
+expression against the Kubernetes declarations. One shared runtime environment then evaluates it on untyped Python
+values, which absent fields, `has()` and int-or-string require.
 """
 
 from __future__ import annotations
@@ -33,14 +32,11 @@ _Config = dict[str, Any]
 _OPTIONAL: _Config = {"name": "optional", "version": 2}
 _CHECKER_EXTENSIONS: list[_Config] = [_OPTIONAL, {"name": "sets"}, {"name": "two-var-comprehensions"}]
 _RUNTIME_EXTENSIONS: list[_Config] = [_OPTIONAL, {"name": "sets"}, {"name": "strings", "version": 2}]
-"""Extensions of the library: those that Kubernetes has too.
-
-What two-variable comprehensions become is not run by its extension, but by functions of ours.
-"""
+"""Extensions enabled for evaluation. Two-variable comprehensions use `lists.RUNTIME_OVERLOADS` instead."""
 
 
 class Expression(Protocol):
-    """A compiled expression of the library."""
+    """A compiled expression of the CEL library."""
 
     def eval(self, activation: object) -> Any: ...
 
@@ -50,7 +46,7 @@ class Expression(Protocol):
 
 
 class LibraryEnvironment(Protocol):
-    """An environment of the library."""
+    """An environment of the CEL library."""
 
     def compile(self, expression: str, disable_check: bool = False) -> Expression: ...
 
@@ -60,7 +56,7 @@ class LibraryEnvironment(Protocol):
 
 
 def checker_environment(variables: Mapping[str, CelType]) -> LibraryEnvironment:
-    """The environment that knows the types of these variables."""
+    """Create an environment that type-checks expressions with the given variables."""
     from cel_expr_python import cel
 
     optional = tuple((name, str(kind)) for name, kind in variables.items() if kind.name == "optional_type")
@@ -68,29 +64,31 @@ def checker_environment(variables: Mapping[str, CelType]) -> LibraryEnvironment:
     pool = new_pool(variables.values())
     # Kubernetes parses with ANTLR. The library's default Pratt parser reports different syntax errors.
     options = cel.Options(enable_pratt_parser=False)
-    made: LibraryEnvironment = cel.NewEnv(
+    environment: LibraryEnvironment = cel.NewEnv(
         descriptor_pool=pool, config=_checker_config(optional), variables=rest, options=options
     )
-    return made
+    return environment
 
 
 @lru_cache(maxsize=1)
 def runtime_environment() -> LibraryEnvironment:
-    """The environment that all checked expressions are evaluated in."""
+    """Return the shared environment that evaluates all checked expressions."""
     from cel_expr_python import cel
 
     grouped: dict[tuple[str, bool, tuple[str, ...]], list[Overload]] = {}
     for overload in RUNTIME_OVERLOADS:
         if overload.implementation is not None:
-            for takes in product(*map(_runtime_types, overload.arg_types)):
-                grouped.setdefault((overload.name, overload.method, takes), []).append(overload)
-    declared, acts = [], {}
-    for number, ((name, method, takes), overloads) in enumerate(grouped.items()):
-        declared.append(Overload(name, f"run_{number}", takes, "dyn", None, method))
-        acts[f"run_{number}"] = _build_dispatcher(overloads)
+            for arg_types in product(*map(_runtime_types, overload.arg_types)):
+                grouped.setdefault((overload.name, overload.method, arg_types), []).append(overload)
+    declared, implementations = [], {}
+    for number, ((name, method, arg_types), overloads) in enumerate(grouped.items()):
+        declared.append(Overload(name, f"run_{number}", arg_types, "dyn", None, method))
+        implementations[f"run_{number}"] = _build_dispatcher(overloads)
     config = cel.NewEnvConfigFromYaml(_build_config(declared, _RUNTIME_EXTENSIONS, (), ()))
-    made: LibraryEnvironment = cel.NewEnv(descriptor_pool=_runtime_pool(), config=config, function_impls=acts)
-    return made
+    environment: LibraryEnvironment = cel.NewEnv(
+        descriptor_pool=_runtime_pool(), config=config, function_impls=implementations
+    )
+    return environment
 
 
 @lru_cache(maxsize=8)
@@ -120,12 +118,12 @@ def _build_config(
 
 
 def _to_yaml(config: Mapping[str, Any]) -> str:
-    """A configuration as the library reads it; all JSON is YAML, and is made at once."""
+    """Serialize a configuration as JSON, which is valid YAML and faster to produce."""
     return orjson.dumps(config).decode()
 
 
 def _signature(overload: Overload) -> str:
-    """In the library's notation; what has a meaning of its own in a name gets a backslash."""
+    """Format an overload in the library's signature syntax, escaping special characters in its name."""
     name = "".join(f"\\{letter}" if letter in ".<>@" else letter for letter in overload.name)
     if overload.method:
         return f"{overload.arg_types[0]}.{name}({', '.join(overload.arg_types[1:])})"
@@ -137,11 +135,11 @@ _ALL_TYPES = (
     *("null", "bool", "int", "uint", "double", "string", "bytes"),
     *("google.protobuf.Timestamp", "google.protobuf.Duration", _LIST, _MAP, _OPAQUE),
 )
-"""Every kind of value but optional ones, which the library cannot pass to Python without ending the process."""
+"""All value types except optionals, which abort the process if the library passes them to Python."""
 
 
 def _runtime_types(kind: str) -> tuple[str, ...]:
-    """The kinds of values that a type takes while running: there, one list or special type is like another."""
+    """Return the runtime types that match a declared type. Type parameters and opaque type names are erased."""
     if kind.startswith("~"):
         return _ALL_TYPES
     if kind.startswith("list<"):
@@ -152,16 +150,16 @@ def _runtime_types(kind: str) -> tuple[str, ...]:
 
 
 def _build_dispatcher(overloads: list[Overload]) -> Callable[..., Any]:
-    """One Python function for overloads that the running library cannot tell apart."""
+    """Build a function that dispatches between overloads with the same runtime signature."""
 
-    def act(*args: Any) -> Any:
+    def dispatch(*args: Any) -> Any:
         values = [_from_native(value) for value in args]
         for overload in overloads:
             if overload.implementation is not None and _matches_overload(overload, values):
                 return _to_native(overload.implementation(*values))
         raise ValueError(NO_OVERLOAD)
 
-    return act
+    return dispatch
 
 
 def _matches_overload(overload: Overload, values: list[Any]) -> bool:
@@ -175,7 +173,7 @@ def _from_native(value: Any) -> Any:
 
 
 def _to_native(value: Any) -> Any:
-    """A value of ours as the library takes it: it gives times and durations as Python's, but takes only protobuf's."""
+    """Convert a value for the CEL library, which accepts times and durations only as protobuf messages."""
     if isinstance(value, OpaqueValue):
         return _message_class(value.type)(value=value.text)
     if isinstance(value, datetime):
@@ -186,15 +184,15 @@ def _to_native(value: Any) -> Any:
 
 
 def timestamp(value: datetime) -> Message:
-    made = timestamp_pb2.Timestamp()
-    made.FromDatetime(value)
-    return made
+    message = timestamp_pb2.Timestamp()
+    message.FromDatetime(value)
+    return message
 
 
 def duration(value: timedelta) -> Message:
-    made = duration_pb2.Duration()
-    made.FromTimedelta(value)
-    return made
+    message = duration_pb2.Duration()
+    message.FromTimedelta(value)
+    return message
 
 
 @lru_cache(maxsize=1)
@@ -206,21 +204,21 @@ def _runtime_pool() -> DescriptorPool:
 def _message_class(name: str) -> Callable[..., Message]:
     from google.protobuf.message_factory import GetMessageClass
 
-    made: Callable[..., Message] = GetMessageClass(_runtime_pool().FindMessageTypeByName(name))
-    return made
+    message_class: Callable[..., Message] = GetMessageClass(_runtime_pool().FindMessageTypeByName(name))
+    return message_class
 
 
 def new_activation(values: Mapping[str, Any]) -> object:
-    """The values of variables as the library takes them; special ones are `OpaqueValue`.
+    """Convert variable values to an activation of the CEL library.
 
-    Times and durations inside dicts must be what `timestamp` and `duration` make.
+    Times and durations inside dicts must already have been converted with `timestamp` and `duration`.
     """
     plain = {name: value if isinstance(value, dict) else _to_native(value) for name, value in values.items()}
     return runtime_environment().Activation(plain)
 
 
 def evaluate(expression: Expression, activation: object) -> Any:
-    """The value of an expression; raises EvaluationError."""
+    """Evaluate an expression and return its value, or raise `EvaluationError`."""
     try:
         result = expression.eval(activation)
         value = result.plain_value()
@@ -234,26 +232,26 @@ def evaluate(expression: Expression, activation: object) -> Any:
     return _from_native(value)
 
 
-_HELPERS = {
+_LITERAL_CHECKS = {
     "matches": "''.matches(text)",
     "duration": "duration(text)",
     "timestamp": "timestamp(text)",
 }
 
 
-@lru_cache(maxsize=len(_HELPERS))
-def _helper(name: str) -> Expression:
+@lru_cache(maxsize=len(_LITERAL_CHECKS))
+def _compile_literal_check(name: str) -> Expression:
     from cel_expr_python import cel
 
     config = cel.NewEnvConfigFromYaml(_to_yaml({"extensions": [_OPTIONAL]}))
     environment = cel.NewEnv(config=config, variables={"text": cel.Type.STRING})
-    return runtime_environment().deserialize(environment.compile(_HELPERS[name]).serialize())
+    return runtime_environment().deserialize(environment.compile(_LITERAL_CHECKS[name]).serialize())
 
 
 def literal_error(function: str, text: str) -> str:
-    """Why `duration`, `timestamp` or `matches` does not take a text, "" where it does."""
+    """Return the error that `duration`, `timestamp` or `matches` reports for a string, or "" if it is valid."""
     try:
-        evaluate(_helper(function), new_activation({"text": text}))
+        evaluate(_compile_literal_check(function), new_activation({"text": text}))
     except EvaluationError as error:
         return str(error)
     return ""

@@ -1,7 +1,4 @@
-"""What goes wrong in an expression, in the words of cel-go, which Kubernetes' answers show.
-
-The library is Google's C++ implementation: the same language and mostly the same texts, but not all.
-"""
+"""Translate error messages of the C++ CEL library to those of cel-go, which Kubernetes returns."""
 
 from __future__ import annotations
 
@@ -10,18 +7,17 @@ import re
 from kube32_sim.apis.apiextensions.structural.patterns import translate_re2_error
 
 LIMIT_EXCEEDED = "operation cancelled: actual cost limit exceeded"
-"""What cel-go says when an expression has used up what a single one may cost."""
 
 
 class CompileError(ValueError):
-    """An expression that is none, or of the wrong type.  The message is upstream's, after `compilation failed: `."""
+    """An expression is invalid or has the wrong type. The message omits `compilation failed: `."""
 
 
 class EvaluationError(ValueError):
-    """An expression that went wrong while it was evaluated, in cel-go's words: `no such key: x`."""
+    """An expression failed during evaluation. The message matches cel-go, such as `no such key: x`."""
 
 
-_CODE = re.compile(r"^[A-Z_]+: ")
+_STATUS_CODE_PREFIX = re.compile(r"^[A-Z_]+: ")
 _COMPILE_REWRITES = (
     (re.compile(r" \[[A-Z_]+\]$"), ""),
     (
@@ -52,45 +48,47 @@ _EVALUATE_REWRITES = (
 
 
 def translate_compile_error(text: str) -> str:
-    """A compile error as cel-go words it: `ERROR: <input>:1:1: undeclared reference to 'x' (in container '')…`."""
+    """Convert a compile error message to cel-go's wording."""
     return _UNDECLARED.sub(
-        _rewrite_undeclared, _apply_first_rewrite(_CODE.sub("", text), _COMPILE_REWRITES, every=True)
+        _rewrite_undeclared, _apply_rewrites(_STATUS_CODE_PREFIX.sub("", text), _COMPILE_REWRITES, apply_all=True)
     )
 
 
 _UNDECLARED = re.compile(
     r"ERROR: <input>:(\d+):(\d+): undeclared reference to '([\w.]+)' \(in container ''\)\n \| (.*)\n \| \.*\^"
 )
-_QUALIFIED = re.compile(r"\s*+\w*[_a-zA-Z](?:\s*+\.\s*+\w*[_a-zA-Z])*")
-"""`a.b.c` backwards: there is one place to begin at."""
-_MESSAGE = re.compile(r"[\w.]+\s*\{")
+_REVERSED_QUALIFIED_NAME = re.compile(r"\s*+\w*[_a-zA-Z](?:\s*+\.\s*+\w*[_a-zA-Z])*")
+"""Matches a reversed `a.b.c`, so that the match is anchored at the error position."""
+_MESSAGE_LITERAL = re.compile(r"[\w.]+\s*\{")
 
 
-def _rewrite_undeclared(found: re.Match[str]) -> str:
-    """cel-go names the first part of `a.b.c`, and where it begins; of a message literal it shows where the brace is."""
-    line, name, source = found[1], found[3], found[4]
-    column = int(found[2]) - 1
-    literal, qualified = _MESSAGE.match(source, column), _QUALIFIED.match(source[:column][::-1])
+def _rewrite_undeclared(match: re.Match[str]) -> str:
+    """Point an undeclared reference error at the `a` of `a.b.c` or a message literal's brace, like cel-go."""
+    line, name, source = match[1], match[3], match[4]
+    column = int(match[2]) - 1
+    literal, qualified = _MESSAGE_LITERAL.match(source, column), _REVERSED_QUALIFIED_NAME.match(source[:column][::-1])
     if literal is not None:
         column = literal.end() - 1
     elif "." in name and qualified is not None:
         name, column = name.partition(".")[0], column - qualified.end()
-    what = f"undeclared reference to '{name}' (in container '')"
-    return f"ERROR: <input>:{line}:{column + 1}: {what}\n | {source}\n | {'.' * column}^"
+    message = f"undeclared reference to '{name}' (in container '')"
+    return f"ERROR: <input>:{line}:{column + 1}: {message}\n | {source}\n | {'.' * column}^"
 
 
 def translate_evaluation_error(text: str) -> str:
-    """An error met during evaluation as cel-go words it."""
-    refused = text.partition("invalid regular expression: ")[2]
-    if refused:
-        return str(translate_re2_error(refused, refused))
-    return _apply_first_rewrite(re.sub(r" \[[A-Z_]+\]$", "", _CODE.sub("", text)), _EVALUATE_REWRITES, every=False)
+    """Convert an evaluation error message to cel-go's wording."""
+    regex_error = text.partition("invalid regular expression: ")[2]
+    if regex_error:
+        return str(translate_re2_error(regex_error, regex_error))
+    return _apply_rewrites(
+        re.sub(r" \[[A-Z_]+\]$", "", _STATUS_CODE_PREFIX.sub("", text)), _EVALUATE_REWRITES, apply_all=False
+    )
 
 
-def _apply_first_rewrite(text: str, rules: tuple[tuple[re.Pattern[str], str], ...], *, every: bool) -> str:
+def _apply_rewrites(text: str, rules: tuple[tuple[re.Pattern[str], str], ...], *, apply_all: bool) -> str:
     for pattern, replacement in rules:
         changed, count = pattern.subn(replacement, text)
-        if count and not every:
+        if count and not apply_all:
             return changed
         text = changed
     return text

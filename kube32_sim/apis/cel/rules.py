@@ -1,9 +1,8 @@
 """Compile and evaluate a schema's `x-kubernetes-validations` rules.
 
-Follows apiextensions-apiserver's `schema/cel/validation.go`, messages included.  What is not upstream's: costs are not
-measured (see `environment`), of a rule that runs too long only the library's own limit of iterations is noticed; the
-order of lists that are sets or maps is left out of account between self and oldSelf, not against literals, and `+` of
-them appends; what ratcheting forgives is not told as a warning.
+Follows `schema/cel/validation.go` in apiextensions-apiserver, with three differences. Runtime cost is limited only by
+an iteration count. Set and map lists are unordered only when `self` is compared with `oldSelf`, and `+` appends to
+them. Ratcheted errors do not produce warnings.
 """
 
 from __future__ import annotations
@@ -35,29 +34,30 @@ _ESCAPES = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v
 
 
 def normalize_field_path(path: str, schema: dict[str, Any]) -> str:
-    """`.labels['a.b']` of a map is `labels[a.b]`, of properties `labels.a.b`; "" for a path that leads nowhere."""
-    made, at = "", 0
-    while at < len(path):
-        found = _STEP.match(path, at)
-        if found is None:
+    """Convert a rule's `fieldPath` to an error path, or return "" if it is not in the schema.
+
+    `.labels['a.b']` becomes `labels[a.b]` if `labels` is a map, and `labels.a.b` if it is an object.
+    """
+    normalized, position = "", 0
+    while position < len(path):
+        step = _STEP.match(path, position)
+        if step is None:
             return ""
-        at = found.end()
-        name = found[1] or _ESCAPED.sub(lambda each: _ESCAPES.get(each[1], each[1]), found[2])
+        position = step.end()
+        name = step[1] or _ESCAPED.sub(lambda match: _ESCAPES.get(match[1], match[1]), step[2])
         properties, values = schema.get("properties"), schema.get("additionalProperties")
         if properties:
             if name not in properties:
                 return ""
-            made, schema = f"{made}.{name}" if made else name, properties[name]
+            normalized, schema = f"{normalized}.{name}" if normalized else name, properties[name]
         elif isinstance(values, dict):
-            made, schema = f"{made}[{name}]", values
+            normalized, schema = f"{normalized}[{name}]", values
         else:
             return ""
-    return made
+    return normalized
 
 
-# The rules of one schema, compiled: a tree of the places that have rules at or below them (upstream's Validator).
-# Expressions are compiled without the types of the schema, which were checked when the definition was stored: so one
-# that many definitions have is compiled once.
+# Rules were type-checked when the CRD was stored. Compiling them untyped lets CRDs share compiled programs.
 
 RULES = "x-kubernetes-validations"
 EMBEDDED = "x-kubernetes-embedded-resource"
@@ -66,10 +66,7 @@ _OPTIONAL_OLD_SELF_ENV = Environment({"self": DYN, "oldSelf": optional_of(DYN)})
 
 
 class CompiledRule(NamedTuple):
-    """program: None for a rule that does not compile, then `error` says why.
-
-    uses_old: whether the rule or its messageExpression mentions oldSelf.  optional_old: whether oldSelf is optional.
-    """
+    """A compiled validation rule. If compilation failed, `program` is None and `error` has the reason."""
 
     rule: JsonObject
     program: Program | None
@@ -81,15 +78,16 @@ class CompiledRule(NamedTuple):
 
     @property
     def display_name(self) -> str:
-        """How errors name the rule."""
+        """The rule's message or source, which identifies it in error messages."""
         return str(self.rule.get("message") or self.rule["rule"]).strip()
 
 
 class RuleNode:
-    """A place of a schema that has rules, or places with rules below it.
+    """A schema node that has rules or descendants with rules, like upstream's `Validator`.
 
-    schema: of the values.  convert: what makes them what `self` is, None for nothing.  aligns: whether lists that are
-    sets or maps are to be put into the same order in the old value.
+    Attributes:
+        convert: Converts a JSON value to the value of `self`. None if no conversion is needed.
+        needs_alignment: Whether set and map lists in the old value must be reordered to match the new one.
     """
 
     def __init__(self, validations: JsonObject, schema: JsonObject) -> None:
@@ -100,26 +98,26 @@ class RuleNode:
         ]
         self.uses_old = any(rule.uses_old for rule in self.rules)
         self.convert: Converter | None = build_converter(schema) if self.rules else None
-        self.aligns = self.uses_old and has_unordered_list(schema)
+        self.needs_alignment = self.uses_old and has_unordered_list(schema)
         self.items = _build_child(validations.get("items"), schema.get("items"))
         self.values = _build_child(validations.get("additionalProperties"), schema.get("additionalProperties"))
         self.properties = _build_properties(validations, schema)
-        nested = (build_rule_node(each, schema) for each in validations.get("allOf") or ())
-        self.all_of = [place for place in nested if place is not None]
+        nested = (build_rule_node(subschema, schema) for subschema in validations.get("allOf") or ())
+        self.all_of = [node for node in nested if node is not None]
 
     def __bool__(self) -> bool:
         return bool(self.rules or self.items or self.values or self.properties or self.all_of)
 
 
 def build_rule_node(validations: JsonObject, schema: JsonObject) -> RuleNode | None:
-    """validations: where the rules come from: the schema itself, or one of its `allOf`."""
+    """Build the rule tree of `validations` (`schema` or one of its `allOf` entries), or None if it has no rules."""
     if not has_rules(validations):
         return None
     return RuleNode(validations, schema) or None
 
 
 def has_rules(schema: Any) -> bool:
-    """Whether there are rules in a schema."""
+    """Return whether a schema has validation rules at any depth."""
     if not isinstance(schema, dict):
         return False
     if schema.get(RULES):
@@ -133,28 +131,28 @@ def _build_child(validations: Any, schema: Any) -> RuleNode | None:
 
 
 def _build_properties(validations: JsonObject, schema: JsonObject) -> dict[str, RuleNode]:
-    """Those that CEL has a type for; rules anywhere below others are not looked at, upstream neither."""
-    declared, found = schema.get("properties") or {}, {}
+    """Build the rule nodes of an object's properties. As upstream, properties without a CEL type are skipped."""
+    declared, nodes = schema.get("properties") or {}, {}
     for name, inner in (validations.get("properties") or {}).items():
-        place = _build_child(inner, declared.get(name))
-        if place is not None and sized_type(declared[name]) is not None:
-            found[name] = place
-    return found
+        node = _build_child(inner, declared.get(name))
+        if node is not None and sized_type(declared[name]) is not None:
+            nodes[name] = node
+    return nodes
 
 
 def _compile_rule(rule: JsonObject, schema: JsonObject) -> CompiledRule:
     optional = bool(rule.get("optionalOldSelf"))
-    program, fault, uses_old = _compile_program(rule["rule"], optional)
+    program, error, uses_old = _compile_program(rule["rule"], optional)
     message = (
         _compile_program(rule.get("messageExpression") or "''", optional)[0] if rule.get("messageExpression") else None
     )
     field = normalize_field_path(rule["fieldPath"], schema) if rule.get("fieldPath") else ""
-    return CompiledRule(rule, program, fault, message, uses_old, optional, field)
+    return CompiledRule(rule, program, error, message, uses_old, optional, field)
 
 
 @lru_cache(maxsize=4096)
 def _compile_program(source: str, optional: bool) -> tuple[Program | None, str, bool]:
-    """The program, or why there is none; and whether it mentions oldSelf."""
+    """Compile a rule and return `(program, error message, uses oldSelf)`."""
     environment = _OPTIONAL_OLD_SELF_ENV if optional else _DEFAULT_ENV
     try:
         program = environment.compile(source)
@@ -164,27 +162,24 @@ def _compile_program(source: str, optional: bool) -> tuple[Program | None, str, 
 
 
 def uses_old_self(environment: Environment, source: str) -> bool:
-    """Whether an expression that compiles mentions oldSelf."""
+    """Return whether a valid expression refers to `oldSelf`."""
     if "oldSelf" not in source:
         return False
     _, tree = environment.checked_tree(source)
     return any(reference.name == "oldSelf" for reference in tree.references.values())
 
 
-_MAX_MESSAGE_LENGTH = 5 * 1024
-"""Bytes of what a messageExpression may evaluate to."""
-NIL_PATH = "<nil>"
-"""How upstream calls the field that a rule of the whole object is about."""
+_MAX_MESSAGE_LENGTH = 5 * 1024  # bytes in the result of a messageExpression
+NIL_PATH = "<nil>"  # upstream's field path for the root object
 
 
 class SchemaRules:
-    """The rules of one version's schema.  They are compiled with the first object; until then they take no memory."""
+    """The validation rules of one CRD version, compiled on first use."""
 
     def __init__(self, schema: JsonObject) -> None:
         self._schema = schema
 
     def __bool__(self) -> bool:
-        """Whether there are any."""
         return has_rules(self._schema)
 
     @cached_property
@@ -192,51 +187,51 @@ class SchemaRules:
         return build_rule_node(self._schema, self._schema)
 
     def validate(self, obj: JsonObject, old: JsonObject | None, *, api_version: str, kind: str) -> list[FieldError]:
-        """The failures of an object.
+        """Evaluate the rules on an object and return the field errors.
 
-        obj, old: as this version shows them, pruned and defaulted; they may lack apiVersion and kind.
-        What did not change does not fail (ratcheting), except by rules that compare with what was before.
+        `obj` and `old` must be pruned, defaulted and in this version. Errors in unchanged values are ignored
+        (ratcheting), except for those of transition rules.
         """
         if self._root is None:
             return []
-        typed = {"apiVersion": api_version, "kind": kind}
-        new, before = _root_value(obj, typed), None if old is None else _root_value(old, typed)
-        run = _RuleEvaluator()
-        correlation = _Correlation(None if before is None else CorrelatedObject(self._schema, new, before), None)
+        type_meta = {"apiVersion": api_version, "kind": kind}
+        new, old_root = _root_value(obj, type_meta), None if old is None else _root_value(old, type_meta)
+        evaluator = _RuleEvaluator()
+        correlation = _Correlation(None if old_root is None else CorrelatedObject(self._schema, new, old_root), None)
         with suppress(_CostBudgetExceededError):
-            run.validate(self._root, "", new, before, correlation)
-        return run.errors
+            evaluator.validate(self._root, "", new, old_root, correlation)
+        return evaluator.errors
 
 
 def validate_value(schema: JsonObject, value: Any, path: str) -> list[FieldError]:
-    """The failures of a value that is in the schema itself, such as a default.  path: of the value."""
-    place, run = build_rule_node(schema, schema), _RuleEvaluator()
-    if place is not None:
+    """Evaluate a schema's rules on a standalone value, such as a default, and report errors at `path`."""
+    node, evaluator = build_rule_node(schema, schema), _RuleEvaluator()
+    if node is not None:
         with suppress(_CostBudgetExceededError):
-            run.validate(place, path, value, None, _Correlation(None, None))
-    return run.errors
+            evaluator.validate(node, path, value, None, _Correlation(None, None))
+    return evaluator.errors
 
 
-def _root_value(obj: JsonObject, typed: JsonObject) -> JsonObject:
-    """Of metadata, rules see no more than names."""
+def _root_value(obj: JsonObject, type_meta: JsonObject) -> JsonObject:
+    """Return the root value of `self`, whose metadata has only `name` and `generateName`."""
     metadata = obj.get("metadata") or {}
-    named = {name: metadata[name] for name in ("name", "generateName") if name in metadata}
-    return {**obj, **typed, "metadata": named}
+    names = {name: metadata[name] for name in ("name", "generateName") if name in metadata}
+    return {**obj, **type_meta, "metadata": names}
 
 
 class _CostBudgetExceededError(Exception):
-    """No further rules are evaluated."""
+    """The cost limit was exceeded, so no further rules are evaluated."""
 
 
 class _Correlation(NamedTuple):
-    """current: the value and what it was; None where that cannot be told.  nearest: of the closest place above."""
+    """The old and new values of the current node (None if uncorrelatable) and of its nearest correlated ancestor."""
 
     current: CorrelatedObject | None
     nearest: CorrelatedObject | None
 
     @property
     def should_ratchet(self) -> bool:
-        """Whether failures here are of what did not change."""
+        """Whether errors at this node are ignored because its value is unchanged."""
         pair = self.current or self.nearest
         return pair is not None and pair.equal
 
@@ -252,56 +247,53 @@ class _Correlation(NamedTuple):
 
 
 class _RuleEvaluator:
-    """One evaluation of all rules.  found: the failures so far."""
+    """Evaluator that walks a rule tree and collects field errors."""
 
     def __init__(self) -> None:
         self.errors: list[FieldError] = []
 
-    def validate(self, place: RuleNode, path: str, new: Any, old: Any, correlation: _Correlation) -> None:
+    def validate(self, node: RuleNode, path: str, new: Any, old: Any, correlation: _Correlation) -> None:
         if new is None:
-            return  # a rule on a nullable value is for its other values
-        if place.rules:
-            self._evaluate(place, path or NIL_PATH, new, old, correlation)
-        for nested in place.all_of:
+            return  # Rules do not apply to null values.
+        if node.rules:
+            self._evaluate(node, path or NIL_PATH, new, old, correlation)
+        for nested in node.all_of:
             self.validate(nested, path, new, old, _Correlation(None, correlation.nearest))
-        if isinstance(new, list) and place.items is not None:
-            before = _index_old_items(place.schema, old)
+        if isinstance(new, list) and node.items is not None:
+            old_items = _index_old_items(node.schema, old)
             for index, item in enumerate(new):
-                was = before.get(_item_key(place.schema, item)) if before else None
-                self.validate(place.items, f"{path}[{index}]", item, was, correlation.item(index))
+                old_item = old_items.get(_item_key(node.schema, item)) if old_items else None
+                self.validate(node.items, f"{path}[{index}]", item, old_item, correlation.item(index))
         elif isinstance(new, dict):
-            self._validate_object(place, path, new, old if isinstance(old, dict) else {}, correlation)
+            self._validate_object(node, path, new, old if isinstance(old, dict) else {}, correlation)
 
-    def _validate_object(
-        self, place: RuleNode, path: str, new: Any, old: JsonObject, correlation: _Correlation
-    ) -> None:
-        if place.values is not None:
+    def _validate_object(self, node: RuleNode, path: str, new: Any, old: JsonObject, correlation: _Correlation) -> None:
+        if node.values is not None:
             for key, value in new.items():
-                self.validate(place.values, f"{path}[{key}]", value, old.get(key), correlation.field(key))
-        for name, inner in place.properties.items():
+                self.validate(node.values, f"{path}[{key}]", value, old.get(key), correlation.field(key))
+        for name, inner in node.properties.items():
             if name in new:
-                below = f"{path}.{name}" if path else name
-                self.validate(inner, below, new[name], old.get(name), correlation.field(name))
+                child_path = f"{path}.{name}" if path else name
+                self.validate(inner, child_path, new[name], old.get(name), correlation.field(name))
 
-    def _evaluate(self, place: RuleNode, path: str, new: Any, old: Any, correlation: _Correlation) -> None:
-        values = _RuleVariables(place, new, old)
-        for rule in place.rules:
+    def _evaluate(self, node: RuleNode, path: str, new: Any, old: Any, correlation: _Correlation) -> None:
+        values = _RuleVariables(node, new, old)
+        for rule in node.rules:
             if rule.uses_old and old is None and not rule.optional_old:
-                continue  # a transition wants something to come from
+                continue  # Transition rules need an old value.
             if rule.program is None:
-                self.errors.append(invalid_value(path, place.type, f"rule compile error: {rule.error}"))
+                self.errors.append(invalid_value(path, node.type, f"rule compile error: {rule.error}"))
                 continue
             activation = values.activation(optional=rule.optional_old and rule.uses_old)
             try:
                 if rule.program.evaluate(activation) is True:
                     continue
             except EvaluationError as error:
-                self._failed(path, place.type, rule, str(error))
+                self._add_evaluation_error(path, node.type, rule, str(error))
                 continue
-            self._add(place, path, rule, activation, correlation)
+            self._add_violation(node, path, rule, activation, correlation)
 
-    def _failed(self, path: str, kind: str, rule: CompiledRule, error: str) -> None:
-        """A rule that has no value."""
+    def _add_evaluation_error(self, path: str, kind: str, rule: CompiledRule, error: str) -> None:
         if error.startswith("no such overload"):
             reason = f"'{error}': call arguments did not match a supported operator, function or macro signature"
             self.errors.append(invalid_value(path, kind, f"{reason} for rule: {rule.display_name}"))
@@ -312,48 +304,46 @@ class _RuleEvaluator:
         else:
             self.errors.append(invalid_value(path, kind, f"{error} evaluating rule: {rule.display_name}"))
 
-    def _add(
-        self, place: RuleNode, path: str, rule: CompiledRule, activation: Activation, correlation: _Correlation
+    def _add_violation(
+        self, node: RuleNode, path: str, rule: CompiledRule, activation: Activation, correlation: _Correlation
     ) -> None:
-        """A rule that is false."""
         if correlation.should_ratchet and not rule.uses_old:
             return
         if rule.field:
             path = rule.field if path == NIL_PATH else f"{path}.{rule.field}"
-        self.errors.append(_field_error(path, place.type, _failure_message(rule, activation), rule.rule.get("reason")))
+        self.errors.append(_field_error(path, node.type, _failure_message(rule, activation), rule.rule.get("reason")))
 
 
 class _RuleVariables:
-    """The variables of one place's rules, converted when they are wanted first."""
+    """The `self` and `oldSelf` variables of one node, converted on first use."""
 
-    def __init__(self, place: RuleNode, new: Any, old: Any) -> None:
-        self._place, self._new, self._old = place, new, old
-        self._made: dict[bool, Activation] = {}
+    def __init__(self, node: RuleNode, new: Any, old: Any) -> None:
+        self._node, self._new, self._old = node, new, old
+        self._activations: dict[bool, Activation] = {}
 
     def activation(self, *, optional: bool) -> Activation:
-        """optional: whether oldSelf is an optional value."""
-        made = self._made.get(optional)
-        if made is None:
-            made = self._made[optional] = Activation(self._values(optional))
-        return made
+        activation = self._activations.get(optional)
+        if activation is None:
+            activation = self._activations[optional] = Activation(self._values(optional))
+        return activation
 
     def _values(self, optional: bool) -> JsonObject:
-        place, old = self._place, self._old
-        values = {"self": self._converted(self._new)}
-        if place.uses_old and old is not None:
-            old = self._converted(align_lists(place.schema, self._new, old) if place.aligns else old)
+        node, old = self._node, self._old
+        values = {"self": self._convert(self._new)}
+        if node.uses_old and old is not None:
+            old = self._convert(align_lists(node.schema, self._new, old) if node.needs_alignment else old)
         if optional:
             values["oldSelf"] = OptionalValue(old is not None, old)
-        elif place.uses_old and old is not None:
+        elif node.uses_old and old is not None:
             values["oldSelf"] = old
         return values
 
-    def _converted(self, value: Any) -> Any:
-        return value if self._place.convert is None else self._place.convert(value)
+    def _convert(self, value: Any) -> Any:
+        return value if self._node.convert is None else self._node.convert(value)
 
 
 def _index_old_items(schema: JsonObject, old: Any) -> dict[str, Any]:
-    """The items of an old list by their keys; only lists that are maps have any."""
+    """Index the items of an old map list by key. Other lists cannot be correlated."""
     if not isinstance(old, list) or schema.get("x-kubernetes-list-type") != "map":
         return {}
     return {_item_key(schema, item): item for item in reversed(old)}
@@ -365,7 +355,7 @@ def _item_key(schema: JsonObject, item: Any) -> str:
 
 
 def _failure_message(rule: CompiledRule, activation: Activation) -> str:
-    """What a failure says: what its messageExpression comes to, else its message, else the rule."""
+    """Return the result of a failed rule's messageExpression, falling back to its message and then its source."""
     if rule.message is not None:
         try:
             text = str(rule.message.evaluate(activation)).strip()

@@ -1,4 +1,4 @@
-"""The types of schemas as the checker knows them; made of those of `cost_sizes`, which know how large values can be."""
+"""Convert the sized types of schemas to types for the CEL checker."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from kube32_sim.apis.cel.types import (
     object_type,
 )
 
-_SIMPLE = {
+_SCALAR_TYPES = {
     "dyn": DYN,
     "bool": BOOL,
     "int": INT,
@@ -31,16 +31,16 @@ _SIMPLE = {
 
 
 _MAX_FIELDS = 4000
-"""Of one object: protobuf, which its type is made with, takes some 5,000.  Beyond, fields are not checked."""
+"""Protobuf supports about 5,000 fields per message, so larger objects are typed as `dyn`."""
 
 
 def to_cel_type(kind: SizedType, name: str = "selfType") -> CelType:
-    """name: of the type, should it be an object's; those inside it are called after it."""
+    """Convert a sized type to a checker type. `name` names an object type and prefixes its nested types."""
     if kind.kind == "object":
         if len(kind.fields) > _MAX_FIELDS:
             return DYN
         return object_type(name, {field: to_cel_type(inner, f"{name}_{field}") for field, inner in kind.fields.items()})
     if kind.element is None:
-        return _SIMPLE[kind.kind]
+        return _SCALAR_TYPES[kind.kind]
     element = to_cel_type(kind.element, f"{name}_{'items' if kind.kind == 'list' else 'values'}")
     return list_of(element) if kind.kind == "list" else map_of(element)

@@ -1,9 +1,7 @@
 """Decode and traverse CEL syntax trees.
 
-The library (cel-expr-python) shows no tree of its own, but `Expression.serialize()` gives a `google.protobuf.Any` with
-a `cel.expr.CheckedExpr`, or with a `cel.expr.ParsedExpr` where it was told not to check types.  The numbers of fields
-below are those of `cel/expr/syntax.proto` and `checked.proto`. `tree_encoder` serializes trees.
-`cost` estimates costs from these trees.
+cel-expr-python exposes a tree only as a serialized `cel.expr.CheckedExpr` or `cel.expr.ParsedExpr` in a
+`google.protobuf.Any`. The field numbers come from `cel/expr/syntax.proto` and `checked.proto`.
 """
 
 from __future__ import annotations
@@ -17,14 +15,14 @@ from kube32_sim.apimachinery.serializer.protobuf.wire import Message, decode_dou
 CHECKED_TYPE_URL = "type.googleapis.com/cel.expr.CheckedExpr"
 PARSED_TYPE_URL = "type.googleapis.com/cel.expr.ParsedExpr"
 
-_KINDS = ("", "null", "bool", "int", "uint", "double", "string", "bytes", "duration", "timestamp")
+_CONSTANT_KINDS = ("", "null", "bool", "int", "uint", "double", "string", "bytes", "duration", "timestamp")
 _PRIMITIVES = ("dyn", "bool", "int", "uint", "double", "string", "bytes")
 _WELL_KNOWN = ("dyn", "any", "timestamp", "duration")
 
 
 @dataclass(slots=True)
 class Constant:
-    """kind: null, bool, int, uint, double, string, bytes, and duration and timestamp in old trees (their raw bytes)."""
+    """A literal of the CEL type `kind`. Legacy duration and timestamp literals hold raw bytes."""
 
     id: int
     kind: str
@@ -33,13 +31,15 @@ class Constant:
 
 @dataclass(slots=True)
 class Ident:
+    """An identifier."""
+
     id: int
     name: str
 
 
 @dataclass(slots=True)
 class Select:
-    """`operand.field`, or with `test_only` what the macro `has(operand.field)` becomes."""
+    """A field selection `operand.field`, or `has(operand.field)` if `test_only` is set."""
 
     id: int
     operand: Expr
@@ -49,7 +49,7 @@ class Select:
 
 @dataclass(slots=True)
 class Call:
-    """Operators are functions too: `_==_`, `_[_]`, `_?_:_`.  target: None unless it is a method's."""
+    """A call of a function or an operator such as `_==_`. `target` is the receiver of a method call."""
 
     id: int
     function: str
@@ -59,7 +59,7 @@ class Call:
 
 @dataclass(slots=True)
 class ListExpr:
-    """optional: indices of the elements written `?element`."""
+    """A list literal. `optional` holds the indexes of the elements written as `?element`."""
 
     id: int
     elements: list[Expr]
@@ -68,7 +68,7 @@ class ListExpr:
 
 @dataclass(slots=True)
 class Entry:
-    """key: an expression in a map, the name of a field in a message."""
+    """An entry of a map literal (`key` is an expression) or a message literal (`key` is a field name)."""
 
     id: int
     key: Expr | str
@@ -78,7 +78,7 @@ class Entry:
 
 @dataclass(slots=True)
 class StructExpr:
-    """A map literal (message "") or a message literal."""
+    """A message literal, or a map literal if `message` is empty."""
 
     id: int
     message: str
@@ -87,7 +87,7 @@ class StructExpr:
 
 @dataclass(slots=True)
 class Comprehension:
-    """What `all`, `exists`, `map`, `filter`, `cel.bind` and their like become.  iter_var2: "" but for two variables."""
+    """The loop that a macro such as `all`, `map` or `cel.bind` expands to."""
 
     id: int
     iter_var: str
@@ -105,11 +105,12 @@ Expr = Constant | Ident | Select | Call | ListExpr | StructExpr | Comprehension
 
 @dataclass(frozen=True, slots=True)
 class Type:
-    """The type that the checker found.
+    """A type inferred by the checker.
 
-    kind: dyn, null, bool, int, uint, double, string, bytes, any, timestamp, duration, list, map, message, opaque,
-    type_param, type, function or error.  name: of a message, an opaque type or a type parameter.  params: the element
-    of a list, key and value of a map, the parameters of an opaque type.
+    Attributes:
+        kind: A primitive type name, or list, map, message, opaque, type_param, type, function or error.
+        params: The type parameters of a list, map or opaque type.
+        name: The name of a message, opaque type or type parameter.
     """
 
     kind: str
@@ -122,10 +123,7 @@ DYN = Type("dyn")
 
 @dataclass(slots=True)
 class Reference:
-    """name: what an identifier means, "" of a call.  overloads: which declarations of a function a call may run.
-
-    constant: of an enumeration, as it came, for writing back.
-    """
+    """The resolved name of an identifier, the candidate overloads of a call, or a serialized enum constant."""
 
     name: str = ""
     overloads: tuple[str, ...] = ()
@@ -134,7 +132,7 @@ class Reference:
 
 @dataclass(slots=True)
 class Tree:
-    """types and references: by the ids of nodes, empty unless checked.  source_info: as it came, for writing back."""
+    """A syntax tree. If it is type-checked, `types` and `references` describe its nodes by ID."""
 
     root: Expr
     types: dict[int, Type] = field(default_factory=dict)
@@ -151,16 +149,16 @@ class Tree:
 
 
 def decode(serialized: bytes) -> Tree:
-    """The tree of `Expression.serialize()`; ValueError for bytes that are not one."""
+    """Decode the output of `Expression.serialize()`, or raise `ValueError` if it is malformed."""
     envelope = read(serialized)
     url, body = envelope.text(1), read(envelope.raw(2))
     if url == CHECKED_TYPE_URL:
-        types = {one.number(1): _decode_type(one.raw(2)) for one in body.messages(3)}
-        references = {one.number(1): _decode_reference(read(one.raw(2))) for one in body.messages(2)}
+        types = {item.number(1): _decode_type(item.raw(2)) for item in body.messages(3)}
+        references = {item.number(1): _decode_reference(read(item.raw(2))) for item in body.messages(2)}
         return Tree(_decode_expr(read(body.raw(4))), types, references, True, body.raw(5))
     if url == PARSED_TYPE_URL:
         return Tree(_decode_expr(read(body.raw(2))), source_info=body.raw(3))
-    raise ValueError(f"no syntax tree of CEL: {url!r}")
+    raise ValueError(f"not a CEL syntax tree: {url!r}")
 
 
 def _decode_reference(message: Message) -> Reference:
@@ -169,10 +167,9 @@ def _decode_reference(message: Message) -> Reference:
 
 @lru_cache(maxsize=256)
 def _decode_type(serialized: bytes) -> Type:
-    """The same few types come again and again."""
     message = read(serialized)
     for number in message.present():
-        reader = _TYPES.get(number)
+        reader = _TYPE_DECODERS.get(number)
         if reader is not None:
             return reader(message, number)
     return DYN
@@ -183,11 +180,11 @@ def _simple_decoder(kind: str) -> Callable[[Message, int], Type]:
 
 
 def _enum_decoder(names: tuple[str, ...]) -> Callable[[Message, int], Type]:
-    def typed(message: Message, number: int) -> Type:
+    def decoder(message: Message, number: int) -> Type:
         value = message.number(number)
         return Type(names[value] if value < len(names) else "dyn")
 
-    return typed
+    return decoder
 
 
 def _named_decoder(kind: str) -> Callable[[Message, int], Type]:
@@ -195,11 +192,11 @@ def _named_decoder(kind: str) -> Callable[[Message, int], Type]:
 
 
 def _parametrized_decoder(kind: str, *numbers: int) -> Callable[[Message, int], Type]:
-    def typed(message: Message, number: int) -> Type:
+    def decoder(message: Message, number: int) -> Type:
         inner = read(message.raw(number))
-        return Type(kind, tuple(_decode_type(inner.raw(one)) for one in numbers))
+        return Type(kind, tuple(_decode_type(inner.raw(param)) for param in numbers))
 
-    return typed
+    return decoder
 
 
 def _decode_opaque(message: Message, number: int) -> Type:
@@ -207,7 +204,7 @@ def _decode_opaque(message: Message, number: int) -> Type:
     return Type("opaque", tuple(map(_decode_type, inner.raws(2))), inner.text(1))
 
 
-_TYPES: dict[int, Callable[[Message, int], Type]] = {
+_TYPE_DECODERS: dict[int, Callable[[Message, int], Type]] = {
     1: _simple_decoder("dyn"),
     2: _simple_decoder("null"),
     3: _enum_decoder(_PRIMITIVES),
@@ -226,18 +223,18 @@ _TYPES: dict[int, Callable[[Message, int], Type]] = {
 
 def _decode_expr(message: Message) -> Expr:
     for number in message.present():
-        reader = _EXPRESSIONS.get(number)
+        reader = _EXPR_DECODERS.get(number)
         if reader is not None:
             return reader(message.number(2), read(message.raw(number)))
-    raise ValueError("an expression of no kind")
+    raise ValueError("expression has no kind")
 
 
 def _decode_constant(id_: int, message: Message) -> Expr:
     for number in message.present():
-        if 0 < number < len(_KINDS):
-            kind = _KINDS[number]
+        if 0 < number < len(_CONSTANT_KINDS):
+            kind = _CONSTANT_KINDS[number]
             return Constant(id_, kind, _decode_constant_value(kind, message, number))
-    raise ValueError("a constant of no kind")
+    raise ValueError("constant has no kind")
 
 
 def _decode_constant_value(kind: str, message: Message, number: int) -> bool | int | float | str | bytes | None:
@@ -267,15 +264,15 @@ def _decode_select(id_: int, message: Message) -> Expr:
 
 def _decode_call(id_: int, message: Message) -> Expr:
     target = _decode_expr(read(message.raw(1))) if message.has(1) else None
-    return Call(id_, message.text(2), [_decode_expr(one) for one in message.messages(3)], target)
+    return Call(id_, message.text(2), [_decode_expr(item) for item in message.messages(3)], target)
 
 
 def _decode_list(id_: int, message: Message) -> Expr:
-    return ListExpr(id_, [_decode_expr(one) for one in message.messages(1)], read_varints(message, 2))
+    return ListExpr(id_, [_decode_expr(item) for item in message.messages(1)], read_varints(message, 2))
 
 
 def _decode_struct(id_: int, message: Message) -> Expr:
-    return StructExpr(id_, message.text(1), [_decode_entry(one) for one in message.messages(2)])
+    return StructExpr(id_, message.text(1), [_decode_entry(item) for item in message.messages(2)])
 
 
 def _decode_entry(message: Message) -> Entry:
@@ -290,7 +287,7 @@ def _decode_comprehension(id_: int, message: Message) -> Expr:
     )
 
 
-_EXPRESSIONS: dict[int, Callable[[int, Message], Expr]] = {
+_EXPR_DECODERS: dict[int, Callable[[int, Message], Expr]] = {
     3: _decode_constant,
     4: _decode_ident,
     5: _decode_select,
@@ -302,10 +299,10 @@ _EXPRESSIONS: dict[int, Callable[[int, Message], Expr]] = {
 
 
 def walk(expr: Expr) -> Iterator[Expr]:
-    """An expression and all that is in it."""
+    """Yield an expression and all of its subexpressions."""
     yield expr
-    for each in fields(expr):
-        value = getattr(expr, each.name)
+    for attribute in fields(expr):
+        value = getattr(expr, attribute.name)
         for item in value if isinstance(value, list) else (value,):
             if isinstance(item, Entry):
                 for part in (item.key, item.value):

@@ -1,7 +1,4 @@
-"""Syntax trees of CEL back into what `Env.deserialize()` of the CEL library takes: `tree.decode` the other way round.
-
-What a rewritten tree is for: macros that the library does not know.
-"""
+"""Serialize CEL syntax trees for the library's `Env.deserialize()`. This is the inverse of `tree.decode`."""
 
 from __future__ import annotations
 
@@ -25,23 +22,23 @@ from kube32_sim.apis.cel.tree import (
 
 _PRIMITIVES = {"bool": 1, "int": 2, "uint": 3, "double": 4, "string": 5, "bytes": 6}
 _WELL_KNOWN = {"any": 1, "timestamp": 2, "duration": 3}
-_EMPTY = {"dyn": 1, "function": 8, "type": 11, "error": 12}
-_NAMED = {"message": 9, "type_param": 10}
+_EMPTY_TYPE_FIELDS = {"dyn": 1, "function": 8, "type": 11, "error": 12}
+_NAMED_TYPE_FIELDS = {"message": 9, "type_param": 10}
 _SIMPLE_CONSTANTS = {"null": 1, "bool": 2, "int": 3, "uint": 4}
 _OTHER_CONSTANTS = {"string": 6, "bytes": 7, "duration": 8, "timestamp": 9}
 
 
 def encode(tree: Tree) -> bytes:
-    """The bytes of a tree.  `Env.deserialize()` believes its types and references: it checks nothing again."""
+    """Serialize a tree. The library trusts its types and references without checking them again."""
     root = _encode_expr(tree.root)
     if not tree.checked:
         return put_bytes(1, PARSED_TYPE_URL) + put_bytes(2, put_bytes(2, root) + put_bytes(3, tree.source_info))
     references = b"".join(
-        put_bytes(2, put_number(1, id_) + put_bytes(2, _encode_reference(go_type)))
-        for id_, go_type in tree.references.items()
+        put_bytes(2, put_number(1, id_) + put_bytes(2, _encode_reference(reference)))
+        for id_, reference in tree.references.items()
     )
     types = b"".join(
-        put_bytes(3, put_number(1, id_) + put_bytes(2, _encode_type(go_type))) for id_, go_type in tree.types.items()
+        put_bytes(3, put_number(1, id_) + put_bytes(2, _encode_type(type_))) for id_, type_ in tree.types.items()
     )
     return put_bytes(1, CHECKED_TYPE_URL) + put_bytes(
         2, references + types + put_bytes(4, root) + put_bytes(5, tree.source_info)
@@ -54,28 +51,28 @@ def _encode_reference(reference: Reference) -> bytes:
     return name + b"".join(put_bytes(3, overload) for overload in reference.overloads) + constant
 
 
-def _encode_type(go_type: Type) -> bytes:
-    kind = go_type.kind
+def _encode_type(type_: Type) -> bytes:
+    kind = type_.kind
     if kind in _PRIMITIVES:
         return put_number(3, _PRIMITIVES[kind])
     if kind in _WELL_KNOWN:
         return put_number(5, _WELL_KNOWN[kind])
-    if kind in _NAMED:
-        return put_bytes(_NAMED[kind], go_type.name)
+    if kind in _NAMED_TYPE_FIELDS:
+        return put_bytes(_NAMED_TYPE_FIELDS[kind], type_.name)
     match kind:
         case "null":
             return put_number(2, 0)
         case "list":
-            return put_bytes(6, put_bytes(1, _encode_type(go_type.params[0])))
+            return put_bytes(6, put_bytes(1, _encode_type(type_.params[0])))
         case "map":
             return put_bytes(
-                7, put_bytes(1, _encode_type(go_type.params[0])) + put_bytes(2, _encode_type(go_type.params[1]))
+                7, put_bytes(1, _encode_type(type_.params[0])) + put_bytes(2, _encode_type(type_.params[1]))
             )
         case "opaque":
             return put_bytes(
-                14, put_bytes(1, go_type.name) + b"".join(put_bytes(2, _encode_type(one)) for one in go_type.params)
+                14, put_bytes(1, type_.name) + b"".join(put_bytes(2, _encode_type(item)) for item in type_.params)
             )
-    return put_bytes(_EMPTY[kind], b"")
+    return put_bytes(_EMPTY_TYPE_FIELDS[kind], b"")
 
 
 def _encode_expr(expr: Expr) -> bytes:
@@ -90,14 +87,15 @@ def _encode_expr(expr: Expr) -> bytes:
         case Call():
             target = put_bytes(1, _encode_expr(expr.target)) if expr.target is not None else b""
             body = put_bytes(
-                6, target + put_bytes(2, expr.function) + b"".join(put_bytes(3, _encode_expr(one)) for one in expr.args)
+                6,
+                target + put_bytes(2, expr.function) + b"".join(put_bytes(3, _encode_expr(item)) for item in expr.args),
             )
         case ListExpr():
             optional = put_bytes(2, b"".join(map(put_varint, expr.optional))) if expr.optional else b""
-            body = put_bytes(7, b"".join(put_bytes(1, _encode_expr(one)) for one in expr.elements) + optional)
+            body = put_bytes(7, b"".join(put_bytes(1, _encode_expr(item)) for item in expr.elements) + optional)
         case StructExpr():
             message = put_bytes(1, expr.message) if expr.message else b""
-            body = put_bytes(8, message + b"".join(put_bytes(2, _encode_entry(one)) for one in expr.entries))
+            body = put_bytes(8, message + b"".join(put_bytes(2, _encode_entry(item)) for item in expr.entries))
         case Comprehension():
             body = put_bytes(9, _encode_comprehension(expr))
     return put_number(2, expr.id) + body
@@ -111,7 +109,7 @@ def _encode_constant(constant: Constant) -> bytes:
         return put_double(5, value)
     if isinstance(value, (str, bytes)):
         return put_bytes(_OTHER_CONSTANTS[kind], value)
-    raise ValueError(f"{value!r} is no constant of kind {kind}")
+    raise ValueError(f"{value!r} is not a valid constant of kind {kind}")
 
 
 def _encode_entry(entry: Entry) -> bytes:

@@ -1,7 +1,4 @@
-"""The types that CEL expressions are checked against: a small vocabulary of our own, without the CEL library.
-
-`descriptors.py` turns the object types into what the library understands, `schema_types.py` makes types of schemas.
-"""
+"""Types for checking CEL expressions, defined without importing the CEL library."""
 
 from __future__ import annotations
 
@@ -11,10 +8,12 @@ from dataclasses import dataclass, field
 
 @dataclass(frozen=True, slots=True)
 class CelType:
-    """name: as CEL writes it (`int`, `list`, `google.protobuf.Timestamp`, the name of an object type).
+    """A CEL type. Types are equal if they have the same name and parameters.
 
-    parameters: of `list`, `map` and `optional_type`.  fields: of an object type, by CEL identifier (escaped names).
-    Two types with the same name and parameters are the same one.
+    Attributes:
+        name: The CEL name, such as `int`, `list` or `google.protobuf.Timestamp`.
+        parameters: The type parameters of `list`, `map` and `optional_type`.
+        fields: The fields of an object type, by escaped CEL identifier.
     """
 
     name: str
@@ -22,11 +21,11 @@ class CelType:
     fields: Mapping[str, CelType] | None = field(default=None, compare=False)
 
     def __str__(self) -> str:
-        """As in a signature: `map<string, list<int>>`."""
+        """Format the type for a function signature: `map<string, list<int>>`."""
         return f"{self.name}<{', '.join(map(str, self.parameters))}>" if self.parameters else self.name
 
     def display_name(self) -> str:
-        """As Kubernetes' messages show it: `map(string, list(int))`."""
+        """Format the type as in Kubernetes error messages: `map(string, list(int))`."""
         if not self.parameters:
             return self.name
         return f"{self.name}({', '.join(part.display_name() for part in self.parameters)})"
@@ -60,7 +59,7 @@ def optional_of(value: CelType) -> CelType:
 
 
 def object_type(name: str, fields: Mapping[str, CelType]) -> CelType:
-    """name: dotted identifiers, unique among the types of one environment.  fields: by CEL identifier."""
+    """Create an object type. Its dotted name must be unique within an environment."""
     return CelType(name, (), fields)
 
 
@@ -68,21 +67,21 @@ LIST_STRING = list_of(STRING)
 MAP = map_of(DYN)
 
 _LIBRARY_NAMES = {"TIMESTAMP": TIMESTAMP.name, "DURATION": DURATION.name}
-_SIMPLE = ("DYN", "NULL", "BOOL", "INT", "UINT", "DOUBLE", "STRING", "BYTES", "LIST", "MAP", "TYPE")
-_LIBRARY_NAMES.update({name: name.lower() for name in _SIMPLE})
+_BUILTIN_NAMES = ("DYN", "NULL", "BOOL", "INT", "UINT", "DOUBLE", "STRING", "BYTES", "LIST", "MAP", "TYPE")
+_LIBRARY_NAMES.update({name: name.lower() for name in _BUILTIN_NAMES})
 
 
 def parse_type(text: str, objects: Mapping[str, CelType]) -> CelType:
-    """A type from the library's notation, such as `LIST<DYN>`.  objects: the object types that it may name."""
+    """Parse a type in the library's notation, such as `LIST<DYN>`, resolving object types in `objects`."""
     name, opened, rest = text.partition("<")
     name = _LIBRARY_NAMES.get(name, name)
     if not opened:
         return objects.get(name) or CelType(name)
-    return CelType(name, tuple(parse_type(part, objects) for part in _split(rest.removesuffix(">"))))
+    return CelType(name, tuple(parse_type(part, objects) for part in _split_parameters(rest.removesuffix(">"))))
 
 
-def _split(text: str) -> list[str]:
-    """The parts between commas that no bracket encloses."""
+def _split_parameters(text: str) -> list[str]:
+    """Split type parameters at the commas that are not inside angle brackets."""
     parts, depth, start = [], 0, 0
     for position, letter in enumerate(text):
         depth += (letter == "<") - (letter == ">")

@@ -21,22 +21,24 @@ class ConfigMapStrategy(Strategy):
 
 
 class SecretStrategy(Strategy):
-    """`stringData` is for writing only: its values go into `data`, over what is there."""
+    """Strategy for Secrets. The write-only `stringData` is merged into `data` and takes precedence."""
 
     def default(self, obj: JsonObject) -> None:
         if not obj.get("type"):
             obj["type"] = "Opaque"
-        texts = obj.pop("stringData", None)
-        if texts:
-            encoded = {key: base64.b64encode(text.encode("utf-8", "surrogatepass")) for key, text in texts.items()}
+        string_data = obj.pop("stringData", None)
+        if string_data:
+            encoded = {
+                key: base64.b64encode(text.encode("utf-8", "surrogatepass")) for key, text in string_data.items()
+            }
             obj["data"] = (obj.get("data") or {}) | {key: value.decode() for key, value in encoded.items()}
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return data.validate_secret(obj)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        found = data.validate_secret_type_update(obj, old)
-        return found + data.validate_immutable_fields(obj, old, "data") + data.validate_secret(obj)
+        errors = data.validate_secret_type_update(obj, old)
+        return errors + data.validate_immutable_fields(obj, old, "data") + data.validate_secret(obj)
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         return data.secret_warnings(obj)
@@ -53,7 +55,7 @@ class LimitRangeStrategy(CreateOnUpdateStrategy):
 
 
 def _default_limit(limit: JsonObject) -> None:
-    """A container's default limit is its maximum, its default request the default limit, or else the minimum."""
+    """Default `default` to `max`, and `defaultRequest` to `default` or else `min`."""
     default = (limit.get("max") or {}) | (limit.get("default") or {})
     request = (limit.get("min") or {}) | default | (limit.get("defaultRequest") or {})
     if default:

@@ -1,4 +1,4 @@
-"""Validation of ConfigMap and Secret.  Rules, order and words are upstream's core validation."""
+"""Validate ConfigMaps and Secrets, following upstream's `pkg/apis/core/validation`."""
 
 from __future__ import annotations
 
@@ -13,49 +13,48 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG
 from kube32_sim.apimachinery.validation.names import byte_length, validate_config_map_key
 
-MAX_DATA_BYTES = 1024 * 1024
-"""Of all values of a ConfigMap or Secret together."""
+MAX_DATA_BYTES = 1024 * 1024  # total size of the values in a ConfigMap or Secret
 
 SERVICE_ACCOUNT_NAME_KEY = "kubernetes.io/service-account.name"
 IMMUTABLE_DATA_MSG = "field is immutable when `immutable` is set"
 
 
 def decoded_size(value: str) -> int:
-    """Bytes behind a base64 text (that was decoded once already)."""
+    """Return the decoded size in bytes of a valid base64 string."""
     return len(value) * 3 // 4 - value.count("=", -2)
 
 
 def validate_config_map(obj: JsonObject) -> list[FieldError]:
     data, binary = obj.get("data") or {}, obj.get("binaryData") or {}
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     size = 0
     for key in sorted(data):
-        found += [invalid_value(f"data[{key}]", key, reason) for reason in validate_config_map_key(key)]
+        errors += [invalid_value(f"data[{key}]", key, reason) for reason in validate_config_map_key(key)]
         if key in binary:
-            found.append(invalid_value(f"data[{key}]", key, "duplicate of key present in binaryData"))
+            errors.append(invalid_value(f"data[{key}]", key, "duplicate of key present in binaryData"))
         size += byte_length(data[key])
     for key in sorted(binary):
-        found += [invalid_value(f"binaryData[{key}]", key, reason) for reason in validate_config_map_key(key)]
+        errors += [invalid_value(f"binaryData[{key}]", key, reason) for reason in validate_config_map_key(key)]
         size += decoded_size(binary[key])
-    return [*found, too_long("[]", MAX_DATA_BYTES)] if size > MAX_DATA_BYTES else found
+    return [*errors, too_long("[]", MAX_DATA_BYTES)] if size > MAX_DATA_BYTES else errors
 
 
 def validate_immutable_fields(new: JsonObject, old: JsonObject, *fields: str) -> list[FieldError]:
-    """Failures of changes to an object whose `immutable` is set: neither that nor `fields` may change."""
+    """Reject changes to `immutable` and to `fields` if the old object is marked as immutable."""
     if not old.get("immutable"):
         return []
-    found = [] if new.get("immutable") else [forbidden_field("immutable", IMMUTABLE_DATA_MSG)]
-    return found + [forbidden_field(f, IMMUTABLE_DATA_MSG) for f in fields if (new.get(f) or {}) != (old.get(f) or {})]
+    errors = [] if new.get("immutable") else [forbidden_field("immutable", IMMUTABLE_DATA_MSG)]
+    return errors + [forbidden_field(f, IMMUTABLE_DATA_MSG) for f in fields if (new.get(f) or {}) != (old.get(f) or {})]
 
 
 def validate_secret(obj: JsonObject) -> list[FieldError]:
     data = obj.get("data") or {}
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for key in sorted(data):
-        found += [invalid_value(f"data[{key}]", key, reason) for reason in validate_config_map_key(key)]
+        errors += [invalid_value(f"data[{key}]", key, reason) for reason in validate_config_map_key(key)]
     if sum(decoded_size(value) for value in data.values()) > MAX_DATA_BYTES:
-        found.append(too_long("data", MAX_DATA_BYTES))
-    return found + _validate_secret_type(obj, obj.get("type", ""), data)
+        errors.append(too_long("data", MAX_DATA_BYTES))
+    return errors + _validate_secret_type(obj, obj.get("type", ""), data)
 
 
 _DOCKER_KEYS = {"kubernetes.io/dockerconfigjson": ".dockerconfigjson", "kubernetes.io/dockercfg": ".dockercfg"}
@@ -99,7 +98,7 @@ _PEM_MARK = re.compile(r"-----(BEGIN(?= [^-\n]++-----\r?\n)|END) ([^-\n]++)-----
 
 
 def secret_warnings(secret: JsonObject) -> list[str]:
-    """A TLS secret is taken whatever is in it; what Go would say of its contents is said."""
+    """Return a warning if a TLS Secret lacks a PEM certificate or private key."""
     if secret.get("type") != "kubernetes.io/tls":
         return []
     data = secret.get("data") or {}
@@ -114,32 +113,32 @@ def secret_warnings(secret: JsonObject) -> list[str]:
 def _pem_types(encoded: str) -> list[str]:
     marks = list(_PEM_MARK.finditer(base64.b64decode(encoded).decode("latin-1")))
     ends = {mark[2]: mark.start() for mark in marks if mark[1] == "END"}
-    found, inside = [], ""
+    block_types, open_block = [], ""
     for mark in marks:
-        if inside:
-            inside = "" if (mark[1], mark[2]) == ("END", inside) else inside
+        if open_block:
+            open_block = "" if (mark[1], mark[2]) == ("END", open_block) else open_block
         elif mark[1] == "BEGIN" and mark.start() < ends.get(mark[2], 0):
-            inside = mark[2]
-            found.append(inside)
-    return found
+            open_block = mark[2]
+            block_types.append(open_block)
+    return block_types
 
 
-def _no_certificate_message(found: list[str]) -> str:
-    if not found:
+def _no_certificate_message(block_types: list[str]) -> str:
+    if not block_types:
         return "failed to find any PEM data in certificate input"
-    if len(found) == 1 and found[0].endswith("PRIVATE KEY"):
+    if len(block_types) == 1 and block_types[0].endswith("PRIVATE KEY"):
         reason = "but did find a private key; PEM inputs may have been switched"
         return f"failed to find certificate PEM data in certificate input, {reason}"
-    kinds = " ".join(found)
+    kinds = " ".join(block_types)
     after = f"after skipping PEM blocks of the following types: [{kinds}]"
     return f'failed to find "CERTIFICATE" PEM block in certificate input {after}'
 
 
-def _no_key_message(found: list[str]) -> str:
-    if not found:
+def _no_key_message(block_types: list[str]) -> str:
+    if not block_types:
         return "failed to find any PEM data in key input"
-    if found == ["CERTIFICATE"]:
+    if block_types == ["CERTIFICATE"]:
         return "found a certificate rather than a key in the PEM for the private key"
-    kinds = " ".join(found)
+    kinds = " ".join(block_types)
     after = f"after skipping PEM blocks of the following types: [{kinds}]"
     return f'failed to find PEM block with type ending in "PRIVATE KEY" in key input {after}'

@@ -1,6 +1,6 @@
-"""Events, which two API groups show: lax rules for those written through core/v1, strict ones for events.k8s.io.
+"""Write strategy for Events, with lenient validation for core/v1 and strict validation for events.k8s.io.
 
-Objects are in the form of core/v1 here, whichever group the request named.
+Objects are always in their core/v1 form here, regardless of the API group of the request.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _IMMUTABLE_FIELDS = (
     ("firstTimestamp", "firstTimestamp"),
     ("lastTimestamp", "lastTimestamp"),
     ("count", "count"),
-    ("reason", "reason"),  # upstream looks twice, and says so twice
+    ("reason", "reason"),  # Upstream reports this field twice.
     ("type", "type"),
     ("eventTime", "eventTime"),
     ("action", "action"),
@@ -35,7 +35,7 @@ _IMMUTABLE_FIELDS = (
     ("reportingComponent", "reportingController"),
     ("reportingInstance", "reportingInstance"),
 )
-"""Fields that a write through events.k8s.io may not change, and how messages call them."""
+"""Fields that are immutable in events.k8s.io, with their paths in error messages."""
 
 
 class EventStrategy(Strategy):
@@ -45,34 +45,34 @@ class EventStrategy(Strategy):
         return validate_path_segment(name, prefix=prefix)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        found = _validate_legacy(obj, context)
-        return found + _validate_names(obj["metadata"]) + _validate_strict(obj) if _is_strict(context) else found
+        errors = _validate_legacy(obj, context)
+        return errors + _validate_names(obj["metadata"]) + _validate_strict(obj) if _is_strict(context) else errors
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
-        found = _validate_legacy(obj, context)
+        errors = _validate_legacy(obj, context)
         if not _is_strict(context):
-            return found
+            return errors
         if obj.get("series") != old.get("series"):
-            found += _validate_series(obj)
-        for key, shown in _IMMUTABLE_FIELDS:
+            errors += _validate_series(obj)
+        for key, path in _IMMUTABLE_FIELDS:
             if obj.get(key) != old.get(key):
-                found.append(invalid_value(shown, _to_go_struct(key, obj.get(key)), IMMUTABLE_MSG))
-        return found
+                errors.append(invalid_value(path, _to_go_struct(key, obj.get(key)), IMMUTABLE_MSG))
+        return errors
 
 
-_REFERENCE = ("Kind", "Namespace", "Name", "UID", "APIVersion", "ResourceVersion", "FieldPath")
-_STRUCTS = {"involvedObject": _REFERENCE, "related": _REFERENCE, "source": ("Component", "Host")}
+_REFERENCE_FIELDS = ("Kind", "Namespace", "Name", "UID", "APIVersion", "ResourceVersion", "FieldPath")
+_GO_STRUCT_FIELDS = {"involvedObject": _REFERENCE_FIELDS, "related": _REFERENCE_FIELDS, "source": ("Component", "Host")}
 
 
 def _to_go_struct(key: str, value: Any) -> Any:
-    """A value as refusals show it: the fields of structures have their names in Go, and are all told."""
-    fields = _STRUCTS.get(key)
+    """Convert a field value to the Go representation that upstream prints in error messages."""
+    fields = _GO_STRUCT_FIELDS.get(key)
     if fields is None and value is None and "Time" not in key:
         return 0 if key == "count" else ""
     if fields is None or (value is None and key == "related"):
         return value
-    given = {name.lower(): item for name, item in (value or {}).items()}
-    return {field: given.get(field.lower(), "") for field in fields}
+    values = {name.lower(): item for name, item in (value or {}).items()}
+    return {field: values.get(field.lower(), "") for field in fields}
 
 
 def _is_strict(context: WriteContext) -> bool:
@@ -80,35 +80,37 @@ def _is_strict(context: WriteContext) -> bool:
 
 
 def _validate_legacy(event: JsonObject, context: WriteContext) -> list[FieldError]:
-    """What holds for every event; more for those with an eventTime."""
+    """Apply the rules that both API groups share. Events with an `eventTime` must also identify their reporter."""
     namespace = event["metadata"].get("namespace", "")
-    about = (event.get("involvedObject") or {}).get("namespace", "")
+    object_namespace = (event.get("involvedObject") or {}).get("namespace", "")
     if event.get("eventTime"):
-        return _validate_involved_object(about, namespace, ("default", "kube-system"), False) + _validate_report(
-            event, "reportingController" if _is_strict(context) else "reportingComponent"
-        )
-    return _validate_involved_object(about, namespace, ("", "default"), True)
+        return _validate_involved_object(
+            object_namespace, namespace, ("default", "kube-system"), False
+        ) + _validate_report(event, "reportingController" if _is_strict(context) else "reportingComponent")
+    return _validate_involved_object(object_namespace, namespace, ("", "default"), True)
 
 
-def _validate_involved_object(about: str, namespace: str, homes: tuple[str, ...], same: bool) -> list[FieldError]:
-    """An event is where its object is; those about cluster-scoped objects have homes of their own."""
-    fits = (not same or about == namespace) if about else namespace in homes
-    return [] if fits else [invalid_value("involvedObject.namespace", about, _MISMATCH_MSG)]
+def _validate_involved_object(
+    object_namespace: str, namespace: str, default_namespaces: tuple[str, ...], must_match: bool
+) -> list[FieldError]:
+    """Validate an event's namespace. Events for cluster-scoped objects must be in `default_namespaces`."""
+    valid = (not must_match or object_namespace == namespace) if object_namespace else namespace in default_namespaces
+    return [] if valid else [invalid_value("involvedObject.namespace", object_namespace, _MISMATCH_MSG)]
 
 
-def _validate_report(event: JsonObject, shown: str) -> list[FieldError]:
-    """Who reports; `shown` is what the group of the request calls the controller."""
-    found: list[FieldError] = []
+def _validate_report(event: JsonObject, controller_path: str) -> list[FieldError]:
+    """Validate the reporter, action, reason and message of an event that has an `eventTime`."""
+    errors: list[FieldError] = []
     controller = event.get("reportingComponent", "")
     if not controller:
-        found.append(required(shown))
-    found += [invalid_value(shown, controller, reason) for reason in validate_qualified_name(controller)]
+        errors.append(required(controller_path))
+    errors += [invalid_value(controller_path, controller, reason) for reason in validate_qualified_name(controller)]
     for key in ("reportingInstance", "action", "reason"):
         value = event.get(key, "")
         if not value:
-            found.append(required(key))
-        found += _validate_max_length(key, value, 128)
-    return found + _validate_max_length("message", event.get("message", ""), 1024)
+            errors.append(required(key))
+        errors += _validate_max_length(key, value, 128)
+    return errors + _validate_max_length("message", event.get("message", ""), 1024)
 
 
 def _validate_max_length(key: str, value: str, length: int) -> list[FieldError]:
@@ -118,37 +120,37 @@ def _validate_max_length(key: str, value: str, length: int) -> list[FieldError]:
 
 
 def _validate_names(metadata: JsonObject) -> list[FieldError]:
-    """Events of core/v1 may have any name that fits in a path, those of events.k8s.io are named as most objects are."""
+    """Validate that the name is a DNS subdomain, which events.k8s.io requires but core/v1 does not."""
     prefix, name = metadata.get("generateName") or "", metadata.get("name", "")
-    found = [
+    errors = [
         invalid_value("metadata.generateName", prefix, reason)
         for reason in (validate_dns1123_subdomain(prefix, prefix=True) if prefix else ())
     ]
-    return found + [invalid_value("metadata.name", name, reason) for reason in validate_dns1123_subdomain(name)]
+    return errors + [invalid_value("metadata.name", name, reason) for reason in validate_dns1123_subdomain(name)]
 
 
 def _validate_strict(event: JsonObject) -> list[FieldError]:
-    found = _validate_series(event)
+    errors = _validate_series(event)
     if not event.get("eventTime"):
-        found.append(required("eventTime"))
+        errors.append(required("eventTime"))
     if event.get("type") not in ("Normal", "Warning"):
-        found.append(invalid_value("type", "", f"has invalid value: {event.get('type', '')}"))
-    found += [
+        errors.append(invalid_value("type", "", f"has invalid value: {event.get('type', '')}"))
+    errors += [
         invalid_value(key, "", _UNSET_MSG) for key in ("firstTimestamp", "lastTimestamp", "count") if event.get(key)
     ]
     source = event.get("source") or {}
     if source.get("component") or source.get("host"):
-        found.append(invalid_value("source", "", _UNSET_MSG))
-    return found
+        errors.append(invalid_value("source", "", _UNSET_MSG))
+    return errors
 
 
 def _validate_series(event: JsonObject) -> list[FieldError]:
     series = event.get("series")
     if series is None:
         return []
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if series.get("count", 0) < 2:
-        found.append(invalid_value("series.count", "", "should be at least 2"))
+        errors.append(invalid_value("series.count", "", "should be at least 2"))
     if not series.get("lastObservedTime"):
-        found.append(required("series.lastObservedTime"))
-    return found
+        errors.append(required("series.lastObservedTime"))
+    return errors

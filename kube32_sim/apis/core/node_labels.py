@@ -1,4 +1,4 @@
-"""Warnings about labels of nodes that have newer names, wherever nodes are selected."""
+"""Warn about deprecated node labels in selectors, affinities and topologies."""
 
 from __future__ import annotations
 
@@ -16,19 +16,19 @@ DEPRECATED_NODE_LABELS = {
 }
 
 
-def term_warnings(term: JsonObject, path: str, *, values: bool = False) -> list[str]:
-    """Of a node selector term at `path`; with `values`, those are told of that no label can have."""
-    found: list[str] = []
-    for index, each in enumerate(term.get("matchExpressions") or ()):
-        at = f"{path}.matchExpressions[{index}]"
-        found += _key_warnings(each, at)
-        if values:
-            found += [
-                f"{at}.values[{place}]: {value} is invalid, {reason}"
-                for place, value in enumerate(each.get("values") or ())
+def term_warnings(term: JsonObject, path: str, *, check_values: bool = False) -> list[str]:
+    """Return warnings for deprecated keys in a node selector term, and optionally for invalid values."""
+    warnings: list[str] = []
+    for index, expr in enumerate(term.get("matchExpressions") or ()):
+        item_path = f"{path}.matchExpressions[{index}]"
+        warnings += _key_warnings(expr, item_path)
+        if check_values:
+            warnings += [
+                f"{item_path}.values[{position}]: {value} is invalid, {reason}"
+                for position, value in enumerate(expr.get("values") or ())
                 for reason in validate_label_value(value)
             ]
-    return found
+    return warnings
 
 
 def _key_warnings(expression: JsonObject, path: str) -> list[str]:
@@ -37,7 +37,7 @@ def _key_warnings(expression: JsonObject, path: str) -> list[str]:
 
 
 def node_affinity_warnings(affinity: JsonObject | None, path: str) -> list[str]:
-    """Of a volume's node affinity at `path`."""
+    """Return warnings for deprecated labels in a volume's node affinity."""
     terms = ((affinity or {}).get("required") or {}).get("nodeSelectorTerms") or ()
     return [
         text
@@ -47,25 +47,25 @@ def node_affinity_warnings(affinity: JsonObject | None, path: str) -> list[str]:
 
 
 def selector_warnings(selector: JsonObject | None, path: str) -> list[str]:
-    """Of a label selector at `path` that chooses nodes."""
-    found = term_warnings(selector or {}, path)
+    """Return warnings for deprecated node labels in a label selector."""
+    warnings = term_warnings(selector or {}, path)
     labels = (selector or {}).get("matchLabels") or ()
-    return found + [
+    return warnings + [
         f"{path}.matchLabels.{key}: {text}" for key, text in DEPRECATED_NODE_LABELS.items() if key in labels
     ]
 
 
 def topology_warnings(terms: Sequence[JsonObject]) -> list[str]:
-    """Of the allowed topologies of a StorageClass."""
+    """Return warnings for deprecated labels in the `allowedTopologies` of a StorageClass."""
     return [
-        f"allowedTopologies[{index}].matchLabelExpressions[{place}].key: {DEPRECATED_NODE_LABELS[each['key']]}"
+        f"allowedTopologies[{index}].matchLabelExpressions[{position}].key: {DEPRECATED_NODE_LABELS[expr['key']]}"
         for index, term in enumerate(terms)
-        for place, each in enumerate(term.get("matchLabelExpressions") or ())
-        if each.get("key") in DEPRECATED_NODE_LABELS
+        for position, expr in enumerate(term.get("matchLabelExpressions") or ())
+        if expr.get("key") in DEPRECATED_NODE_LABELS
     ]
 
 
 def scheduling_warnings(runtime_class: JsonObject) -> list[str]:
-    """Of the node selector of a RuntimeClass."""
-    chosen = (runtime_class.get("scheduling") or {}).get("nodeSelector") or ()
-    return [f"scheduling.nodeSelector: {text}" for key, text in DEPRECATED_NODE_LABELS.items() if key in chosen]
+    """Return warnings for deprecated labels in the node selector of a RuntimeClass."""
+    selector = (runtime_class.get("scheduling") or {}).get("nodeSelector") or ()
+    return [f"scheduling.nodeSelector: {text}" for key, text in DEPRECATED_NODE_LABELS.items() if key in selector]

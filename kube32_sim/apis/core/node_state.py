@@ -13,7 +13,7 @@ _MICROCONTROLLER_MEMORY = range(16 << 10, 33 << 20)
 
 
 def simulated_node_type(node: JsonObject) -> str:
-    """What the simulator calls the profile of a node of its own; a cluster's nodes have other providers."""
+    """Return the node type from a simulated node's `providerID`, or "" if the node is not simulated."""
     provider = str((node.get("spec") or {}).get("providerID") or "")
     return provider.removeprefix(PROVIDER).partition("/")[0] if provider.startswith(PROVIDER) else ""
 
@@ -21,7 +21,7 @@ def simulated_node_type(node: JsonObject) -> str:
 def reports_free_resources(node: JsonObject) -> bool:
     """Return whether the node is a kube32 board, which subtracts running pods from `status.allocatable`.
 
-    Keep `reportsFree` in `server/ui/objects.js` in sync with this function.
+    Keep `reportsFree` in the web page's `objects.js` in sync with this function.
     """
     labels, status = node["metadata"].get("labels") or {}, node.get("status") or {}
     if any(label in labels for label in _BOARD_LABELS) or labels.get("kubernetes.io/arch") == "xtensa":

@@ -1,4 +1,4 @@
-"""Validation of nodes: taints, what they hold, their ranges of addresses, and what never changes."""
+"""Validate the taints, resources, pod CIDRs and immutable fields of nodes."""
 
 from __future__ import annotations
 
@@ -31,32 +31,32 @@ _FEATURE_MSG = (
 
 
 def validate_node(node: JsonObject) -> list[FieldError]:
-    """Failures of a new node, apart from those of its metadata."""
+    """Validate a new node, excluding its metadata."""
     spec = node["spec"]
-    found = _validate_taints(spec.get("taints") or (), "metadata.taints")
+    errors = _validate_taints(spec.get("taints") or (), "metadata.taints")
     status = node.get("status", {})
-    found += _validate_amounts(status) + _validate_features(status)
-    return found + _validate_pod_cidrs(spec.get("podCIDRs") or [], "spec.podCIDRs")
+    errors += _validate_resources(status) + _validate_features(status)
+    return errors + _validate_pod_cidrs(spec.get("podCIDRs") or [], "spec.podCIDRs")
 
 
 def validate_node_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
-    """Failures of a changed node, or of a report about it."""
-    spec, before, status = new["spec"], old["spec"], new.get("status", {})
-    found = _validate_amounts(status) + _validate_features(status)
+    """Validate an update of a node or of its status."""
+    spec, old_spec, status = new["spec"], old["spec"], new.get("status", {})
+    errors = _validate_resources(status) + _validate_features(status)
     seen: set[tuple[str, str]] = set()
     for index, address in enumerate(status.get("addresses") or ()):
         key = (address.get("type", ""), address.get("address", ""))
         if key in seen:
-            found.append(duplicate(f"status.addresses[{index}]", formatting.format_node_address(address)))
+            errors.append(duplicate(f"status.addresses[{index}]", formatting.format_node_address(address)))
         seen.add(key)
-    found += _validate_pod_cidrs_update(spec.get("podCIDRs") or [], before.get("podCIDRs") or [])
-    if before.get("providerID") and spec.get("providerID", "") != before["providerID"]:
+    errors += _validate_pod_cidrs_update(spec.get("podCIDRs") or [], old_spec.get("podCIDRs") or [])
+    if old_spec.get("providerID") and spec.get("providerID", "") != old_spec["providerID"]:
         reason = 'node updates may not change providerID except from "" to valid'
-        found.append(forbidden_field("spec.providerID", reason))
-    found += _validate_taints(spec.get("taints") or (), "metadata.taints")
-    if spec.get("externalID", "") != before.get("externalID", ""):
-        found.append(forbidden_field("spec.externalID", "may not be updated"))
-    return found
+        errors.append(forbidden_field("spec.providerID", reason))
+    errors += _validate_taints(spec.get("taints") or (), "metadata.taints")
+    if spec.get("externalID", "") != old_spec.get("externalID", ""):
+        errors.append(forbidden_field("spec.externalID", "may not be updated"))
+    return errors
 
 
 def _validate_pod_cidrs_update(new: Sequence[str], old: Sequence[str]) -> list[FieldError]:
@@ -65,39 +65,41 @@ def _validate_pod_cidrs_update(new: Sequence[str], old: Sequence[str]) -> list[F
         return []
     if len(new) != len(old):
         return [forbidden_field("spec.podCIDRs", reason)]
-    return [forbidden_field("spec.podCIDRs", reason) for now, then in zip(new, old, strict=True) if now != then]
+    return [
+        forbidden_field("spec.podCIDRs", reason) for cidr, previous in zip(new, old, strict=True) if cidr != previous
+    ]
 
 
-def _validate_pod_cidrs(ranges: list[str], path: str) -> list[FieldError]:
-    found = [wrong for index, text in enumerate(ranges) for wrong in validate_cidr(text, f"{path}[{index}]")]
-    if len(ranges) < 2:
-        return found
-    if len(ranges) > 2 or len({":" in text for text in ranges}) != 2:
-        found.append(invalid_value(path, ranges, "may specify no more than one CIDR for each IP family"))
-    return found
+def _validate_pod_cidrs(cidrs: list[str], path: str) -> list[FieldError]:
+    errors = [error for index, text in enumerate(cidrs) for error in validate_cidr(text, f"{path}[{index}]")]
+    if len(cidrs) < 2:
+        return errors
+    if len(cidrs) > 2 or len({":" in text for text in cidrs}) != 2:
+        errors.append(invalid_value(path, cidrs, "may specify no more than one CIDR for each IP family"))
+    return errors
 
 
-def _validate_amounts(status: JsonObject) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_resources(status: JsonObject) -> list[FieldError]:
+    errors: list[FieldError] = []
     for field in ("capacity", "allocatable"):
         for name, amount in (status.get(field) or {}).items():
-            found += validate_quantity(name, parse(amount), f"status.{field}.{name}")
-    return found
+            errors += validate_quantity(name, parse(amount), f"status.{field}.{name}")
+    return errors
 
 
 def _validate_features(status: JsonObject) -> list[FieldError]:
-    """The names of what a node declares to have: in order, each of them once."""
+    """Validate that `status.declaredFeatures` is a sorted list of unique, well-formed names."""
     features = status.get("declaredFeatures") or ()
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for index, feature in enumerate(features):
-        at = f"status.declaredFeatures[{index}]"
+        item_path = f"status.declaredFeatures[{index}]"
         if index and features[index - 1] == feature:
-            found.append(duplicate(at, feature))
+            errors.append(duplicate(item_path, feature))
         elif index and features[index - 1] > feature:
-            found.append(invalid_value(at, feature, "list must be sorted alphabetically"))
+            errors.append(invalid_value(item_path, feature, "list must be sorted alphabetically"))
         if reason := _feature_name_error(feature):
-            found.append(invalid_value(at, feature, f"invalid feature name {json.dumps(feature)}: {reason}"))
-    return found
+            errors.append(invalid_value(item_path, feature, f"invalid feature name {json.dumps(feature)}: {reason}"))
+    return errors
 
 
 def _feature_name_error(name: str) -> str:
@@ -107,34 +109,34 @@ def _feature_name_error(name: str) -> str:
 
 
 def _validate_taints(taints: Sequence[JsonObject], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     seen: set[tuple[str, str]] = set()
     for index, taint in enumerate(taints):
-        at = f"{path}[{index}]"
+        item_path = f"{path}[{index}]"
         key, value, effect = taint.get("key", ""), taint.get("value", ""), taint.get("effect", "")
-        found += [invalid_value(f"{at}.key", key, reason) for reason in validate_qualified_name(key)]
+        errors += [invalid_value(f"{item_path}.key", key, reason) for reason in validate_qualified_name(key)]
         if reasons := validate_label_value(value):
-            found.append(invalid_value(f"{at}.value", value, ";".join(reasons)))
+            errors.append(invalid_value(f"{item_path}.value", value, ";".join(reasons)))
         if not effect:
-            found.append(required(f"{at}.effect"))
+            errors.append(required(f"{item_path}.effect"))
         elif effect not in TAINT_EFFECTS:
-            found.append(not_supported(f"{at}.effect", effect, TAINT_EFFECTS))
+            errors.append(not_supported(f"{item_path}.effect", effect, TAINT_EFFECTS))
         if (key, effect) in seen:
-            wrong = duplicate(at, formatting.format_taint(taint))
-            text = f"{wrong.message}: taints must be unique by key and effect pair"
-            found.append(FieldError(wrong.reason, at, text))
+            error = duplicate(item_path, formatting.format_taint(taint))
+            text = f"{error.message}: taints must be unique by key and effect pair"
+            errors.append(FieldError(error.reason, item_path, text))
         seen.add((key, effect))
-    return found
+    return errors
 
 
 def node_warnings(node: JsonObject) -> list[str]:
-    """Fields that mean nothing any more, and ranges that are written oddly."""
+    """Return warnings for deprecated fields and non-canonical pod CIDRs."""
     spec = node["spec"]
-    found: list[str] = []
+    warnings: list[str] = []
     if spec.get("configSource") is not None:
-        found.append("spec.configSource: the feature is no longer available")
+        warnings.append("spec.configSource: the feature is no longer available")
     if spec.get("externalID"):
-        found.append("spec.externalID: this field is deprecated, and is unused by Kubernetes")
+        warnings.append("spec.externalID: this field is deprecated, and is unused by Kubernetes")
     for index, text in enumerate(spec.get("podCIDRs") or ()):
-        found += cidr_warnings(text, f"spec.podCIDRs[{index}]")
-    return found
+        warnings += cidr_warnings(text, f"spec.podCIDRs[{index}]")
+    return warnings

@@ -1,7 +1,4 @@
-"""What objects count for in ResourceQuotas, by the names quotas use.  Pure.
-
-Admission refuses by it (`apiserver.admission.plugins.quota`), and a loop tells of it in the status of quotas.
-"""
+"""Compute the ResourceQuota usage of objects, for both quota admission and the quota controller."""
 
 from __future__ import annotations
 
@@ -27,7 +24,7 @@ _STORAGE_CLASS_SUFFIX = ".storageclass.storage.k8s.io/"
 
 
 def group_resource_for(name: str) -> GroupResource | None:
-    """The type whose objects a name counts; None for names that mean nothing."""
+    """Return the group-resource that a quota resource name applies to, or None if the name is unknown."""
     if name.startswith("count/"):
         plural, _, group = name.removeprefix("count/").partition(".")
         return group, plural
@@ -47,7 +44,7 @@ def hard_limits(quota: JsonObject) -> ResourceList:
 def total_usage(
     spec: JsonObject, names: Iterable[str], group_resource: GroupResource, objects: Iterable[JsonObject]
 ) -> ResourceList:
-    """What objects of a type count for together, by those names; spec: of the quota, whose scopes hold."""
+    """Sum the usage of the resources `names` over the objects that match the scopes of a quota spec."""
     used = dict.fromkeys(names, ZERO)
     for obj in objects:
         for name, amount in scoped_usage(spec, used, group_resource, obj).items():
@@ -58,7 +55,7 @@ def total_usage(
 def scoped_usage(
     spec: JsonObject, names: Iterable[str], group_resource: GroupResource, obj: JsonObject
 ) -> ResourceList:
-    """What one object counts for in a quota, by those of the names that it counts for at all."""
+    """Return an object's usage of the resources `names`, or nothing if it is outside the quota's scopes."""
     if not matches_scopes(spec, group_resource, obj):
         return {}
     amounts = object_usage(group_resource, obj)
@@ -66,57 +63,57 @@ def scoped_usage(
 
 
 def object_usage(group_resource: GroupResource, obj: JsonObject) -> ResourceList:
-    """What one object counts for."""
+    """Return the usage of one object, by quota resource name."""
     group, plural = group_resource
-    found: ResourceList = {f"count/{qualified_resource(group, plural)}": ONE}
+    usage: ResourceList = {f"count/{qualified_resource(group, plural)}": ONE}
     if group == "" and plural in _OBJECT_COUNT_RESOURCES:
-        found[plural] = ONE
+        usage[plural] = ONE
     if group_resource == PODS:
-        return _pod_usage(obj, found)
+        return _pod_usage(obj, usage)
     if group_resource == SERVICES:
-        found.update(_service_usage(obj))
+        usage.update(_service_usage(obj))
     if group_resource == CLAIMS:
-        found.update(_claim_usage(obj))
-    return found
+        usage.update(_claim_usage(obj))
+    return usage
 
 
-def _pod_usage(pod: JsonObject, found: ResourceList) -> ResourceList:
+def _pod_usage(pod: JsonObject, usage: ResourceList) -> ResourceList:
     if pod.get("status", {}).get("phase") in ("Succeeded", "Failed"):
-        return {name: amount for name, amount in found.items() if name.startswith("count/")}
+        return {name: amount for name, amount in usage.items() if name.startswith("count/")}
     requests, limits = pod_requests_and_limits(pod["spec"])
-    return found | _compute_usage(requests, limits)
+    return usage | _compute_usage(requests, limits)
 
 
 def _compute_usage(requests: Mapping[str, Any], limits: Mapping[str, Any]) -> dict[str, Any]:
-    """Requests and limits by the names quotas have for them: an extended resource is counted by its requests only."""
-    found: dict[str, Any] = {}
+    """Map requests and limits to quota resource names. Extended resources are counted only by requests."""
+    usage: dict[str, Any] = {}
     for name, amount in requests.items():
-        found[f"requests.{name}"] = amount
+        usage[f"requests.{name}"] = amount
         if name in _COMPUTE_RESOURCES or name.startswith("hugepages-"):
-            found[name] = amount
-    found.update((f"limits.{name}", amount) for name, amount in limits.items() if name in _COMPUTE_RESOURCES)
-    return found
+            usage[name] = amount
+    usage.update((f"limits.{name}", amount) for name, amount in limits.items() if name in _COMPUTE_RESOURCES)
+    return usage
 
 
 _REQUIRED_RESOURCES = frozenset(f"{kind}{name}" for kind in ("", "requests.", "limits.") for name in ("cpu", "memory"))
 
 
 def find_missing_resources(names: Iterable[str], spec: JsonObject) -> dict[str, list[str]]:
-    """Which containers do not say what they ask for, by the names a quota limits: cpu and memory need a figure.
+    """Return the containers that omit a CPU or memory value that the quota limits, by quota resource name.
 
-    A pod that says what it asks for as a whole need not say it of its containers.
+    Pods with pod-level resources are exempt.
     """
     resources = spec.get("resources") or {}
     if resources.get("requests") or resources.get("limits"):
         return {}
-    wanted = _REQUIRED_RESOURCES.intersection(names)
-    found: dict[str, set[str]] = {}
+    required = _REQUIRED_RESOURCES.intersection(names)
+    missing: dict[str, set[str]] = {}
     for container in (*(spec.get("containers") or ()), *(spec.get("initContainers") or ())):
-        given = container.get("resources") or {}
-        has = _compute_usage(given.get("requests") or {}, given.get("limits") or {})
-        for name in wanted - has.keys():
-            found.setdefault(name, set()).add(container.get("name", ""))
-    return {name: sorted(found[name]) for name in sorted(found)}
+        declared = container.get("resources") or {}
+        present = _compute_usage(declared.get("requests") or {}, declared.get("limits") or {})
+        for name in required - present.keys():
+            missing.setdefault(name, set()).add(container.get("name", ""))
+    return {name: sorted(missing[name]) for name in sorted(missing)}
 
 
 def _service_usage(service: JsonObject) -> Iterator[tuple[str, Quantity]]:
@@ -131,30 +128,27 @@ def _service_usage(service: JsonObject) -> Iterator[tuple[str, Quantity]]:
 
 
 def _claim_usage(claim: JsonObject) -> Iterator[tuple[str, Quantity]]:
-    """The larger of what a claim asks for and what is being given to it, in whole bytes."""
+    """Yield a claim's usage. Its size is the larger of the requested and allocated storage, in whole bytes."""
     spec, name = claim["spec"], get_storage_class(claim)
-    of_class = f"{name}{_STORAGE_CLASS_SUFFIX}" if name else ""
-    if of_class:
-        yield f"{of_class}persistentvolumeclaims", ONE
-    asked = (spec.get("resources") or {}).get("requests") or {}
-    given = (claim.get("status") or {}).get("allocatedResources") or {}
-    sizes = [parse(each["storage"]) for each in (asked, given) if "storage" in each]
+    class_prefix = f"{name}{_STORAGE_CLASS_SUFFIX}" if name else ""
+    if class_prefix:
+        yield f"{class_prefix}persistentvolumeclaims", ONE
+    requested = (spec.get("resources") or {}).get("requests") or {}
+    allocated = (claim.get("status") or {}).get("allocatedResources") or {}
+    sizes = [parse(resources["storage"]) for resources in (requested, allocated) if "storage" in resources]
     if sizes:
         size = max(sizes, key=lambda size: size.nanos)
         size = from_nanos(size.value * NANO, size.format)
         yield "requests.storage", size
-        if of_class:
-            yield f"{of_class}requests.storage", size
-
-
-# scopes
+        if class_prefix:
+            yield f"{class_prefix}requests.storage", size
 
 
 def matches_scopes(spec: Mapping[str, Any], group_resource: GroupResource, obj: JsonObject) -> bool:
-    """Whether a quota's scopes include an object; scopes are about pods, and one is about claims."""
+    """Return whether an object matches all scopes of a quota. Only pods and claims can match a scope."""
     scopes = [{"scopeName": scope, "operator": "Exists"} for scope in spec.get("scopes") or ()]
     selector = (spec.get("scopeSelector") or {}).get("matchExpressions") or ()
-    return all(_matches_scope(each, group_resource, obj) for each in (*scopes, *selector))
+    return all(_matches_scope(expression, group_resource, obj) for expression in (*scopes, *selector))
 
 
 def _matches_scope(expression: JsonObject, group_resource: GroupResource, obj: JsonObject) -> bool:
@@ -179,7 +173,7 @@ def _matches_operator(expression: JsonObject, names: set[str]) -> bool:
 
 
 def _attribute_classes(claim: JsonObject) -> set[str]:
-    """The classes a claim has, wants, or is on its way to."""
+    """Return the desired, current and in-progress VolumeAttributesClass names of a claim."""
     status = claim.get("status") or {}
     target = (status.get("modifyVolumeStatus") or {}).get("targetVolumeAttributesClassName")
     names = (claim["spec"].get("volumeAttributesClassName"), status.get("currentVolumeAttributesClassName"), target)
@@ -196,12 +190,12 @@ def _pod_matches_scope(scope: str, pod: JsonObject) -> bool:
 
 
 def _has_cross_namespace_affinity(affinity: JsonObject) -> bool:
-    """Whether a pod's place depends on pods of other namespaces."""
+    """Return whether any pod affinity or anti-affinity term has `namespaces` or a `namespaceSelector`."""
     for kind in ("podAffinity", "podAntiAffinity"):
-        given = affinity.get(kind) or {}
-        terms = list(given.get("requiredDuringSchedulingIgnoredDuringExecution") or ())
-        preferred = given.get("preferredDuringSchedulingIgnoredDuringExecution") or ()
-        terms += [each.get("podAffinityTerm") or {} for each in preferred]
+        rules = affinity.get(kind) or {}
+        terms = list(rules.get("requiredDuringSchedulingIgnoredDuringExecution") or ())
+        preferred = rules.get("preferredDuringSchedulingIgnoredDuringExecution") or ()
+        terms += [weighted.get("podAffinityTerm") or {} for weighted in preferred]
         if any(term.get("namespaces") or term.get("namespaceSelector") is not None for term in terms):
             return True
     return False

@@ -1,4 +1,4 @@
-"""Validation of LimitRange and ResourceQuota.  Rules, order and words are upstream's core validation."""
+"""Validate LimitRanges and ResourceQuotas, following upstream's `pkg/apis/core/validation`."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ _QUOTA_RESOURCES = _OBJECT_COUNT_RESOURCES.union(
     (f"{kind}.{name}" for kind in ("requests", "limits") for name in _COMPUTE_RESOURCES),
     ("requests.storage",),
 )
-"""What a quota may name without a domain (apart from huge pages)."""
+"""Standard quota resource names, except huge pages."""
 
 _POD_COUNT = frozenset(("pods",))
 _POD_COMPUTE_RESOURCES = frozenset(("cpu", "memory", "limits.cpu", "limits.memory", "requests.cpu", "requests.memory"))
@@ -46,32 +46,31 @@ _RESOURCES_BY_SCOPE = dict.fromkeys(
     ("CrossNamespacePodAffinity", "NotBestEffort", "NotTerminating", "PriorityClass", "Terminating"),
     _POD_COUNT | _POD_COMPUTE_RESOURCES,
 ) | {"BestEffort": _POD_COUNT, "VolumeAttributesClass": frozenset(("persistentvolumeclaims", "requests.storage"))}
-"""Scope -> the standard resources that it can be about."""
 
 
 def to_nanos(text: Any) -> int:
-    """A decoded quantity as a number that can be compared."""
+    """Convert a quantity to an integer number of nano units for comparison."""
     return quantity.parse(str(text)).nanos
 
 
 def validate_resource_name(name: str, path: str) -> list[FieldError]:
-    """A resource is one of Kubernetes' own or carries a domain."""
-    found = [invalid_value(path, name, reason) for reason in names.validate_qualified_name(name)]
+    """Validate that a resource name is either standard or qualified with a domain."""
+    errors = [invalid_value(path, name, reason) for reason in names.validate_qualified_name(name)]
     huge = name.startswith(("hugepages-", "requests.hugepages-"))
-    if found or "/" in name or name in _QUOTA_RESOURCES or name == "storage" or huge:
-        return found
+    if errors or "/" in name or name in _QUOTA_RESOURCES or name == "storage" or huge:
+        return errors
     return [invalid_value(path, name, "must be a standard resource type or fully qualified")]
 
 
 def _validate_container_resource(name: str, path: str) -> list[FieldError]:
-    """(As upstream, an unknown name is told of twice.)"""
-    found = validate_resource_name(name, path)
+    """Validate a container resource name. As upstream, an unknown name produces two errors."""
+    errors = validate_resource_name(name, path)
     if "/" not in name:
         if name not in _COMPUTE_RESOURCES and not name.startswith("hugepages-"):
-            found.append(invalid_value(path, name, "must be a standard resource for containers"))
+            errors.append(invalid_value(path, name, "must be a standard resource for containers"))
     elif "kubernetes.io/" not in name and not _is_extended(name):
-        found.append(invalid_value(path, name, "doesn't follow extended resource name standard"))
-    return found
+        errors.append(invalid_value(path, name, "doesn't follow extended resource name standard"))
+    return errors
 
 
 def _is_extended(name: str) -> bool:
@@ -92,63 +91,60 @@ def validate_non_negative_quantity(value: Any, path: str) -> list[FieldError]:
     return [invalid_value(path, str(value), NON_NEGATIVE_MSG)] if to_nanos(value) < 0 else []
 
 
-# limit ranges
-
-
 def validate_limit_range(spec: JsonObject) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     seen: set[str] = set()
     for index, limit in enumerate(spec.get("limits") or ()):
         path, kind = f"spec.limits[{index}]", limit.get("type", "")
-        found += _validate_limit_type(kind, f"{path}.type")
+        errors += _validate_limit_type(kind, f"{path}.type")
         if kind in seen:
-            found.append(duplicate(f"{path}.type", kind))
+            errors.append(duplicate(f"{path}.type", kind))
         seen.add(kind)
-        found += _validate_limit(limit, kind, path)
-    return found
+        errors += _validate_limit(limit, kind, path)
+    return errors
 
 
 def _validate_limit_type(kind: str, path: str) -> list[FieldError]:
-    found = [invalid_value(path, kind, reason) for reason in names.validate_qualified_name(kind)]
-    if not found and "/" not in kind and kind not in ("Container", "PersistentVolumeClaim", "Pod"):
-        found.append(invalid_value(path, kind, "must be a standard limit type or fully qualified"))
-    return found
+    errors = [invalid_value(path, kind, reason) for reason in names.validate_qualified_name(kind)]
+    if not errors and "/" not in kind and kind not in ("Container", "PersistentVolumeClaim", "Pod"):
+        errors.append(invalid_value(path, kind, "must be a standard limit type or fully qualified"))
+    return errors
 
 
 def _validate_limit(limit: JsonObject, kind: str, path: str) -> list[FieldError]:
     check = _validate_container_resource if kind in ("Pod", "Container") else validate_resource_name
 
-    def names_of(*bounds: str) -> list[FieldError]:
+    def validate_names(*keys: str) -> list[FieldError]:
         return [
             error
-            for bound in bounds
-            for name in sorted(limit.get(bound) or ())
-            for error in check(name, f"{path}.{bound}[{name}]")
+            for key in keys
+            for name in sorted(limit.get(key) or ())
+            for error in check(name, f"{path}.{key}[{name}]")
         ]
 
-    found = names_of("max", "min")
+    errors = validate_names("max", "min")
     defaults = ("default", "defaultRequest")
     if kind == "Pod":
         reason = "may not be specified when `type` is 'Pod'"
-        found += [forbidden_field(f"{path}.{field}", reason) for field in defaults if limit.get(field)]
+        errors += [forbidden_field(f"{path}.{field}", reason) for field in defaults if limit.get(field)]
     else:
-        found += names_of(*defaults)
-    if kind == "PersistentVolumeClaim" and not any("storage" in (limit.get(bound) or {}) for bound in ("min", "max")):
+        errors += validate_names(*defaults)
+    if kind == "PersistentVolumeClaim" and not any("storage" in (limit.get(key) or {}) for key in ("min", "max")):
         reason = "either minimum or maximum storage value is required, but neither was provided"
-        found.append(required(f"{path}.limits", reason))
-    found += names_of("maxLimitRequestRatio")
-    bounds = [bound for bound in _LIMIT_FIELDS if kind != "Pod" or bound not in defaults]
-    for name in sorted({name for bound in bounds for name in limit.get(bound) or ()}):
-        given = {bound: limit[bound][name] for bound in bounds if name in (limit.get(bound) or {})}
-        found += (
-            _validate_limit_order(name, given, path)
-            + _validate_ratio(name, given, path)
-            + _validate_no_overcommit(name, given, path)
+        errors.append(required(f"{path}.limits", reason))
+    errors += validate_names("maxLimitRequestRatio")
+    keys = [key for key in _LIMIT_FIELDS if kind != "Pod" or key not in defaults]
+    for name in sorted({name for key in keys for name in limit.get(key) or ()}):
+        values = {key: limit[key][name] for key in keys if name in (limit.get(key) or {})}
+        errors += (
+            _validate_limit_order(name, values, path)
+            + _validate_ratio(name, values, path)
+            + _validate_no_overcommit(name, values, path)
         )
-    return found
+    return errors
 
 
-_ORDER = (
+_LIMIT_ORDERING_RULES = (
     ("min", "max", "min", "min"),
     ("min", "defaultRequest", "defaultRequest", "defaultRequest"),
     ("defaultRequest", "max", "defaultRequest", "defaultRequest"),
@@ -156,72 +152,69 @@ _ORDER = (
     ("min", "default", "default", "min"),
     ("default", "max", "default", "max"),
 )
-"""What may not be greater than what; the field that is told of, and the bound whose value is shown."""
+"""Entries are (lower field, upper field, field in the error path, field whose value is reported)."""
 
 _FIELD_LABELS = {"min": "min", "max": "max", "default": "default", "defaultRequest": "default request"}
 
 
-def _validate_limit_order(name: str, given: Mapping[str, Any], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
-    for low, high, at, shown in _ORDER:
-        if low in given and high in given and to_nanos(given[low]) > to_nanos(given[high]):
-            called = "default limit" if (low, high) == ("defaultRequest", "default") else _FIELD_LABELS[high]
-            reason = f"{_FIELD_LABELS[low]} value {given[low]} is greater than {called} value {given[high]}"
-            found.append(invalid_value(f"{path}.{at}[{name}]", str(given[shown]), reason))
-    return found
+def _validate_limit_order(name: str, values: Mapping[str, Any], path: str) -> list[FieldError]:
+    errors: list[FieldError] = []
+    for low, high, field, reported in _LIMIT_ORDERING_RULES:
+        if low in values and high in values and to_nanos(values[low]) > to_nanos(values[high]):
+            label = "default limit" if (low, high) == ("defaultRequest", "default") else _FIELD_LABELS[high]
+            reason = f"{_FIELD_LABELS[low]} value {values[low]} is greater than {label} value {values[high]}"
+            errors.append(invalid_value(f"{path}.{field}[{name}]", str(values[reported]), reason))
+    return errors
 
 
-def _validate_ratio(name: str, given: Mapping[str, Any], path: str) -> list[FieldError]:
-    ratio, at = given.get("maxLimitRequestRatio"), f"{path}.maxLimitRequestRatio[{name}]"
+def _validate_ratio(name: str, values: Mapping[str, Any], path: str) -> list[FieldError]:
+    ratio, subpath = values.get("maxLimitRequestRatio"), f"{path}.maxLimitRequestRatio[{name}]"
     if ratio is None:
         return []
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if to_nanos(ratio) < quantity.NANO:
-        found.append(invalid_value(at, str(ratio), f"ratio {ratio} is less than 1"))
-    if "min" in given and "max" in given and to_nanos(given["min"]) > 0:
-        most = to_nanos(given["max"]) / to_nanos(given["min"])
-        if to_nanos(ratio) / quantity.NANO > most:
-            found.append(invalid_value(at, str(ratio), f"ratio {ratio} is greater than max/min = {most:f}"))
-    return found
+        errors.append(invalid_value(subpath, str(ratio), f"ratio {ratio} is less than 1"))
+    if "min" in values and "max" in values and to_nanos(values["min"]) > 0:
+        max_ratio = to_nanos(values["max"]) / to_nanos(values["min"])
+        if to_nanos(ratio) / quantity.NANO > max_ratio:
+            errors.append(invalid_value(subpath, str(ratio), f"ratio {ratio} is greater than max/min = {max_ratio:f}"))
+    return errors
 
 
-def _validate_no_overcommit(name: str, given: Mapping[str, Any], path: str) -> list[FieldError]:
-    """What cannot be given out more often than it is there is asked for as it is limited."""
-    default, request = given.get("default"), given.get("defaultRequest")
+def _validate_no_overcommit(name: str, values: Mapping[str, Any], path: str) -> list[FieldError]:
+    """Require the default request to equal the default limit for resources that cannot be overcommitted."""
+    default, request = values.get("default"), values.get("defaultRequest")
     if default is None or request is None or _may_overcommit(name) or to_nanos(default) == to_nanos(request):
         return []
     reason = f"default value {default} must equal to defaultRequest value {request} in {name}"
     return [invalid_value(f"{path}.defaultRequest[{name}]", str(request), reason)]
 
 
-# quotas
-
-
 def validate_quota(spec: JsonObject) -> list[FieldError]:
     hard = spec.get("hard") or {}
-    found = _validate_quantities(hard, "spec.hard")
+    errors = _validate_quantities(hard, "spec.hard")
     scopes, selector = spec.get("scopes") or [], spec.get("scopeSelector")
     path = "spec.scopes"
     for scope in scopes:
-        found += _validate_scope(scope, scopes, hard, path, path, scopes)
-    found += _validate_scope_conflicts(scopes, scopes, path)
-    return found if selector is None else found + _validate_scope_selector(selector, scopes, hard)
+        errors += _validate_scope(scope, scopes, hard, path, path, scopes)
+    errors += _validate_scope_conflicts(scopes, scopes, path)
+    return errors if selector is None else errors + _validate_scope_selector(selector, scopes, hard)
 
 
 def _validate_scope(
-    scope: str, shown: Any, hard: JsonObject, at: str, applied_at: str, applied: Any
+    scope: str, reported: Any, hard: JsonObject, subpath: str, applied_path: str, applied: Any
 ) -> list[FieldError]:
-    found = [] if scope in _RESOURCES_BY_SCOPE else [invalid_value(at, shown, "unsupported scope")]
+    errors = [] if scope in _RESOURCES_BY_SCOPE else [invalid_value(subpath, reported, "unsupported scope")]
     for name in sorted(hard):
-        known = name in _QUOTA_RESOURCES or name.startswith(("hugepages-", "requests.hugepages-"))
-        if known and scope in _RESOURCES_BY_SCOPE and name not in _RESOURCES_BY_SCOPE[scope]:
-            found.append(invalid_value(applied_at, applied, "unsupported scope applied to resource"))
-    return found
+        is_standard = name in _QUOTA_RESOURCES or name.startswith(("hugepages-", "requests.hugepages-"))
+        if is_standard and scope in _RESOURCES_BY_SCOPE and name not in _RESOURCES_BY_SCOPE[scope]:
+            errors.append(invalid_value(applied_path, applied, "unsupported scope applied to resource"))
+    return errors
 
 
-def _validate_scope_conflicts(scopes: Collection[str], shown: Any, path: str) -> list[FieldError]:
+def _validate_scope_conflicts(scopes: Collection[str], reported: Any, path: str) -> list[FieldError]:
     pairs = (("BestEffort", "NotBestEffort"), ("Terminating", "NotTerminating"))
-    return [invalid_value(path, shown, "conflicting scopes") for pair in pairs if set(pair) <= set(scopes)]
+    return [invalid_value(path, reported, "conflicting scopes") for pair in pairs if set(pair) <= set(scopes)]
 
 
 _ONLY_EXISTS_MSG = (
@@ -231,42 +224,42 @@ _ONLY_EXISTS_MSG = (
 
 
 def _validate_scope_selector(selector: JsonObject, scopes: list[str], hard: JsonObject) -> list[FieldError]:
-    """(Upstream's paths leave out which expression it is.)"""
+    """Validate `spec.scopeSelector`. As upstream, error paths omit the index of the expression."""
     path, expressions = "spec.scopeSelector.matchExpressions", selector.get("matchExpressions") or []
-    shown = {
+    reported = {
         "MatchExpressions": [
             {"ScopeName": e.get("scopeName", ""), "Operator": e.get("operator", ""), "Values": e.get("values")}
             for e in expressions
         ]
     }
-    found: list[FieldError] = []
-    for each in expressions:
-        scope = each.get("scopeName", "")
-        found += _validate_scope(scope, scope, hard, f"{path}.scopeName", path, shown)
-        found += _validate_scope_expression(each, scope, path)
-    return found + _validate_scope_conflicts([each.get("scopeName", "") for each in expressions], scopes or None, path)
+    errors: list[FieldError] = []
+    for expr in expressions:
+        scope = expr.get("scopeName", "")
+        errors += _validate_scope(scope, scope, hard, f"{path}.scopeName", path, reported)
+        errors += _validate_scope_expression(expr, scope, path)
+    return errors + _validate_scope_conflicts([expr.get("scopeName", "") for expr in expressions], scopes or None, path)
 
 
-def _validate_scope_expression(each: JsonObject, scope: str, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
-    operator, values = each.get("operator", ""), each.get("values") or []
+def _validate_scope_expression(expr: JsonObject, scope: str, path: str) -> list[FieldError]:
+    errors: list[FieldError] = []
+    operator, values = expr.get("operator", ""), expr.get("values") or []
     if (
         scope in _RESOURCES_BY_SCOPE
         and scope not in ("PriorityClass", "VolumeAttributesClass")
         and operator != "Exists"
     ):
-        found.append(invalid_value(f"{path}.operator", operator, _ONLY_EXISTS_MSG))
+        errors.append(invalid_value(f"{path}.operator", operator, _ONLY_EXISTS_MSG))
     if operator in ("In", "NotIn"):
         if not values:
             reason = "must be at least one value when `operator` is 'In' or 'NotIn' for scope selector"
-            found.append(required(f"{path}.values", reason))
+            errors.append(required(f"{path}.values", reason))
     elif operator in ("Exists", "DoesNotExist"):
         if values:
             reason = "must be no value when `operator` is 'Exist' or 'DoesNotExist' for scope selector"
-            found.append(invalid_value(f"{path}.values", values, reason))
+            errors.append(invalid_value(f"{path}.values", values, reason))
     else:
-        found.append(invalid_value(f"{path}.operator", operator, "not a valid selector operator"))
-    return found
+        errors.append(invalid_value(f"{path}.operator", operator, "not a valid selector operator"))
+    return errors
 
 
 def validate_quota_status(status: JsonObject) -> list[FieldError]:
@@ -276,21 +269,21 @@ def validate_quota_status(status: JsonObject) -> list[FieldError]:
 
 
 def _validate_quantities(values: JsonObject, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for name in sorted(values):
-        at, value = f"{path}[{name}]", values[name]
-        found += _validate_quota_name(name, at) + validate_non_negative_quantity(value, at)
+        subpath, value = f"{path}[{name}]", values[name]
+        errors += _validate_quota_name(name, subpath) + validate_non_negative_quantity(value, subpath)
         if _is_integer_resource(name) and to_nanos(value) % quantity.NANO:
-            found.append(invalid_value(at, str(value), _INTEGER_MSG))
-    return found
+            errors.append(invalid_value(subpath, str(value), _INTEGER_MSG))
+    return errors
 
 
 def _validate_quota_name(name: str, path: str) -> list[FieldError]:
-    """(As upstream, an unknown name is told of twice.)"""
-    found = validate_resource_name(name, path)
+    """Validate a quota resource name. As upstream, an unknown name produces two errors."""
+    errors = validate_resource_name(name, path)
     if "/" not in name and name not in _QUOTA_RESOURCES and not name.startswith(("hugepages-", "requests.hugepages-")):
-        found.append(invalid_value(path, name, "must be a standard resource for quotas"))
-    return found
+        errors.append(invalid_value(path, name, "must be a standard resource for quotas"))
+    return errors
 
 
 def validate_quota_scopes_update(new: JsonObject, old: JsonObject) -> list[FieldError]:

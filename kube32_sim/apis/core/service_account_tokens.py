@@ -1,9 +1,7 @@
-"""Tokens of ServiceAccounts: JSON Web Tokens, signed with a key (RS256), as upstream's.
+"""Sign and verify ServiceAccount tokens, which are RS256 JSON Web Tokens as in Kubernetes.
 
-`apiserver.registry.reviews` answers requests for them, `apiserver/registry/tokens` says whether what a token is bound
-to is still there.  A server whose objects outlive it keeps its key with them (`cluster/credentials.py`).  Where nothing
-is kept there is one key of the process, made when it is first needed, which takes a moment, and stored nowhere: tokens
-of other servers open nothing here.
+A server with persistent storage also persists its signing key (see `cluster.credentials`). Otherwise, one in-memory key
+per process is generated on first use.
 """
 
 from __future__ import annotations
@@ -24,11 +22,9 @@ if TYPE_CHECKING:
 
 
 ISSUER = "https://kubernetes.default.svc.cluster.local"
-LEGACY_ISSUER = "kubernetes/serviceaccount"
-"""Of tokens that Secrets keep, which last as long as those."""
+LEGACY_ISSUER = "kubernetes/serviceaccount"  # issuer of the non-expiring tokens stored in Secrets
 AUDIENCE = "https://kubernetes.default.svc"
-API_AUDIENCES = (AUDIENCE, ISSUER)
-"""For whom a token may be made that the API server takes."""
+API_AUDIENCES = (AUDIENCE, ISSUER)  # audiences that the API server accepts
 CONFIGURATION_PATH, JWKS_PATH = "/.well-known/openid-configuration", "/openid/v1/jwks"
 _ALGORITHM = "RS256"
 _CREDENTIAL_PREFIX = "authentication.kubernetes.io/"
@@ -36,7 +32,7 @@ _LEGACY_PREFIX = "kubernetes.io/serviceaccount/"
 
 
 class SigningKey:
-    """Signs tokens, and knows those that it has signed.  pem: of `new_key`; None: made when it is needed."""
+    """An RSA key for tokens. It is loaded from `pem`, or generated on first use if `pem` is None."""
 
     def __init__(self, pem: bytes | None = None) -> None:
         self._pem = pem
@@ -54,7 +50,7 @@ class SigningKey:
 
     @cached_property
     def id(self) -> str:
-        """By which tokens and the key set name it."""
+        """The key ID (`kid`) in token headers and in the JSON Web Key Set."""
         from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
         der = self.private.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
@@ -71,7 +67,7 @@ def _generate_key() -> RSAPrivateKey:
 
 
 def new_key() -> bytes:
-    """A new private key, in PEM."""
+    """Generate a private key in PEM format."""
     from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
     return _generate_key().private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
@@ -82,10 +78,10 @@ def _b64url_encode(data: bytes) -> str:
 
 
 def _b64url_decode(text: str) -> bytes:
-    """ValueError for what is written in any way but ours: a token has one text only."""
+    """Decode unpadded base64url. Raise `ValueError` if the encoding is not canonical."""
     data = base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
     if _b64url_encode(data) != text:
-        raise ValueError("no base64 of a token")
+        raise ValueError("non-canonical base64url encoding")
     return data
 
 
@@ -98,7 +94,7 @@ def sign_token(claims: JsonObject, key: SigningKey = PROCESS_SIGNING_KEY) -> str
 
 
 def unverified_issuer(token: str) -> str:
-    """Who made a token, as it says itself; "" for what is none."""
+    """Return the `iss` claim of a token without verifying it, or "" if the token is malformed."""
     parts = token.split(".")
     if len(parts) != 3:
         return ""
@@ -139,7 +135,7 @@ def build_jwks(key: SigningKey = PROCESS_SIGNING_KEY) -> JsonObject:
 
 
 def openid_configuration(address: str) -> JsonObject:
-    """The OpenID provider configuration of a server at this address (`host:port`)."""
+    """Return the OpenID provider configuration of the server at `host:port`."""
     return {
         "issuer": ISSUER,
         "jwks_uri": f"https://{address}{JWKS_PATH}",
@@ -150,7 +146,7 @@ def openid_configuration(address: str) -> JsonObject:
 
 
 def legacy_claims(account: JsonObject, secret: str) -> JsonObject:
-    """Of the token that a Secret of this name keeps.  account: metadata of the ServiceAccount."""
+    """Build the claims of a legacy token from the ServiceAccount's metadata and the name of its Secret."""
     namespace, name = account["namespace"], account["name"]
     return {
         "iss": LEGACY_ISSUER,
@@ -163,7 +159,7 @@ def legacy_claims(account: JsonObject, secret: str) -> JsonObject:
 
 
 def private_claims(claims: JsonObject) -> JsonObject:
-    """Whose token it is and what it is bound to: `namespace`, `serviceaccount` and perhaps `pod`, `node`, `secret`."""
+    """Return a token's `namespace` and `serviceaccount` claims, and any bound `pod`, `node` or `secret`."""
     if claims.get("iss") != LEGACY_ISSUER:
         details: JsonObject = claims["kubernetes.io"]
         return details
@@ -179,7 +175,7 @@ def private_claims(claims: JsonObject) -> JsonObject:
 
 
 def user_from_claims(claims: JsonObject) -> User:
-    """The user a ServiceAccount is by a token of these claims."""
+    """Return the user that a ServiceAccount token with these claims authenticates as."""
     details = private_claims(claims)
     extra: dict[str, list[str]] = {}
     if "jti" in claims:

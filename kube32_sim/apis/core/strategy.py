@@ -17,7 +17,7 @@ _ENFORCE_MOUNTABLE_SECRETS = "kubernetes.io/enforce-mountable-secrets"
 
 
 class NodeStrategy(Strategy):
-    """A node may be created with its status; after that the status has its own subresource."""
+    """Strategy for Nodes, which, unlike most kinds, may be created with a status."""
 
     status_is_report = True
 
@@ -30,7 +30,7 @@ class NodeStrategy(Strategy):
             status["allocatable"] = dict(status["capacity"])
 
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
-        """Upstream's nodes keep everything they come with, but for a configuration that nothing reads any more."""
+        """Keep the status, and drop only the obsolete dynamic kubelet configuration fields."""
         obj["spec"].pop("configSource", None)
         obj["status"].pop("config", None)
 
@@ -56,17 +56,17 @@ class NodeStrategy(Strategy):
 
 
 def _sync_pod_cidrs(spec: JsonObject) -> None:
-    """podCIDR rules over podCIDRs: a list that does not start with it becomes that one range."""
-    first, ranges = spec.get("podCIDR"), spec.get("podCIDRs")
-    if first:
-        if not ranges or ranges[0] != first:
-            spec["podCIDRs"] = [first]
-    elif ranges:
-        spec["podCIDR"] = ranges[0]
+    """Sync `podCIDR` with the first entry of `podCIDRs`. On a mismatch, `podCIDR` takes precedence."""
+    primary, cidrs = spec.get("podCIDR"), spec.get("podCIDRs")
+    if primary:
+        if not cidrs or cidrs[0] != primary:
+            spec["podCIDRs"] = [primary]
+    elif cidrs:
+        spec["podCIDR"] = cidrs[0]
 
 
 class NamespaceStrategy(Strategy):
-    """A namespace ends in two steps: deleted it is Terminating, and it goes when its own finalizers are gone."""
+    """Strategy for Namespaces. A deleted namespace stays Terminating until `spec.finalizers` is empty."""
 
     returns_deleted = True
 
@@ -82,7 +82,7 @@ class NamespaceStrategy(Strategy):
         obj["status"] = {"phase": "Active"}
 
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
-        """An ordinary write keeps the finalizers of the spec; `finalize` changes only them (and metadata)."""
+        """Preserve the status, and allow `spec.finalizers` to change only through `/finalize`."""
         obj["status"] = old.get("status", {})
         if context.subresource == "finalize":
             obj["spec"] = {key: value for key, value in obj.get("spec", {}).items() if value}
@@ -104,21 +104,21 @@ class NamespaceStrategy(Strategy):
         return validate_dns1123_label(name, prefix=prefix)
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
-        path, found = "spec.finalizers", []
+        path, errors = "spec.finalizers", []
         for finalizer in obj["spec"].get("finalizers") or ():
-            found += validate_finalizers([finalizer], path)
-            found += [
-                FieldError(wrong.reason, path, wrong.message)
-                for wrong in validate_finalizer_names([finalizer], context.resource_type, path)
+            errors += validate_finalizers([finalizer], path)
+            errors += [
+                FieldError(error.reason, path, error.message)
+                for error in validate_finalizer_names([finalizer], context.resource_type, path)
             ]
-        return found
+        return errors
 
     def validate_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         deleting = "deletionTimestamp" in obj["metadata"]
-        phase, wanted = obj["status"].get("phase", ""), "Terminating" if deleting else "Active"
-        if phase == wanted:
+        phase, expected = obj["status"].get("phase", ""), "Terminating" if deleting else "Active"
+        if phase == expected:
             return []
-        reason = f"may only be '{wanted}' if `deletionTimestamp` is {'not empty' if deleting else 'empty'}"
+        reason = f"may only be '{expected}' if `deletionTimestamp` is {'not empty' if deleting else 'empty'}"
         return [invalid_value("status.Phase", phase, reason)]
 
 
@@ -134,17 +134,17 @@ class ServiceAccountStrategy(Strategy):
         _clean_secret_references(obj)
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        had = old is not None and _ENFORCE_MOUNTABLE_SECRETS in (old["metadata"].get("annotations") or {})
-        if had or _ENFORCE_MOUNTABLE_SECRETS not in (obj["metadata"].get("annotations") or {}):
+        was_annotated = old is not None and _ENFORCE_MOUNTABLE_SECRETS in (old["metadata"].get("annotations") or {})
+        if was_annotated or _ENFORCE_MOUNTABLE_SECRETS not in (obj["metadata"].get("annotations") or {}):
             return []
         reason = "deprecated in v1.32+; prefer separate namespaces to isolate access to mounted secrets"
         return [f"metadata.annotations[{_ENFORCE_MOUNTABLE_SECRETS}]: {reason}"]
 
 
 def _clean_secret_references(account: JsonObject) -> None:
-    """References to secrets keep nothing but the name: the secrets are in the account's own namespace."""
+    """Reduce each secret reference to its name, because the Secrets are in the account's namespace."""
     if secrets := account.get("secrets"):
-        account["secrets"] = [{"name": each["name"]} if each.get("name") else {} for each in secrets]
+        account["secrets"] = [{"name": secret["name"]} if secret.get("name") else {} for secret in secrets]
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {

@@ -1,7 +1,7 @@
-"""EndpointSlices of a Service: which endpoint is in which slice, and the objects.  Pure.
+"""Distribute the endpoints of a Service across EndpointSlices.
 
-As kube-controller-manager does it, a pod stays in the slice that it is in: who comes fills up a slice that has room,
-who goes leaves a gap, and nothing is moved together again.  Where pods are is read from the slices before.
+As in kube-controller-manager, pods stay in their current slice, new pods fill slices with free capacity, and slices are
+never compacted.
 """
 
 from __future__ import annotations
@@ -25,14 +25,13 @@ from kube32_sim.apis.discovery.endpoints import (
 )
 
 MAX_ENDPOINTS_PER_SLICE = 100
-"""Endpoints in one EndpointSlice."""
 SERVICE_LABEL = "kubernetes.io/service-name"
 MANAGED_BY, MANAGER = "endpointslice.kubernetes.io/managed-by", "endpointslice-controller.k8s.io"
 
 
 @dataclass(slots=True, eq=False)
 class _Slice:
-    """One slice.  uids: of the pods that are in it already.  ports, members: what is to be in it."""
+    """A slice being planned. `uids` are its current pods; `ports` and `members` are its desired content."""
 
     name: str
     family: str
@@ -42,35 +41,28 @@ class _Slice:
 
 
 def compute_slices(
-    service: JsonObject, pods: Iterable[JsonObject], before: Iterable[JsonObject] = ()
+    service: JsonObject, pods: Iterable[JsonObject], existing: Iterable[JsonObject] = ()
 ) -> list[JsonObject]:
-    """The discovery.k8s.io/v1 EndpointSlices of a Service; none where it selects no pods."""
-    return build_slices(service, collect_pod_endpoints(service, pods), before) if selects_pods(service) else []
+    """Return the EndpointSlices of a Service for the given pods, or `[]` if it does not select pods."""
+    return build_slices(service, collect_pod_endpoints(service, pods), existing) if selects_pods(service) else []
 
 
 def build_slices(
-    service: JsonObject, entries: Sequence[PodEndpoint], before: Iterable[JsonObject] = ()
+    service: JsonObject, entries: Sequence[PodEndpoint], existing: Iterable[JsonObject] = ()
 ) -> list[JsonObject]:
-    """The EndpointSlices of a Service that has_endpoints, made of its pods' entries; without pods one empty slice.
-
-    before: its slices as they are.
-    """
-    known = [_parse_slice(obj) for obj in before if _owner_uid(obj) == service["metadata"]["uid"]]
-    known.sort(key=lambda part: part.name)
-    names = _generate_names(service["metadata"], {part.name for part in known})
-    made: list[JsonObject] = []
+    """Build a Service's EndpointSlices, reusing `existing` ones. An IP family without pods gets an empty slice."""
+    owned = [_parse_slice(obj) for obj in existing if _owner_uid(obj) == service["metadata"]["uid"]]
+    owned.sort(key=lambda slice_: slice_.name)
+    names = _generate_names(service["metadata"], {slice_.name for slice_ in owned})
+    result: list[JsonObject] = []
     for family in ip_families(service):
-        there = [part for part in known if part.family == family]
-        parts = _assign_slices(family, group_by_ports(entries, family), there, names)
-        made += [_build_slice(service, part) for part in parts]
-    return made
-
-
-# who is where
+        family_slices = [slice_ for slice_ in owned if slice_.family == family]
+        slices = _assign_slices(family, group_by_ports(entries, family), family_slices, names)
+        result += [_build_slice(service, slice_) for slice_ in slices]
+    return result
 
 
 def _owner_uid(obj: JsonObject) -> str:
-    """The uid of the Service that a slice is of."""
     return next((owner["uid"] for owner in obj["metadata"].get("ownerReferences") or ()), "")
 
 
@@ -80,7 +72,7 @@ def _parse_slice(obj: JsonObject) -> _Slice:
 
 
 def _generate_names(metadata: JsonObject, taken: set[str]) -> Iterator[str]:
-    """Names for new slices: that of the first is the same whenever the Service has none."""
+    """Yield unused slice names, derived deterministically from the Service's name and UID."""
     number = 0
     while True:
         name = f"{metadata['name']}-{_suffix(metadata['uid'], number)}"
@@ -100,78 +92,72 @@ def _suffix(uid: str, number: int) -> str:
 
 
 def _assign_slices(
-    family: str, groups: dict[Ports, list[PodEndpoint]], there: Sequence[_Slice], names: Iterator[str]
+    family: str, groups: dict[Ports, list[PodEndpoint]], existing: Sequence[_Slice], names: Iterator[str]
 ) -> list[_Slice]:
-    """The slices of one family.  groups: entries by their ports.  there: the slices before."""
-    going_on, spare = _match_existing_slices(groups, there)
-    made: list[_Slice] = []
+    """Assign the endpoints of one IP family, grouped by ports, to existing or new slices."""
+    slices_by_ports, spare = _match_existing_slices(groups, existing)
+    result: list[_Slice] = []
     for ports, entries in sorted(groups.items()):
-        parts = going_on.get(ports, [])
-        made += _fill_slices(family, ports, entries, parts, spare, names)
-    return made or [_reuse_or_create(family, spare, names)]
+        slices = slices_by_ports.get(ports, [])
+        result += _fill_slices(family, ports, entries, slices, spare, names)
+    return result or [_reuse_or_create(family, spare, names)]
 
 
 def _match_existing_slices(
-    groups: dict[Ports, list[PodEndpoint]], there: Sequence[_Slice]
+    groups: dict[Ports, list[PodEndpoint]], existing: Sequence[_Slice]
 ) -> tuple[dict[Ports, list[_Slice]], list[_Slice]]:
-    """(slices by the ports that they go on with, slices in which nobody is left).
-
-    It is those that most of its pods have now.
-    """
-    ports_of = {entry.uid: ports for ports, entries in groups.items() for entry in entries}
-    going_on: dict[Ports, list[_Slice]] = {}
+    """Group existing slices by the ports that most of their pods now have, and also return the empty slices."""
+    ports_by_uid = {entry.uid: ports for ports, entries in groups.items() for entry in entries}
+    slices_by_ports: dict[Ports, list[_Slice]] = {}
     spare = []
-    for part in there:
-        now = Counter(ports_of[uid] for uid in part.uids if uid in ports_of)
-        if not now:
-            spare.append(part)
+    for slice_ in existing:
+        counts = Counter(ports_by_uid[uid] for uid in slice_.uids if uid in ports_by_uid)
+        if not counts:
+            spare.append(slice_)
             continue
-        most = min(now, key=lambda ports: (-now[ports], ports))
-        going_on.setdefault(most, []).append(part)
-    return going_on, spare
+        most_common = min(counts, key=lambda ports: (-counts[ports], ports))
+        slices_by_ports.setdefault(most_common, []).append(slice_)
+    return slices_by_ports, spare
 
 
 def _fill_slices(
     family: str,
     ports: Ports,
     entries: list[PodEndpoint],
-    parts: list[_Slice],
+    slices: list[_Slice],
     spare: list[_Slice],
     names: Iterator[str],
 ) -> list[_Slice]:
-    """The slices of the pods that share these ports: where they are, then the fullest that have room, then more."""
-    where = {uid: part for part in parts for uid in part.uids}
-    loose = []
+    """Assign endpoints with the same ports: to their current slice, else the fullest with room, else a new one."""
+    slice_by_uid = {uid: slice_ for slice_ in slices for uid in slice_.uids}
+    unassigned = []
     for entry in entries:
-        part = where.get(entry.uid)
-        if part is None:
-            loose.append(entry)
+        slice_ = slice_by_uid.get(entry.uid)
+        if slice_ is None:
+            unassigned.append(entry)
         else:
-            part.members.append(entry)
-    made = list(parts)
-    for part in sorted(parts, key=lambda part: (-len(part.members), part.name)):
-        room = MAX_ENDPOINTS_PER_SLICE - len(part.members)
-        part.members += loose[:room]
-        loose = loose[room:]
-    while loose:
-        part = _reuse_or_create(family, spare, names)
-        part.members, loose = loose[:MAX_ENDPOINTS_PER_SLICE], loose[MAX_ENDPOINTS_PER_SLICE:]
-        made.append(part)
-    for part in made:
-        part.ports = ports
-        part.members.sort(key=lambda entry: entry.order)
-    return made
+            slice_.members.append(entry)
+    result = list(slices)
+    for slice_ in sorted(slices, key=lambda slice_: (-len(slice_.members), slice_.name)):
+        free = MAX_ENDPOINTS_PER_SLICE - len(slice_.members)
+        slice_.members += unassigned[:free]
+        unassigned = unassigned[free:]
+    while unassigned:
+        slice_ = _reuse_or_create(family, spare, names)
+        slice_.members, unassigned = unassigned[:MAX_ENDPOINTS_PER_SLICE], unassigned[MAX_ENDPOINTS_PER_SLICE:]
+        result.append(slice_)
+    for slice_ in result:
+        slice_.ports = ports
+        slice_.members.sort(key=lambda entry: entry.order)
+    return result
 
 
 def _reuse_or_create(family: str, spare: list[_Slice], names: Iterator[str]) -> _Slice:
-    """One of the slices that nobody is left in, or a new one."""
+    """Return a spare empty slice, or create a new one."""
     return spare.pop(0) if spare else _Slice(next(names), family)
 
 
-# objects
-
-
-def _build_slice(service: JsonObject, part: _Slice) -> JsonObject:
+def _build_slice(service: JsonObject, slice_: _Slice) -> JsonObject:
     metadata = service["metadata"]
     labels = {
         **metadata.get("labels", {}),
@@ -181,14 +167,14 @@ def _build_slice(service: JsonObject, part: _Slice) -> JsonObject:
     owner = {"apiVersion": "v1", "kind": "Service", "name": metadata["name"], "uid": metadata["uid"]}
     return {
         "metadata": {
-            "name": part.name,
+            "name": slice_.name,
             "generateName": f"{metadata['name']}-",
             "namespace": metadata["namespace"],
             "generation": 1,
             "labels": with_headless_label(service, labels),
             "ownerReferences": [{**owner, "controller": True, "blockOwnerDeletion": True}],
         },
-        "addressType": part.family,
-        "endpoints": [entry.endpoint for entry in part.members],
-        "ports": [build_port(*port, in_slice=True) for port in part.ports],
+        "addressType": slice_.family,
+        "endpoints": [entry.endpoint for entry in slice_.members],
+        "ports": [build_port(*port, in_slice=True) for port in slice_.ports],
     }

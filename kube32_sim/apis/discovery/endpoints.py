@@ -1,12 +1,9 @@
-"""What pods mean to a Service that selects them, and the Endpoints that follow.  Pure; the order of pods is no matter.
+"""Compute the Endpoints of a Service from the pods that it selects.
 
-The rules are kube32's: a pod that is Running and Ready is an address, every other one with an IP a notReadyAddress,
-whatever the Service's publishNotReadyAddresses; pods that are terminating are left out, and those on which the
-Service's ports resolve to different numbers are told apart.  The form is kube-controller-manager's.
-
-What one pod contributes is an `PodEndpoint`: whoever keeps those need not look at a pod again until it has changed.
-`endpoint_slices` makes the other form of them.  Nothing here gives an object a uid, a creationTimestamp or a
-resourceVersion: whoever keeps it does.
+The rules are those of kube32: Running and Ready pods are listed in `addresses`, and other pods with an IP in
+`notReadyAddresses`, regardless of `publishNotReadyAddresses`. Terminating pods are omitted. The output has
+kube-controller-manager's format and does not depend on the order of the pods. The caller sets the UID, creation
+timestamp and resourceVersion.
 """
 
 from __future__ import annotations
@@ -19,17 +16,16 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_ready, is_terminating
 from kube32_sim.apis.ip_validation import parse_ip
 
-Ports = tuple[tuple[str, int, str, str], ...]
-"""Resolved ports of a Service on a pod: (name, number, protocol, appProtocol)."""
+Ports = tuple[tuple[str, int, str, str], ...]  # (name, number, protocol, appProtocol), resolved for a pod
 
 HEADLESS_LABEL = "service.kubernetes.io/headless"
 
 
 @dataclass(frozen=True, slots=True)
 class PodEndpoint:
-    """What one address of a pod means to a Service.  Never changes, nor do the objects in it: they are shared.
+    """One pod IP as an endpoint of a Service. It is cached and shared, so do not modify its contents.
 
-    uid: the pod's.
+    `address` is its entry in an Endpoints object, and `endpoint` its entry in an EndpointSlice.
     """
 
     family: str
@@ -42,21 +38,23 @@ class PodEndpoint:
 
 
 def selects_pods(service: JsonObject) -> bool:
-    """Whether a Service selects pods."""
+    """Return whether a Service has a selector and is not of type ExternalName."""
     spec = service.get("spec", {})
     return bool(spec.get("selector")) and spec.get("type") != "ExternalName"
 
 
 def pod_endpoints(service: JsonObject, pod: JsonObject) -> tuple[PodEndpoint, ...]:
-    """What a selected pod contributes: nothing while it has no address, or is terminating."""
+    """Return a pod's endpoint for each IP family of the Service, or none if the pod is terminating."""
     if is_terminating(pod):
         return ()
-    found = ((family, _pod_ip(pod, family)) for family in ip_families(service))
-    return tuple(_build_pod_endpoint(service, pod, family, address) for family, address in found if address is not None)
+    addresses = ((family, _pod_ip(pod, family)) for family in ip_families(service))
+    return tuple(
+        _build_pod_endpoint(service, pod, family, address) for family, address in addresses if address is not None
+    )
 
 
 def compute_endpoints(service: JsonObject, pods: Iterable[JsonObject]) -> JsonObject | None:
-    """The v1 Endpoints of a Service; None where it has none (no selector, ExternalName)."""
+    """Return the Endpoints of a Service for the given pods, or None if it does not select pods."""
     return build_endpoints(service, collect_pod_endpoints(service, pods)) if selects_pods(service) else None
 
 
@@ -65,7 +63,7 @@ def collect_pod_endpoints(service: JsonObject, pods: Iterable[JsonObject]) -> li
 
 
 def build_endpoints(service: JsonObject, entries: Iterable[PodEndpoint]) -> JsonObject:
-    """The Endpoints of a Service that has_endpoints, made of its pods' entries."""
+    """Build the Endpoints object of a Service from the endpoints of its pods."""
     metadata = service["metadata"]
     labels = {**metadata.get("labels", {}), "endpoints.kubernetes.io/managed-by": "endpoint-controller"}
     obj: JsonObject = {
@@ -86,19 +84,16 @@ def build_endpoints(service: JsonObject, entries: Iterable[PodEndpoint]) -> Json
 
 
 def ip_families(service: JsonObject) -> list[str]:
-    """The address families of a Service, the first of which its Endpoints have."""
-    found: list[str] = service["spec"].get("ipFamilies") or ["IPv4"]
-    return found
+    """Return the IP families of a Service, primary family first."""
+    families: list[str] = service["spec"].get("ipFamilies") or ["IPv4"]
+    return families
 
 
 def with_headless_label(service: JsonObject, labels: dict[str, str]) -> dict[str, str]:
-    """The labels, with that of headless Services where this is one."""
+    """Return `labels` with the headless label added or removed to match the Service."""
     if service["spec"].get("clusterIP") == "None":
         return {**labels, HEADLESS_LABEL: ""}
     return {key: value for key, value in labels.items() if key != HEADLESS_LABEL}
-
-
-# pods and ports
 
 
 def _build_pod_endpoint(service: JsonObject, pod: JsonObject, family: str, address: str) -> PodEndpoint:
@@ -116,7 +111,7 @@ def _build_pod_endpoint(service: JsonObject, pod: JsonObject, family: str, addre
 
 
 def group_by_ports(entries: Iterable[PodEndpoint], family: str) -> dict[Ports, list[PodEndpoint]]:
-    """Entries by the ports that the Service has on their pods, in the order of their addresses."""
+    """Group the endpoints of an IP family by their resolved ports, sorted by address."""
     groups: dict[Ports, list[PodEndpoint]] = {}
     for entry in sorted(entries, key=_SORT_KEY):
         if entry.family == family:
@@ -125,9 +120,9 @@ def group_by_ports(entries: Iterable[PodEndpoint], family: str) -> dict[Ports, l
 
 
 def _pod_ip(pod: JsonObject, family: str) -> str | None:
-    """The pod's address of a family; None while it has none."""
+    """Return the pod's IP in the given family, or None."""
     status = pod.get("status", {})
-    for entry in (status.get("podIP"), *(one.get("ip") for one in status.get("podIPs", ()))):
+    for entry in (status.get("podIP"), *(item.get("ip") for item in status.get("podIPs", ()))):
         if entry and (":" in entry) == (family == "IPv6"):
             address: str = entry
             return address
@@ -135,25 +130,25 @@ def _pod_ip(pod: JsonObject, family: str) -> str | None:
 
 
 def _resolve_ports(service: JsonObject, pod: JsonObject) -> Ports:
-    found = []
+    resolved = []
     for port in service["spec"].get("ports", ()):
         number = _port_number(port, pod)
         if number is not None:
             protocol = port.get("protocol", "TCP")
-            found.append((port.get("name", ""), number, protocol, port.get("appProtocol", "")))
-    return tuple(found)
+            resolved.append((port.get("name", ""), number, protocol, port.get("appProtocol", "")))
+    return tuple(resolved)
 
 
 def _port_number(port: JsonObject, pod: JsonObject) -> int | None:
-    """Where a Service port leads on this pod; None where a named targetPort is not among its container ports.
+    """Resolve a Service port's `targetPort` on a pod, or return None if the pod has no port of that name.
 
-    Of several ports of that name the first with the Service's protocol counts; sidecars come last.
+    The first port with a matching name and protocol wins. Sidecars are searched last.
     """
     target = port.get("targetPort") or port["port"]
     if isinstance(target, int):
         return target
     spec = pod["spec"]
-    sidecars = (one for one in spec.get("initContainers", ()) if one.get("restartPolicy") == "Always")
+    sidecars = (item for item in spec.get("initContainers", ()) if item.get("restartPolicy") == "Always")
     for container in (*spec.get("containers", ()), *sidecars):
         for candidate in container.get("ports", ()):
             if candidate.get("name") == target and candidate.get("protocol", "TCP") == port.get("protocol", "TCP"):
@@ -174,7 +169,7 @@ def _hostname(service: JsonObject, pod: JsonObject) -> dict[str, str]:
 
 
 def _common_fields(service: JsonObject, pod: JsonObject) -> JsonObject:
-    """What an endpoint address has in both forms."""
+    """Return the fields that Endpoints addresses and EndpointSlice endpoints share."""
     common: JsonObject = dict(_hostname(service, pod))
     if pod["spec"].get("nodeName"):
         common["nodeName"] = pod["spec"]["nodeName"]
@@ -199,9 +194,6 @@ def _address_sort_key(address: str) -> bytes:
         return address.encode()
     parsed = parse_ip(address)
     return address.encode() if parsed is None else parsed.packed
-
-
-# Endpoints
 
 
 def _build_subset(ports: Ports, members: Sequence[PodEndpoint]) -> JsonObject:

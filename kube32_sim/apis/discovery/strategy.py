@@ -34,12 +34,12 @@ class EndpointSliceStrategy(Strategy):
             endpoint.setdefault("conditions", {})
 
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
-        """Labels count as content here: consumers act on them."""
+        """Also increment the generation when labels change, because consumers act on them."""
         super().prepare_update(obj, old, context)
-        metadata, before = obj["metadata"], old["metadata"]
-        if metadata.get("generation") == before.get("generation"):
-            labels_changed = (metadata.get("labels") or {}) != (before.get("labels") or {})
-            metadata["generation"] = before.get("generation", 0) + labels_changed
+        metadata, old_metadata = obj["metadata"], old["metadata"]
+        if metadata.get("generation") == old_metadata.get("generation"):
+            labels_changed = (metadata.get("labels") or {}) != (old_metadata.get("labels") or {})
+            metadata["generation"] = old_metadata.get("generation", 0) + labels_changed
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return endpoints.validate_endpoint_slice(obj)
@@ -50,7 +50,7 @@ class EndpointSliceStrategy(Strategy):
         )
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        return warnings.endpoint_slice_warnings(obj, new=old is None)
+        return warnings.endpoint_slice_warnings(obj, is_create=old is None)
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {

@@ -1,7 +1,6 @@
-"""Which columns a kind has when it is printed: `columns_for`.
+"""Table columns that `kubectl get` prints for built-in kinds.
 
-One module per area, each with a dict `COLUMNS` of (group, kind); a kind without an entry shows its name and when it was
-made, as upstream's default does.
+Each module defines `COLUMNS`, keyed by (group, kind). Other kinds show their name and creation time.
 """
 
 from __future__ import annotations
@@ -37,5 +36,5 @@ _BY_KIND: dict[tuple[str, str], Columns] = {
 
 
 def columns_for(group: str, kind: str) -> Columns:
-    """The columns of a built-in kind."""
+    """Return the table columns of a built-in kind."""
     return _BY_KIND.get((group, kind), DEFAULT_COLUMNS)

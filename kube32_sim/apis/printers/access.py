@@ -1,4 +1,4 @@
-"""Printing columns of what governs requests: roles, certificates, admission, flow control, aggregated services."""
+"""Table columns for role bindings, CSRs, admission configuration, flow control and APIServices."""
 
 from __future__ import annotations
 
@@ -39,9 +39,9 @@ def _print_binding(obj: JsonObject) -> Sequence[Cell]:
 
 def _format_signing_status(obj: JsonObject) -> str:
     status = nested_map(obj, "status")
-    found = {condition.get("type") for condition in status.get("conditions") or ()}
-    words = ["Denied" if "Denied" in found else "Approved" if "Approved" in found else "Pending"]
-    if "Failed" in found:
+    conditions = {condition.get("type") for condition in status.get("conditions") or ()}
+    words = ["Denied" if "Denied" in conditions else "Approved" if "Approved" in conditions else "Pending"]
+    if "Failed" in conditions:
         words.append("Failed")
     if status.get("certificate"):
         words.append("Issued")
@@ -88,7 +88,7 @@ def _format_param_ref(spec: JsonObject) -> str:
 
 
 def _format_go_selector(selector: JsonObject) -> str:
-    """A label selector as Go prints the struct, which is what upstream shows here."""
+    """Format a label selector as a Go struct, as upstream does in this column."""
     labels = nested_map(selector, "matchLabels")
     pairs = "".join(f"{key}: {labels[key]}," for key in sorted(labels))
     expressions = "".join(
@@ -145,8 +145,8 @@ def _format_available(obj: JsonObject) -> str:
 
 def _print_api_service(obj: JsonObject) -> Sequence[Cell]:
     service = nested_map(obj, "spec").get("service")
-    where = "Local" if service is None else f"{service.get('namespace', '')}/{service.get('name', '')}"
-    return name_of(obj), where, _format_available(obj), age_of(obj)
+    location = "Local" if service is None else f"{service.get('namespace', '')}/{service.get('name', '')}"
+    return name_of(obj), location, _format_available(obj), age_of(obj)
 
 
 _BINDING_COLUMNS = Columns(
@@ -154,19 +154,19 @@ _BINDING_COLUMNS = Columns(
         NAME,
         string_column("Role", "The role that is granted."),
         AGE,
-        string_column("Users", "Users it is granted to.", wide=True),
-        string_column("Groups", "Groups it is granted to.", wide=True),
-        string_column("ServiceAccounts", "Service accounts it is granted to.", wide=True),
+        string_column("Users", "Users in the binding.", wide=True),
+        string_column("Groups", "Groups in the binding.", wide=True),
+        string_column("ServiceAccounts", "Service accounts in the binding.", wide=True),
     ),
     _print_binding,
 )
-_WEBHOOKS_COLUMNS = Columns((NAME, integer_column("Webhooks", "How many webhooks there are."), AGE), _print_webhooks)
-_PARAM_KIND = string_column("ParamKind", "The kind of the objects with its parameters.")
+_WEBHOOKS_COLUMNS = Columns((NAME, integer_column("Webhooks", "The number of webhooks."), AGE), _print_webhooks)
+_PARAM_KIND = string_column("ParamKind", "The kind of the policy's parameter objects.")
 _POLICY_BINDING_COLUMNS = Columns(
     (
         NAME,
         string_column("PolicyName", "The policy that is bound."),
-        string_column("ParamRef", "Where its parameters are."),
+        string_column("ParamRef", "The name or selector of the parameter objects."),
         AGE,
     ),
     _print_policy_binding,
@@ -180,29 +180,29 @@ COLUMNS = {
         (
             NAME,
             AGE,
-            string_column("SignerName", "Who is asked to sign."),
-            string_column("Requestor", "Who asks."),
+            string_column("SignerName", "The requested signer."),
+            string_column("Requestor", "The user who created the request."),
             string_column("RequestedDuration", "How long the certificate should be valid."),
-            string_column("Condition", "How far the request is."),
+            string_column("Condition", "The approval and issuance status."),
         ),
         _print_signing_request,
     ),
     (_ADMISSION, "MutatingWebhookConfiguration"): _WEBHOOKS_COLUMNS,
     (_ADMISSION, "ValidatingWebhookConfiguration"): _WEBHOOKS_COLUMNS,
     (_ADMISSION, "ValidatingAdmissionPolicy"): Columns(
-        (NAME, integer_column("Validations", "How many rules there are."), _PARAM_KIND, AGE), _print_validating_policy
+        (NAME, integer_column("Validations", "The number of validations."), _PARAM_KIND, AGE), _print_validating_policy
     ),
     (_ADMISSION, "MutatingAdmissionPolicy"): Columns(
-        (NAME, integer_column("Mutations", "How many changes there are."), _PARAM_KIND, AGE), _print_mutating_policy
+        (NAME, integer_column("Mutations", "The number of mutations."), _PARAM_KIND, AGE), _print_mutating_policy
     ),
     (_ADMISSION, "ValidatingAdmissionPolicyBinding"): _POLICY_BINDING_COLUMNS,
     (_ADMISSION, "MutatingAdmissionPolicyBinding"): _POLICY_BINDING_COLUMNS,
     ("flowcontrol.apiserver.k8s.io", "FlowSchema"): Columns(
         (
             NAME,
-            string_column("PriorityLevel", "The priority level of its requests."),
+            string_column("PriorityLevel", "The priority level of matching requests."),
             string_column("MatchingPrecedence", "Lower numbers are tried first."),
-            string_column("DistinguisherMethod", "How its requests are told apart."),
+            string_column("DistinguisherMethod", "How requests are divided into flows."),
             AGE,
             string_column("MissingPL", "Whether the priority level does not exist."),
         ),
@@ -211,11 +211,11 @@ COLUMNS = {
     ("flowcontrol.apiserver.k8s.io", "PriorityLevelConfiguration"): Columns(
         (
             NAME,
-            string_column("Type", "Whether its requests are limited."),
-            string_column("NominalConcurrencyShares", "Its share of the server."),
-            string_column("Queues", "How many queues it has."),
+            string_column("Type", "Whether requests are limited or exempt."),
+            string_column("NominalConcurrencyShares", "The share of the server's concurrency limit."),
+            string_column("Queues", "The number of queues."),
             string_column("HandSize", "How many queues a flow may use."),
-            string_column("QueueLengthLimit", "How many requests a queue holds."),
+            string_column("QueueLengthLimit", "The maximum number of requests per queue."),
             AGE,
         ),
         _print_priority_level,
@@ -224,7 +224,7 @@ COLUMNS = {
         (
             NAME,
             string_column("Service", "The service that serves the group."),
-            string_column("Available", "Whether it can be reached."),
+            string_column("Available", "Whether the API service is available."),
             AGE,
         ),
         _print_api_service,

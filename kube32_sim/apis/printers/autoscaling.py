@@ -1,4 +1,4 @@
-"""Printing columns of horizontal pod autoscalers and of scales."""
+"""Table columns for HorizontalPodAutoscalers and Scales."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers.helpers import AGE, NAME, age_of, int_or_zero, integer_column, nested_map, string_column
 
 _MAX_METRICS_SHOWN = 2
-_FIELDS = {
+_SOURCE_FIELDS = {
     "External": "external",
     "Pods": "pods",
     "Object": "object",
@@ -20,12 +20,12 @@ _FIELDS = {
 
 
 def _format_metric(spec: JsonObject, status: JsonObject) -> str:
-    """One metric as `current/target`."""
+    """Format a metric as `current/target`."""
     kind = spec.get("type", "")
-    if kind not in _FIELDS:
+    if kind not in _SOURCE_FIELDS:
         return "<unknown type>"
-    source = nested_map(spec, _FIELDS[kind])
-    target, current = nested_map(source, "target"), nested_map(status, _FIELDS[kind], "current")
+    source = nested_map(spec, _SOURCE_FIELDS[kind])
+    target, current = nested_map(source, "target"), nested_map(status, _SOURCE_FIELDS[kind], "current")
     average = target.get("averageValue")
     if kind == "Pods":
         return f"{current.get('averageValue', '<unknown>')}/{average or '0'}"
@@ -38,24 +38,24 @@ def _format_metric(spec: JsonObject, status: JsonObject) -> str:
     return f"{current.get('value', '<unknown>')}/{target.get('value', '0')}"
 
 
-def _format_percent(value: JsonObject, nothing: str) -> str:
+def _format_percent(value: JsonObject, placeholder: str) -> str:
     utilization = value.get("averageUtilization")
-    return nothing if utilization is None else f"{utilization}%"
+    return placeholder if utilization is None else f"{utilization}%"
 
 
 def _format_targets(spec: JsonObject, status: JsonObject) -> str:
     metrics = spec.get("metrics") or ()
     if not metrics:
         return _format_v1_target(spec, status)
-    found = status.get("currentMetrics") or ()
-    texts = [_format_metric(metric, found[i] if i < len(found) else {}) for i, metric in enumerate(metrics)]
+    current = status.get("currentMetrics") or ()
+    texts = [_format_metric(metric, current[i] if i < len(current) else {}) for i, metric in enumerate(metrics)]
     if len(texts) > _MAX_METRICS_SHOWN:
         return f"{', '.join(texts[:_MAX_METRICS_SHOWN])} + {len(texts) - _MAX_METRICS_SHOWN} more..."
     return ", ".join(texts)
 
 
 def _format_v1_target(spec: JsonObject, status: JsonObject) -> str:
-    """The one metric that autoscaling/v1 knows."""
+    """Format the CPU utilization metric of an autoscaling/v1 autoscaler."""
     target = spec.get("targetCPUUtilizationPercentage")
     if target is None:
         return "<none>"
@@ -86,11 +86,11 @@ COLUMNS = {
     ("autoscaling", "HorizontalPodAutoscaler"): Columns(
         (
             NAME,
-            string_column("Reference", "What is scaled."),
-            string_column("Targets", "The metrics: as measured, and as wanted."),
-            string_column("MinPods", "The fewest pods there may be."),
-            string_column("MaxPods", "The most pods there may be."),
-            string_column("Replicas", "How many pods there are."),
+            string_column("Reference", "The object that is scaled."),
+            string_column("Targets", "The current and target value of each metric."),
+            string_column("MinPods", "The minimum number of replicas."),
+            string_column("MaxPods", "The maximum number of replicas."),
+            string_column("Replicas", "The current number of replicas."),
             AGE,
         ),
         _print_autoscaler,
@@ -98,8 +98,8 @@ COLUMNS = {
     ("autoscaling", "Scale"): Columns(
         (
             ColumnDefinition("Name", NAME.description),
-            integer_column("Desired", "How many pods there should be."),
-            integer_column("Available", "How many pods there are."),
+            integer_column("Desired", "The desired number of replicas."),
+            integer_column("Available", "The current number of replicas."),
             AGE,
         ),
         _print_scale,

@@ -1,4 +1,4 @@
-"""Printing columns of config maps, secrets, service accounts, quotas, component statuses and events."""
+"""Table columns for ConfigMaps, Secrets, ServiceAccounts, ResourceQuotas, ComponentStatuses and Events."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ def _print_secret(obj: JsonObject) -> Sequence[Cell]:
 def _print_resource_quota(obj: JsonObject) -> Sequence[Cell]:
     hard, used = nested_map(obj, "status", "hard"), nested_map(obj, "status", "used")
     texts = {resource: f"{resource}: {used.get(resource, '0')}/{hard[resource]}" for resource in sorted(hard)}
-    requests = [shown for resource, shown in texts.items() if not resource.startswith("limits.")]
-    limits = [shown for resource, shown in texts.items() if resource.startswith("limits.")]
+    requests = [text for resource, text in texts.items() if not resource.startswith("limits.")]
+    limits = [text for resource, text in texts.items() if resource.startswith("limits.")]
     return name_of(obj), ", ".join(requests), ", ".join(limits), age_of(obj)
 
 
@@ -39,14 +39,14 @@ def _format_event_source(component: str, instance: str) -> str:
 
 
 def _print_event(obj: JsonObject) -> Sequence[Cell]:
-    """An event of the core group, or of events.k8s.io, where the same fields have other names."""
+    """Return the cells of an Event in either its core/v1 or its events.k8s.io form."""
     first = obj.get("firstTimestamp") or obj.get("deprecatedFirstTimestamp") or obj.get("eventTime") or ""
     last = obj.get("lastTimestamp") or obj.get("deprecatedLastTimestamp") or first
     count = obj.get("count") or obj.get("deprecatedCount") or 1
     if (series := obj.get("series")) is not None:
         last, count = series.get("lastObservedTime") or "", series.get("count") or 0
-    about = nested_map(obj, "involvedObject") or nested_map(obj, "regarding")
-    kind, name = about.get("kind", "").lower(), about.get("name")
+    involved = nested_map(obj, "involvedObject") or nested_map(obj, "regarding")
+    kind, name = involved.get("kind", "").lower(), involved.get("name")
     source = nested_map(obj, "source") or nested_map(obj, "deprecatedSource")
     component = source.get("component") or obj.get("reportingComponent") or obj.get("reportingController") or ""
     return (
@@ -54,7 +54,7 @@ def _print_event(obj: JsonObject) -> Sequence[Cell]:
         obj.get("type", ""),
         obj.get("reason", ""),
         f"{kind}/{name}" if name else kind,
-        about.get("fieldPath", ""),
+        involved.get("fieldPath", ""),
         _format_event_source(component, source.get("host") or obj.get("reportingInstance") or ""),
         (obj.get("message") or obj.get("note") or "").strip(),
         Age(first),
@@ -65,27 +65,27 @@ def _print_event(obj: JsonObject) -> Sequence[Cell]:
 
 _EVENT_COLUMNS = Columns(
     (
-        string_column("Last Seen", "Time since it last happened."),
+        string_column("Last Seen", "Time since the event last occurred."),
         string_column("Type", "Normal or Warning."),
-        string_column("Reason", "What happened, in a word."),
-        string_column("Object", "What it happened to."),
-        string_column("Subobject", "Which part of the object it concerns.", wide=True),
-        string_column("Source", "Who reported it.", wide=True),
-        string_column("Message", "What happened, in full."),
-        string_column("First Seen", "Time since it first happened.", wide=True),
-        string_column("Count", "How often it happened.", wide=True),
+        string_column("Reason", "A short, machine-readable reason for the event."),
+        string_column("Object", "The object that the event is about."),
+        string_column("Subobject", "The field path within the object.", wide=True),
+        string_column("Source", "The component that reported the event.", wide=True),
+        string_column("Message", "A human-readable description of the event."),
+        string_column("First Seen", "Time since the event first occurred.", wide=True),
+        string_column("Count", "The number of occurrences.", wide=True),
         ColumnDefinition("Name", NAME.description, format="name", priority=1),
     ),
     _print_event,
 )
 
 COLUMNS = {
-    ("", "ConfigMap"): Columns((NAME, string_column("Data", "How many entries there are."), AGE), _print_config_map),
+    ("", "ConfigMap"): Columns((NAME, string_column("Data", "The number of data keys."), AGE), _print_config_map),
     ("", "Secret"): Columns(
         (
             NAME,
-            string_column("Type", "What kind of secret it is."),
-            string_column("Data", "How many entries there are."),
+            string_column("Type", "The type of the secret."),
+            string_column("Data", "The number of data keys."),
             AGE,
         ),
         _print_secret,
@@ -94,8 +94,8 @@ COLUMNS = {
     ("", "ResourceQuota"): Columns(
         (
             NAME,
-            string_column("Request", "Used and allowed: counts of objects and sums of requests."),
-            string_column("Limit", "Used and allowed: sums of limits."),
+            string_column("Request", "Usage and quota for object counts and resource requests."),
+            string_column("Limit", "Usage and quota for resource limits."),
             AGE,
         ),
         _print_resource_quota,
@@ -104,8 +104,8 @@ COLUMNS = {
         (
             NAME,
             string_column("Status", "Whether the component is healthy."),
-            string_column("Message", "What it says."),
-            string_column("Error", "What is wrong."),
+            string_column("Message", "The message from the health check."),
+            string_column("Error", "The error from the health check."),
         ),
         _print_component_status,
     ),

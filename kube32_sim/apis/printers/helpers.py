@@ -1,4 +1,4 @@
-"""Small helpers that the printing columns of all areas share."""
+"""Column definitions and cell formatters that all table printers share."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ NAME = ColumnDefinition("Name", "The object's name, unique among its kind in its
 AGE = ColumnDefinition("Age", "Time since the object was created.")
 CONTAINERS = ColumnDefinition("Containers", "The names of the template's containers.", priority=1)
 IMAGES = ColumnDefinition("Images", "The images of the template's containers.", priority=1)
-SELECTOR = ColumnDefinition("Selector", "Which pods belong to the object.", priority=1)
+SELECTOR = ColumnDefinition("Selector", "The label selector for the object's pods.", priority=1)
 
 
 def string_column(name: str, description: str, *, wide: bool = False) -> ColumnDefinition:
@@ -33,15 +33,15 @@ def age_of(obj: JsonObject) -> Age:
 
 
 def nested_map(obj: Mapping[str, Any], *path: str) -> JsonObject:
-    """The object at a path, or an empty one."""
-    found: Any = obj
+    """Return the nested dict at a path, or an empty dict if it is missing."""
+    value: Any = obj
     for name in path:
-        found = found.get(name) or {}
-    return found  # type: ignore[no-any-return]
+        value = value.get(name) or {}
+    return value  # type: ignore[no-any-return]
 
 
 def condition_status(conditions: Iterable[JsonObject], kind: str) -> str:
-    """The status of the first condition of a type; "" where there is none."""
+    """Return the status of the first condition of a type, or "" if there is none."""
     return next((condition.get("status", "") for condition in conditions if condition.get("type") == kind), "")
 
 
@@ -54,12 +54,12 @@ def containers_and_images(template: JsonObject) -> tuple[str, str]:
 
 
 def format_labels(labels: Mapping[str, str] | None) -> str:
-    """`a=b,c=d`; `<none>` for no labels."""
+    """Format labels as `a=b,c=d`, or as `<none>` if there are none."""
     return ",".join(f"{key}={labels[key]}" for key in sorted(labels)) if labels else "<none>"
 
 
 def format_selector(selector: JsonObject | None) -> str:
-    """A label selector as `kubectl -l` would take it; "" where it selects everything or nothing."""
+    """Format a label selector in `kubectl -l` syntax. A null or empty selector becomes ""."""
     if not selector:
         return ""
     parts = [(key, f"{key}={value}") for key, value in (selector.get("matchLabels") or {}).items()]
@@ -82,15 +82,14 @@ def selector_or_none(selector: JsonObject | None) -> str:
     return format_selector(selector) or "<none>"
 
 
-def format_truncated(items: Sequence[str], maximum: int = 3, nothing: str = "<unset>") -> str:
-    """The first few items, and how many more there are."""
+def format_truncated(items: Sequence[str], maximum: int = 3, placeholder: str = "<unset>") -> str:
+    """Join up to `maximum` items, followed by the number of omitted ones."""
     if len(items) > maximum:
         return f"{','.join(items[:maximum])} + {len(items) - maximum} more..."
-    return ",".join(items) or nothing
+    return ",".join(items) or placeholder
 
 
 def int_or_zero(value: Any) -> int:
-    """A count that may be absent."""
     return value or 0
 
 

@@ -1,4 +1,4 @@
-"""Printing columns of services, their endpoints, ingresses, network policies and addresses."""
+"""Table columns for Services, Endpoints, EndpointSlices and the networking.k8s.io kinds."""
 
 from __future__ import annotations
 
@@ -72,8 +72,8 @@ def _subset_addresses(subset: JsonObject) -> list[str]:
 
 def _print_endpoints(obj: JsonObject) -> Sequence[Cell]:
     subsets = obj.get("subsets")
-    found = [address for subset in subsets or () for address in _subset_addresses(subset)]
-    return name_of(obj), format_truncated(found, nothing="") if subsets else "<none>", age_of(obj)
+    addresses = [address for subset in subsets or () for address in _subset_addresses(subset)]
+    return name_of(obj), format_truncated(addresses, placeholder="") if subsets else "<none>", age_of(obj)
 
 
 def _format_slice_port(port: JsonObject) -> str:
@@ -91,7 +91,7 @@ def _format_hosts(rules: Sequence[JsonObject]) -> str:
     hosts: list[str] = []
     for rule in rules:
         if len(hosts) == 3:
-            # As upstream counts: rules without a host are among those that are not shown.
+            # As upstream, count rules without a host as omitted too.
             return f"{','.join(hosts)} + {len(rules) - 3} more..."
         if host := rule.get("host"):
             hosts.append(host)
@@ -113,12 +113,12 @@ def _print_ingress(obj: JsonObject) -> Sequence[Cell]:
 def _print_ingress_class(obj: JsonObject) -> Sequence[Cell]:
     spec = nested_map(obj, "spec")
     parameters = spec.get("parameters")
-    shown = "<none>"
+    reference = "<none>"
     if parameters is not None:
         group = parameters.get("apiGroup")
         kind = parameters.get("kind", "") + (f".{group}" if group is not None else "")
-        shown = f"{kind}/{parameters.get('name', '')}"
-    return name_of(obj), spec.get("controller", ""), shown, age_of(obj)
+        reference = f"{kind}/{parameters.get('name', '')}"
+    return name_of(obj), spec.get("controller", ""), reference, age_of(obj)
 
 
 def _print_network_policy(obj: JsonObject) -> Sequence[Cell]:
@@ -142,10 +142,10 @@ COLUMNS = {
     ("", "Service"): Columns(
         (
             NAME,
-            string_column("Type", "How the service is reached."),
-            string_column("Cluster-IP", "Its address in the cluster."),
-            string_column("External-IP", "Its addresses outside the cluster."),
-            string_column("Port(s)", "Its ports, with node ports, and their protocols."),
+            string_column("Type", "How the service is exposed."),
+            string_column("Cluster-IP", "The primary cluster IP of the service."),
+            string_column("External-IP", "The external addresses of the service."),
+            string_column("Port(s)", "The ports, node ports and protocols of the service."),
             AGE,
             SELECTOR,
         ),
@@ -157,7 +157,7 @@ COLUMNS = {
     ("discovery.k8s.io", "EndpointSlice"): Columns(
         (
             NAME,
-            string_column("AddressType", "The kind of the addresses."),
+            string_column("AddressType", "IPv4, IPv6 or FQDN."),
             string_column("Ports", "The ports of each endpoint."),
             string_column("Endpoints", "The addresses of the endpoints."),
             AGE,
@@ -167,10 +167,10 @@ COLUMNS = {
     ("networking.k8s.io", "Ingress"): Columns(
         (
             NAME,
-            string_column("Class", "The ingress class that serves it."),
-            string_column("Hosts", "The hosts it has rules for."),
-            string_column("Address", "Where it is reached."),
-            string_column("Ports", "The ports it opens."),
+            string_column("Class", "The name of the IngressClass."),
+            string_column("Hosts", "The hosts that the rules match."),
+            string_column("Address", "The addresses of the load balancer."),
+            string_column("Ports", "The ports that the ingress exposes."),
             AGE,
         ),
         _print_ingress,
@@ -178,19 +178,19 @@ COLUMNS = {
     ("networking.k8s.io", "IngressClass"): Columns(
         (
             NAME,
-            string_column("Controller", "Who serves ingresses of the class."),
-            string_column("Parameters", "An object with more settings."),
+            string_column("Controller", "The controller that implements the class."),
+            string_column("Parameters", "The object that configures the controller."),
             AGE,
         ),
         _print_ingress_class,
     ),
     ("networking.k8s.io", "NetworkPolicy"): Columns(
-        (NAME, string_column("Pod-Selector", "The pods it rules."), AGE), _print_network_policy
+        (NAME, string_column("Pod-Selector", "The pods that the policy applies to."), AGE), _print_network_policy
     ),
     ("networking.k8s.io", "ServiceCIDR"): Columns(
-        (NAME, string_column("CIDRs", "Its ranges of addresses."), AGE), _print_service_cidr
+        (NAME, string_column("CIDRs", "The IP ranges for services."), AGE), _print_service_cidr
     ),
     ("networking.k8s.io", "IPAddress"): Columns(
-        (NAME, string_column("ParentRef", "What uses the address."), AGE), _print_ip_address
+        (NAME, string_column("ParentRef", "The object that uses the address."), AGE), _print_ip_address
     ),
 }

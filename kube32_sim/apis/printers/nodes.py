@@ -1,4 +1,4 @@
-"""Printing columns of nodes, leases, runtime classes and namespaces."""
+"""Table columns for Nodes, Leases, RuntimeClasses and Namespaces."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ ROLE_LABEL = "kubernetes.io/role"
 
 def _format_status(node: JsonObject) -> str:
     ready = condition_status(nested_map(node, "status").get("conditions") or (), "Ready")
-    words = {"": "Unknown", "True": "Ready"}.get(ready, "NotReady")
-    return f"{words},SchedulingDisabled" if nested_map(node, "spec").get("unschedulable") else words
+    status = {"": "Unknown", "True": "Ready"}.get(ready, "NotReady")
+    return f"{status},SchedulingDisabled" if nested_map(node, "spec").get("unschedulable") else status
 
 
 def _format_roles(node: JsonObject) -> str:
@@ -71,8 +71,8 @@ COLUMNS = {
     ("", "Node"): Columns(
         (
             NAME,
-            string_column("Status", "Whether the node is ready, and takes pods."),
-            string_column("Roles", "The node's roles, by its labels."),
+            string_column("Status", "Whether the node is ready and schedulable."),
+            string_column("Roles", "The node's roles, derived from its labels."),
             AGE,
             string_column("Version", "The version of the node's kubelet."),
             string_column("Internal-IP", "The node's first internal address.", wide=True),
@@ -87,9 +87,9 @@ COLUMNS = {
         (NAME, string_column("Status", "Whether the namespace is active."), AGE), _print_namespace
     ),
     ("coordination.k8s.io", "Lease"): Columns(
-        (NAME, string_column("Holder", "Who holds the lease."), AGE), _print_lease
+        (NAME, string_column("Holder", "The identity of the lease holder."), AGE), _print_lease
     ),
     ("node.k8s.io", "RuntimeClass"): Columns(
-        (NAME, string_column("Handler", "The runtime's configuration."), AGE), _print_runtime_class
+        (NAME, string_column("Handler", "The container runtime handler."), AGE), _print_runtime_class
     ),
 }

@@ -1,4 +1,4 @@
-"""Printing columns of pods and of what carries a pod template only."""
+"""Table columns for Pods and PodTemplates."""
 
 from __future__ import annotations
 
@@ -21,21 +21,20 @@ from kube32_sim.apis.printers.helpers import (
 
 @dataclass(slots=True)
 class _PodSummary:
-    """What the containers' statuses come to: the Status column, ready containers, restarts and the time of the last."""
+    """Container statuses aggregated for the Status, Ready and Restarts columns."""
 
     reason: str
     ready: int = 0
     restarts: int = 0
     last_restart: str = ""
 
-    def restarted(self, status: JsonObject) -> None:
+    def add_restarts(self, status: JsonObject) -> None:
         self.restarts += status.get("restartCount") or 0
         finished = nested_map(status, "lastState", "terminated").get("finishedAt") or ""
-        self.last_restart = max(self.last_restart, finished)  # RFC 3339 in UTC and whole seconds sorts as text
+        self.last_restart = max(self.last_restart, finished)  # These UTC timestamps sort correctly as strings.
 
 
-def _is_restartable(container: JsonObject | None) -> bool:
-    """A sidecar: an init container that keeps running."""
+def _is_sidecar(container: JsonObject | None) -> bool:
     return container is not None and container.get("restartPolicy") == "Always"
 
 
@@ -58,14 +57,14 @@ def _init_reason(status: JsonObject, index: int, total: int) -> str:
 
 
 def _summarize_init(summary: _PodSummary, sidecars: _PodSummary, pod: JsonObject) -> bool:
-    """Count in the init containers up to the first that is not done; whether there is such a one."""
+    """Add init containers to the summary up to the first unfinished one, and return whether there is one."""
     containers = nested_map(pod, "spec").get("initContainers") or ()
     by_name = {container.get("name"): container for container in containers}
     for index, status in enumerate(nested_map(pod, "status").get("initContainerStatuses") or ()):
-        summary.restarted(status)
-        sidecar = _is_restartable(by_name.get(status.get("name")))
+        summary.add_restarts(status)
+        sidecar = _is_sidecar(by_name.get(status.get("name")))
         if sidecar:
-            sidecars.restarted(status)
+            sidecars.add_restarts(status)
         terminated = nested_map(status, "state").get("terminated")
         if terminated is not None and not terminated.get("exitCode"):
             continue
@@ -77,10 +76,10 @@ def _summarize_init(summary: _PodSummary, sidecars: _PodSummary, pod: JsonObject
 
 
 def _summarize_containers(summary: _PodSummary, status: JsonObject) -> None:
-    """Count in the ordinary containers; the first one with something to tell gives the reason."""
+    """Add regular containers to the summary. The first waiting or terminated one determines the reason."""
     running = False
     for container in reversed(status.get("containerStatuses") or ()):
-        summary.restarted(container)
+        summary.add_restarts(container)
         state = nested_map(container, "state")
         if waiting := nested_map(state, "waiting").get("reason"):
             summary.reason = waiting
@@ -109,7 +108,7 @@ def _summarize(pod: JsonObject) -> _PodSummary:
     sidecars = _PodSummary("")
     initializing = bool(status.get("initContainerStatuses")) and _summarize_init(summary, sidecars, pod)
     if not initializing or _is_condition_true(status, "Initialized"):
-        # From here on restarts of init containers are history, but for those of sidecars.
+        # After initialization, restarts of init containers count only if they are sidecars.
         summary.restarts, summary.last_restart = sidecars.restarts, sidecars.last_restart
         _summarize_containers(summary, status)
     if "deletionTimestamp" in pod["metadata"]:
@@ -142,7 +141,7 @@ def _format_pod_ip(status: JsonObject) -> str:
 def _print_pod(pod: JsonObject) -> Sequence[Cell]:
     spec, status = nested_map(pod, "spec"), nested_map(pod, "status")
     summary = _summarize(pod)
-    total = len(spec.get("containers") or ()) + sum(map(_is_restartable, spec.get("initContainers") or ()))
+    total = len(spec.get("containers") or ()) + sum(map(_is_sidecar, spec.get("initContainers") or ()))
     return (
         name_of(pod),
         f"{summary.ready}/{total}",
@@ -181,14 +180,14 @@ COLUMNS = {
     ("", "Pod"): Columns(
         (
             NAME,
-            string_column("Ready", "Containers that are ready, of all."),
-            string_column("Status", "What the containers come to: the phase, or why it is not reached."),
-            string_column("Restarts", "How often containers were restarted, and when the last one was."),
+            string_column("Ready", "The number of ready containers out of the total."),
+            string_column("Status", "The pod's phase, or the reason why a container is not running."),
+            string_column("Restarts", "The number of container restarts and the time since the last one."),
             AGE,
             string_column("IP", "The pod's first address.", wide=True),
             string_column("Node", "The node the pod is bound to.", wide=True),
-            string_column("Nominated Node", "The node on which others make room for the pod.", wide=True),
-            string_column("Readiness Gates", "Readiness gates that are met, of all.", wide=True),
+            string_column("Nominated Node", "The node on which pods are being preempted for this pod.", wide=True),
+            string_column("Readiness Gates", "The number of satisfied readiness gates out of the total.", wide=True),
         ),
         _print_pod,
         _pod_conditions,

@@ -1,4 +1,4 @@
-"""Printing columns of the simulator's own types."""
+"""Table columns for the simulator's own resource types."""
 
 from __future__ import annotations
 
@@ -25,17 +25,17 @@ COLUMNS = {
     (sim.GROUP, "Clock"): Columns(
         (
             NAME,
-            string_column("Mode", "Real, or Virtual: it moves only when it is advanced."),
-            string_column("Now", "The time by this clock."),
+            string_column("Mode", "Real or Virtual. A virtual clock moves only when it is advanced."),
+            string_column("Now", "The current time of the clock."),
         ),
         _print_clock,
     ),
     (sim.GROUP, "Fork"): Columns(
         (
             NAME,
-            string_column("Server", "Where it is served."),
-            string_column("Revision", "The resourceVersion from which it goes its own way."),
-            string_column("Forked", "What time it was then, by the clocks of both."),
+            string_column("Server", "The URL of the fork's API server."),
+            string_column("Revision", "The resourceVersion at which the cluster was forked."),
+            string_column("Forked", "The cluster time at which the fork was created."),
         ),
         _print_fork,
     ),

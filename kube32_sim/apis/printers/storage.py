@@ -1,4 +1,4 @@
-"""Printing columns of volumes, claims, storage classes and CSI objects, and of devices that pods claim."""
+"""Table columns for volumes, claims, storage classes, CSI objects and dynamic resource allocation."""
 
 from __future__ import annotations
 
@@ -25,15 +25,20 @@ from kube32_sim.apis.printers.helpers import (
     string_column,
 )
 
-_MODES = {"ReadWriteOnce": "RWO", "ReadOnlyMany": "ROX", "ReadWriteMany": "RWX", "ReadWriteOncePod": "RWOP"}
+_ACCESS_MODE_ABBREVIATIONS = {
+    "ReadWriteOnce": "RWO",
+    "ReadOnlyMany": "ROX",
+    "ReadWriteMany": "RWX",
+    "ReadWriteOncePod": "RWOP",
+}
 
 
 def _format_modes(modes: Sequence[str] | None) -> str:
-    return ",".join(short for mode, short in _MODES.items() if mode in (modes or ()))
+    return ",".join(short for mode, short in _ACCESS_MODE_ABBREVIATIONS.items() if mode in (modes or ()))
 
 
-def _format_class_name(obj: JsonObject, marks: Sequence[str]) -> str:
-    return f"{name_of(obj)} (default)" if is_default(obj, marks) else name_of(obj)
+def _format_class_name(obj: JsonObject, default_keys: Sequence[str]) -> str:
+    return f"{name_of(obj)} (default)" if is_default(obj, default_keys) else name_of(obj)
 
 
 def _format_phase(obj: JsonObject) -> str:
@@ -144,21 +149,21 @@ def _print_resource_slice(obj: JsonObject) -> Sequence[Cell]:
 
 
 _VOLUME_MODE = string_column("VolumeMode", "File system or block device.", wide=True)
-_ATTRIBUTES = string_column("VolumeAttributesClass", "The class of the volume's changeable attributes.")
-_STORAGE_CLASS = string_column("StorageClass", "The class of storage.")
+_ATTRIBUTES = string_column("VolumeAttributesClass", "The name of the VolumeAttributesClass.")
+_STORAGE_CLASS = string_column("StorageClass", "The name of the StorageClass.")
 
 COLUMNS = {
     ("", "PersistentVolume"): Columns(
         (
             NAME,
-            string_column("Capacity", "How much it holds."),
-            string_column("Access Modes", "How it can be mounted."),
-            string_column("Reclaim Policy", "What happens to it when it is released."),
-            string_column("Status", "Whether it is free, bound or released."),
-            string_column("Claim", "The claim it is bound to."),
+            string_column("Capacity", "The size of the volume."),
+            string_column("Access Modes", "How the volume can be mounted."),
+            string_column("Reclaim Policy", "What happens to the volume when it is released."),
+            string_column("Status", "The phase of the volume."),
+            string_column("Claim", "The claim that the volume is bound to."),
             _STORAGE_CLASS,
             _ATTRIBUTES,
-            string_column("Reason", "Why it is in a failed state."),
+            string_column("Reason", "The reason why the volume failed."),
             AGE,
             _VOLUME_MODE,
         ),
@@ -167,9 +172,9 @@ COLUMNS = {
     ("", "PersistentVolumeClaim"): Columns(
         (
             NAME,
-            string_column("Status", "Whether it is bound."),
-            string_column("Volume", "The volume it is bound to."),
-            string_column("Capacity", "How much the volume holds."),
+            string_column("Status", "The phase of the claim."),
+            string_column("Volume", "The volume that the claim is bound to."),
+            string_column("Capacity", "The size of the bound volume."),
             string_column("Access Modes", "How the volume can be mounted."),
             _STORAGE_CLASS,
             _ATTRIBUTES,
@@ -181,10 +186,10 @@ COLUMNS = {
     ("storage.k8s.io", "StorageClass"): Columns(
         (
             NAME,
-            string_column("Provisioner", "Who makes volumes of the class."),
+            string_column("Provisioner", "The provisioner that creates volumes of this class."),
             string_column("ReclaimPolicy", "What happens to volumes that are released."),
             string_column("VolumeBindingMode", "When claims are bound."),
-            string_column("AllowVolumeExpansion", "Whether volumes may grow."),
+            string_column("AllowVolumeExpansion", "Whether volumes can be expanded."),
             AGE,
         ),
         _print_storage_class,
@@ -195,26 +200,26 @@ COLUMNS = {
     ("storage.k8s.io", "VolumeAttachment"): Columns(
         (
             NAME,
-            ColumnDefinition("Attacher", "The driver that attaches.", format="name"),
-            string_column("PV", "The volume."),
-            string_column("Node", "The node it is attached to."),
-            boolean_column("Attached", "Whether it is attached."),
+            ColumnDefinition("Attacher", "The driver that attaches the volume.", format="name"),
+            string_column("PV", "The name of the PersistentVolume."),
+            string_column("Node", "The node that the volume is attached to."),
+            boolean_column("Attached", "Whether the volume is attached."),
             AGE,
         ),
         _print_attachment,
     ),
     ("storage.k8s.io", "CSINode"): Columns(
-        (NAME, integer_column("Drivers", "How many drivers the node has."), AGE), _print_csi_node
+        (NAME, integer_column("Drivers", "The number of CSI drivers on the node."), AGE), _print_csi_node
     ),
     ("storage.k8s.io", "CSIDriver"): Columns(
         (
             NAME,
             boolean_column("AttachRequired", "Whether volumes must be attached."),
-            boolean_column("PodInfoOnMount", "Whether the driver wants to know the pod."),
+            boolean_column("PodInfoOnMount", "Whether the driver needs pod information to mount a volume."),
             boolean_column("StorageCapacity", "Whether the driver reports capacity."),
-            string_column("TokenRequests", "Audiences of the tokens the driver wants."),
-            boolean_column("RequiresRepublish", "Whether volumes are published again and again."),
-            string_column("Modes", "The kinds of volumes the driver has."),
+            string_column("TokenRequests", "Audiences of the tokens that the driver requests."),
+            boolean_column("RequiresRepublish", "Whether volumes are republished periodically."),
+            string_column("Modes", "The supported volume lifecycle modes."),
             AGE,
         ),
         _print_csi_driver,
@@ -222,15 +227,15 @@ COLUMNS = {
     ("storage.k8s.io", "CSIStorageCapacity"): Columns(
         (
             NAME,
-            string_column("StorageClassName", "The class of storage."),
-            string_column("Capacity", "How much is left."),
+            string_column("StorageClassName", "The name of the StorageClass."),
+            string_column("Capacity", "The available capacity."),
         ),
         _print_csi_capacity,
     ),
     ("resource.k8s.io", "DeviceClass"): Columns((NAME, AGE), name_and_age),
     ("resource.k8s.io", "ResourceClaimTemplate"): Columns((NAME, AGE), name_and_age),
     ("resource.k8s.io", "ResourceClaim"): Columns(
-        (NAME, string_column("State", "How far the claim is."), AGE), _print_resource_claim
+        (NAME, string_column("State", "The allocation state of the claim."), AGE), _print_resource_claim
     ),
     ("resource.k8s.io", "ResourceSlice"): Columns(
         (

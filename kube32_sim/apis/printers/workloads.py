@@ -1,4 +1,4 @@
-"""Printing columns of what makes pods: deployments and their like, jobs, and what bounds or ranks pods."""
+"""Table columns for workloads, PodDisruptionBudgets and PriorityClasses."""
 
 from __future__ import annotations
 
@@ -93,16 +93,16 @@ def _print_daemon_set(obj: JsonObject) -> Sequence[Cell]:
 
 def _format_job_status(obj: JsonObject) -> str:
     conditions = nested_map(obj, "status").get("conditions") or ()
-    true = {kind for kind in _JOB_CONDITIONS if condition_status(conditions, kind) == "True"}
-    if is_terminating(obj) and not true & {"Complete", "Failed"}:
+    active = {kind for kind in _JOB_CONDITIONS if condition_status(conditions, kind) == "True"}
+    if is_terminating(obj) and not active & {"Complete", "Failed"}:
         return "Terminating"
-    return next((kind for kind in _JOB_CONDITIONS if kind in true), "Running")
+    return next((kind for kind in _JOB_CONDITIONS if kind in active), "Running")
 
 
 def _format_completions(spec: JsonObject, status: JsonObject) -> str:
-    succeeded, wanted = int_or_zero(status.get("succeeded")), spec.get("completions")
-    if wanted is not None:
-        return f"{succeeded}/{wanted}"
+    succeeded, desired = int_or_zero(status.get("succeeded")), spec.get("completions")
+    if desired is not None:
+        return f"{succeeded}/{desired}"
     parallelism = int_or_zero(spec.get("parallelism"))
     return f"{succeeded}/1 of {parallelism}" if parallelism > 1 else f"{succeeded}/1"
 
@@ -154,7 +154,7 @@ def _print_controller_revision(obj: JsonObject) -> Sequence[Cell]:
 
 
 def _format_owner(owner: JsonObject) -> str:
-    """`daemonset.apps/name`"""
+    """Format an owner reference as `daemonset.apps/name`."""
     group = owner.get("apiVersion", "").rpartition("/")[0]
     kind = owner.get("kind", "").lower()
     return f"{kind}.{group}/{owner.get('name', '')}" if group else f"{kind}/{owner.get('name', '')}"
@@ -179,9 +179,9 @@ def _print_priority_class(obj: JsonObject) -> Sequence[Cell]:
 _REPLICA_COLUMNS = Columns(
     (
         NAME,
-        integer_column("Desired", "How many pods there should be."),
-        integer_column("Current", "How many pods there are."),
-        integer_column("Ready", "How many pods are ready."),
+        integer_column("Desired", "Desired number of pods."),
+        integer_column("Current", "Current number of pods."),
+        integer_column("Ready", "Number of ready pods."),
         AGE,
         CONTAINERS,
         IMAGES,
@@ -194,9 +194,9 @@ COLUMNS = {
     ("apps", "Deployment"): Columns(
         (
             NAME,
-            string_column("Ready", "Pods that are ready, of those wanted."),
-            string_column("Up-to-date", "How many pods are of the current template."),
-            string_column("Available", "How many pods have been ready for long enough."),
+            string_column("Ready", "Ready pods out of the desired number."),
+            string_column("Up-to-date", "Number of pods that use the current template."),
+            string_column("Available", "Number of pods that have been ready for at least minReadySeconds."),
             AGE,
             CONTAINERS,
             IMAGES,
@@ -207,17 +207,17 @@ COLUMNS = {
     ("apps", "ReplicaSet"): _REPLICA_COLUMNS,
     ("", "ReplicationController"): Columns(_REPLICA_COLUMNS.definitions, _print_replication_controller),
     ("apps", "StatefulSet"): Columns(
-        (NAME, string_column("Ready", "Pods that are ready, of those wanted."), AGE, CONTAINERS, IMAGES),
+        (NAME, string_column("Ready", "Ready pods out of the desired number."), AGE, CONTAINERS, IMAGES),
         _print_stateful_set,
     ),
     ("apps", "DaemonSet"): Columns(
         (
             NAME,
-            integer_column("Desired", "How many nodes should run the pod."),
-            integer_column("Current", "How many nodes that should run the pod have it."),
-            integer_column("Ready", "How many nodes have a ready pod."),
-            integer_column("Up-to-date", "How many nodes have a pod of the current template."),
-            integer_column("Available", "How many nodes have a pod that has been ready for long enough."),
+            integer_column("Desired", "Number of nodes that should run the pod."),
+            integer_column("Current", "Number of eligible nodes that run the pod."),
+            integer_column("Ready", "Number of nodes with a ready pod."),
+            integer_column("Up-to-date", "Number of nodes whose pod uses the current template."),
+            integer_column("Available", "Number of nodes with an available pod."),
             string_column("Node Selector", "Labels of the nodes that should run the pod."),
             AGE,
             CONTAINERS,
@@ -229,8 +229,8 @@ COLUMNS = {
     ("apps", "ControllerRevision"): Columns(
         (
             NAME,
-            string_column("Controller", "What the revision belongs to."),
-            string_column("Revision", "Its number."),
+            string_column("Controller", "The controller that owns the revision."),
+            string_column("Revision", "The revision number."),
             AGE,
         ),
         _print_controller_revision,
@@ -238,8 +238,8 @@ COLUMNS = {
     ("batch", "Job"): Columns(
         (
             NAME,
-            string_column("Status", "How far the job is."),
-            string_column("Completions", "Pods that have succeeded, of those wanted."),
+            string_column("Status", "Status of the job."),
+            string_column("Completions", "Succeeded pods out of the desired number."),
             string_column("Duration", "How long the job took, or has been running."),
             AGE,
             CONTAINERS,
@@ -253,7 +253,7 @@ COLUMNS = {
             NAME,
             string_column("Schedule", "When jobs start, in cron format."),
             string_column("Timezone", "The time zone of the schedule."),
-            boolean_column("Suspend", "Whether new jobs are held back."),
+            boolean_column("Suspend", "Whether the creation of new jobs is suspended."),
             integer_column("Active", "How many jobs are running."),
             string_column("Last Schedule", "Time since the last job was started."),
             AGE,
@@ -267,7 +267,7 @@ COLUMNS = {
         (
             NAME,
             string_column("Min Available", "How many pods must stay available."),
-            string_column("Max Unavailable", "How many pods may be missing."),
+            string_column("Max Unavailable", "How many pods may be unavailable."),
             integer_column("Allowed Disruptions", "How many pods may be evicted now."),
             AGE,
         ),
@@ -276,10 +276,10 @@ COLUMNS = {
     ("scheduling.k8s.io", "PriorityClass"): Columns(
         (
             NAME,
-            integer_column("Value", "The priority of pods of the class."),
+            integer_column("Value", "The priority of pods in this class."),
             boolean_column("Global-Default", "Whether pods without a class get this one."),
             AGE,
-            string_column("PreemptionPolicy", "Whether pods of the class make others leave."),
+            string_column("PreemptionPolicy", "Whether pods in this class can preempt other pods."),
         ),
         _print_priority_class,
     ),

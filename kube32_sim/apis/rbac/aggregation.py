@@ -1,4 +1,4 @@
-"""ClusterRoles that are made of others, as upstream's clusterrole-aggregation controller makes them."""
+"""ClusterRole aggregation, following upstream's clusterrole-aggregation controller."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from kube32_sim.apimachinery.selectors import label_selector
 from kube32_sim.apimachinery.types import JsonObject
 
 
-def aggregate_rules(role: JsonObject, others: Sequence[JsonObject]) -> list[JsonObject]:
-    """The rules of a role with an aggregationRule: those of all roles it selects, each once, by their names' order."""
-    found: dict[bytes, JsonObject] = {}
-    in_order = sorted(others, key=lambda other: str(other["metadata"]["name"]))
+def aggregate_rules(role: JsonObject, cluster_roles: Sequence[JsonObject]) -> list[JsonObject]:
+    """Return the deduplicated rules of the roles that `role` aggregates, ordered by selector and role name."""
+    rules: dict[bytes, JsonObject] = {}
+    sorted_roles = sorted(cluster_roles, key=lambda other: str(other["metadata"]["name"]))
     for selector in map(label_selector, role["aggregationRule"].get("clusterRoleSelectors") or ()):
-        for other in in_order:
+        for other in sorted_roles:
             metadata = other["metadata"]
             if metadata["name"] != role["metadata"]["name"] and selector.matches(metadata.get("labels") or {}):
                 for rule in other.get("rules") or ():
-                    found.setdefault(orjson.dumps(rule, option=orjson.OPT_SORT_KEYS), rule)
-    return list(found.values())
+                    rules.setdefault(orjson.dumps(rule, option=orjson.OPT_SORT_KEYS), rule)
+    return list(rules.values())

@@ -1,7 +1,7 @@
-"""The RBAC authorizer: resolve roles and bindings into indexed rules for each user.
+"""The RBAC authorizer, which resolves roles and bindings into an index of rules for each user.
 
-Whoever keeps it up to date hands it every object of the four types (`apiserver/registry/rbac` follows the store).
-Bindings are found by their subjects; what a user holds is put together once and kept until any role or binding changes.
+`apiserver/registry/rbac` watches the store and passes in every role and binding. A user's index is built on first use
+and cached until any role or binding changes.
 """
 
 from __future__ import annotations
@@ -14,146 +14,146 @@ from kube32_sim.apimachinery.errors import aggregate, go_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import SERVICE_ACCOUNT_PREFIX, User
 
-# All that one user may do in one namespace, or cluster-wide: his rules in one index, asked for every request. Rules are
-# PolicyRule objects of rbac.authorization.k8s.io/v1. The matching is upstream's (`pkg/apis/rbac/v1`, `VerbMatches` and
-# its siblings); that only the first rule that allows something counts, and gives the reason, too.
-
-MAX_RULE_EXPANSION = 4096
-"""Combinations of verb, group and resource of a rule that are put into the index one by one."""
+MAX_RULE_EXPANSION = 4096  # rules with more verb, group and resource combinations are scanned, not indexed
 
 
 class _IndexEntry:
-    """Of one verb, group and resource: the number of the first rule for any name, and of the first for each name."""
+    """The first grants that allow a verb, group and resource: one for any object, and one per object name."""
 
-    __slots__ = ("any", "named")
+    __slots__ = ("any_name", "by_name")
 
     def __init__(self) -> None:
-        self.any: int | None = None
-        self.named: dict[str, int] | None = None
+        self.any_name: int | None = None
+        self.by_name: dict[str, int] | None = None
 
-    def add(self, number: int, names: Sequence[str] | None) -> None:
+    def add(self, position: int, names: Sequence[str] | None) -> None:
         if not names:
-            self.any = number if self.any is None else self.any
+            self.any_name = position if self.any_name is None else self.any_name
             return
-        if self.named is None:
-            self.named = {}
+        if self.by_name is None:
+            self.by_name = {}
         for name in names:
-            self.named.setdefault(name, number)
+            self.by_name.setdefault(name, position)
 
     def first(self, name: str) -> int | None:
-        if self.named is None:
-            return self.any
-        named = self.named.get(name)
-        return named if self.any is None or (named is not None and named < self.any) else self.any
+        if self.by_name is None:
+            return self.any_name
+        named = self.by_name.get(name)
+        return named if self.any_name is None or (named is not None and named < self.any_name) else self.any_name
 
 
 class GrantIndex:
-    """failures: what went wrong while the rules were looked for, as Go's errors say it."""
+    """Index of one user's permissions, either in one namespace or cluster-wide.
+
+    Matching follows upstream's `pkg/apis/rbac/v1`. The first matching grant provides the reason for the decision.
+
+    Attributes:
+        errors: Errors from resolving the user's roles, in upstream's wording.
+    """
 
     def __init__(self) -> None:
         self.errors: list[str] = []
         self._decisions: list[Decision] = []
-        self._cells: dict[str, dict[str, dict[str, _IndexEntry]]] = {}
+        self._entries: dict[str, dict[str, dict[str, _IndexEntry]]] = {}
         self._paths: dict[str, dict[str, int]] = {}
         self._prefixes: dict[str, list[tuple[str, int]]] = {}
         self._unindexed: list[tuple[int, JsonObject]] = []
 
     def add(self, source: str, rules: Sequence[JsonObject]) -> None:
-        """Rules that count after all that were added before.  source: the binding they are held by."""
-        number = len(self._decisions)
+        """Append the PolicyRules granted by the binding that `source` describes. Earlier grants take precedence."""
+        position = len(self._decisions)
         self._decisions.append(Decision(True, f"RBAC: allowed by {source}"))
         for rule in rules:
             if rule.get("nonResourceURLs"):
-                self._add_paths(number, rule)
+                self._add_paths(position, rule)
             if rule.get("resources"):
-                self._add_resources(number, rule)
+                self._add_resources(position, rule)
 
-    def _add_paths(self, number: int, rule: JsonObject) -> None:
+    def _add_paths(self, position: int, rule: JsonObject) -> None:
         for verb in rule["verbs"]:
             for path in rule["nonResourceURLs"]:
                 if path.endswith("*"):
-                    self._prefixes.setdefault(verb, []).append((path.rstrip("*"), number))
+                    self._prefixes.setdefault(verb, []).append((path.rstrip("*"), position))
                 else:
-                    self._paths.setdefault(verb, {}).setdefault(path, number)
+                    self._paths.setdefault(verb, {}).setdefault(path, position)
 
-    def _add_resources(self, number: int, rule: JsonObject) -> None:
+    def _add_resources(self, position: int, rule: JsonObject) -> None:
         verbs, groups, resources = rule["verbs"], rule.get("apiGroups") or (), rule["resources"]
         names = rule.get("resourceNames")
         if len(verbs) * len(groups) * len(resources) > MAX_RULE_EXPANSION:
-            self._unindexed.append((number, rule))
+            self._unindexed.append((position, rule))
             return
         for verb in verbs:
-            by_group = self._cells.setdefault(verb, {})
+            by_group = self._entries.setdefault(verb, {})
             for group in groups:
                 by_resource = by_group.setdefault(group, {})
                 for resource in resources:
-                    cell = by_resource.get(resource)
-                    if cell is None:
-                        cell = by_resource[resource] = _IndexEntry()
-                    cell.add(number, names)
+                    entry = by_resource.get(resource)
+                    if entry is None:
+                        entry = by_resource[resource] = _IndexEntry()
+                    entry.add(position, names)
 
     def decide(self, attributes: Attributes) -> Decision | None:
-        """None where nothing allows it."""
-        number = self._path_rule(attributes) if attributes.path else self._resource_rule(attributes)
-        return None if number is None else self._decisions[number]
+        """Return the decision of the first grant that allows the request, or None if there is none."""
+        position = self._match_path(attributes) if attributes.path else self._match_resource(attributes)
+        return None if position is None else self._decisions[position]
 
-    def _path_rule(self, attributes: Attributes) -> int | None:
-        found: list[int] = []
+    def _match_path(self, attributes: Attributes) -> int | None:
+        matches: list[int] = []
         for verb in (attributes.verb, "*"):
-            number = self._paths.get(verb, _NO_PATHS).get(attributes.path)
-            if number is not None:
-                found.append(number)
-            found += [each for prefix, each in self._prefixes.get(verb, ()) if attributes.path.startswith(prefix)]
-        return min(found, default=None)
+            position = self._paths.get(verb, _NO_PATHS).get(attributes.path)
+            if position is not None:
+                matches.append(position)
+            matches += [grant for prefix, grant in self._prefixes.get(verb, ()) if attributes.path.startswith(prefix)]
+        return min(matches, default=None)
 
-    def _resource_rule(self, attributes: Attributes) -> int | None:
+    def _match_resource(self, attributes: Attributes) -> int | None:
         resource, subresource = attributes.resource, attributes.subresource
-        wanted = (f"{resource}/{subresource}", "*", f"*/{subresource}") if subresource else (resource, "*")
+        patterns = (f"{resource}/{subresource}", "*", f"*/{subresource}") if subresource else (resource, "*")
         best: int | None = None
         for verb in (attributes.verb, "*"):
-            by_group = self._cells.get(verb)
+            by_group = self._entries.get(verb)
             if by_group is None:
                 continue
             for group in (attributes.group, "*"):
                 by_resource = by_group.get(group)
                 if by_resource is None:
                     continue
-                for each in wanted:
-                    cell = by_resource.get(each)
-                    if cell is not None:
-                        number = cell.first(attributes.name)
-                        if number is not None and (best is None or number < best):
-                            best = number
-        return self._wide_rule(attributes, wanted, best) if self._unindexed else best
+                for pattern in patterns:
+                    entry = by_resource.get(pattern)
+                    if entry is not None:
+                        position = entry.first(attributes.name)
+                        if position is not None and (best is None or position < best):
+                            best = position
+        return self._match_unindexed(attributes, patterns, best) if self._unindexed else best
 
-    def _wide_rule(self, attributes: Attributes, wanted: Sequence[str], best: int | None) -> int | None:
-        for number, rule in self._unindexed:
-            if (best is None or number < best) and _rule_allows(rule, attributes, wanted):
-                return number
+    def _match_unindexed(self, attributes: Attributes, patterns: Sequence[str], best: int | None) -> int | None:
+        for position, rule in self._unindexed:
+            if (best is None or position < best) and _rule_allows(rule, attributes, patterns):
+                return position
         return best
 
 
 _NO_PATHS: Mapping[str, int] = {}
 
 
-def _rule_allows(rule: JsonObject, attributes: Attributes, wanted: Sequence[str]) -> bool:
+def _rule_allows(rule: JsonObject, attributes: Attributes, patterns: Sequence[str]) -> bool:
     verbs, groups, names = rule["verbs"], rule["apiGroups"], rule.get("resourceNames")
     return (
         (attributes.verb in verbs or "*" in verbs)
         and (attributes.group in groups or "*" in groups)
-        and any(each in rule["resources"] for each in wanted)
+        and any(pattern in rule["resources"] for pattern in patterns)
         and (not names or attributes.name in names)
     )
 
 
 GROUP = "rbac.authorization.k8s.io"
-MAX_CACHED_USERS = 1024
-"""Of how many users, in each of their namespaces, it is kept what they hold: 50 KB of one with the role admin."""
+MAX_CACHED_USERS = 1024  # one entry per user and namespace; about 50 KB for the admin role
 _PLURALS = {"Role": "role", "ClusterRole": "clusterrole"}
 
 
 class _Binding(NamedTuple):
-    """subjects: (key, description) in order.  role: kind and name."""
+    """A parsed binding. `role` is (kind, name), and `subjects` holds (lookup key, description) pairs."""
 
     title: str
     role: tuple[str, str]
@@ -161,8 +161,10 @@ class _Binding(NamedTuple):
 
 
 class RbacAuthorizer:
-    """An `Authorizer` and its `RuleResolver` (`apimachinery.authorization`).  Namespace "": ClusterRoles and
-    ClusterRoleBindings."""
+    """RBAC implementation of `Authorizer` and `RuleResolver`.
+
+    An empty namespace argument refers to ClusterRoles and ClusterRoleBindings.
+    """
 
     def __init__(self) -> None:
         self._roles: dict[tuple[str, str], Sequence[JsonObject]] = {}
@@ -170,8 +172,6 @@ class RbacAuthorizer:
         self._by_subject: dict[str, dict[str, set[str]]] = {}
         self._grants: dict[tuple[str, tuple[str, ...], str], GrantIndex] = {}
         self.rule_resolver = self
-
-    # what there is
 
     def put_role(self, namespace: str, name: str, rules: Sequence[JsonObject]) -> None:
         self._roles[namespace, name] = rules
@@ -182,14 +182,16 @@ class RbacAuthorizer:
         self._grants.clear()
 
     def put_binding(self, namespace: str, name: str, obj: JsonObject) -> None:
-        """obj: a RoleBinding, or with namespace "" a ClusterRoleBinding."""
+        """Add or replace a RoleBinding, or a ClusterRoleBinding if `namespace` is empty."""
         self.drop_binding(namespace, name)
         reference = obj["roleRef"]
         kind, role = reference.get("kind", ""), reference.get("name", "")
-        of = f"{name}/{namespace}" if namespace else name
-        title = f"{'Role' if namespace else 'ClusterRole'}Binding {go_value(of)} of {kind} {go_value(role)} to "
-        described = [_parse_subject(subject, namespace) for subject in obj.get("subjects") or ()]
-        binding = _Binding(title, (kind, role), [each for each in described if each[0]])
+        qualified_name = f"{name}/{namespace}" if namespace else name
+        title = (
+            f"{'Role' if namespace else 'ClusterRole'}Binding {go_value(qualified_name)} of {kind} {go_value(role)} to "
+        )
+        subjects = [_parse_subject(subject, namespace) for subject in obj.get("subjects") or ()]
+        binding = _Binding(title, (kind, role), [parsed for parsed in subjects if parsed[0]])
         self._bindings.setdefault(namespace, {})[name] = binding
         keys = self._by_subject.setdefault(namespace, {})
         for key, _ in binding.subjects:
@@ -209,13 +211,12 @@ class RbacAuthorizer:
                 del self._bindings[namespace], self._by_subject[namespace]
         self._grants.clear()
 
-    # what is asked
-
     def decide(self, user: User, attributes: Attributes) -> Decision:
+        """Authorize a request. RBAC either allows it or has no opinion."""
         key = (user.name, user.groups, attributes.namespace)
         grants = self._grants.get(key)
         if grants is None:
-            grants = self._grants_of(user, attributes.namespace)
+            grants = self._build_index(user, attributes.namespace)
             if len(self._grants) >= MAX_CACHED_USERS:
                 del self._grants[next(iter(self._grants))]
             self._grants[key] = grants
@@ -224,31 +225,33 @@ class RbacAuthorizer:
             return decision
         return Decision(False, f"RBAC: {aggregate(grants.errors)}") if grants.errors else NO_OPINION
 
-    def _grants_of(self, user: User, namespace: str) -> GrantIndex:
-        """A role that several bindings give counts once, by the first of them."""
-        grants, known = GrantIndex(), set()
-        for held in self.rules_for(user, namespace):
-            if held.failure:
-                grants.errors.append(held.failure)
-            elif held.role not in known:
-                known.add(held.role)
-                grants.add(held.source, held.rules)
+    def _build_index(self, user: User, namespace: str) -> GrantIndex:
+        """Index a user's rules. A role granted by several bindings is attributed to the first."""
+        grants, seen = GrantIndex(), set()
+        for resolved in self.rules_for(user, namespace):
+            if resolved.failure:
+                grants.errors.append(resolved.failure)
+            elif resolved.role not in seen:
+                seen.add(resolved.role)
+                grants.add(resolved.source, resolved.rules)
         return grants
 
     def rules_for(self, user: User, namespace: str) -> Iterator[ResolvedRules]:
+        """Yield the rules of every binding that applies to the user, cluster-wide bindings first."""
         keys = [f"User {user.name}", *(f"Group {group}" for group in user.groups)]
-        for place in ("", namespace) if namespace else ("",):
-            by_subject = self._by_subject.get(place, {})
+        for scope in ("", namespace) if namespace else ("",):
+            by_subject = self._by_subject.get(scope, {})
             names = set().union(*(by_subject.get(key, ()) for key in keys))
             for name in sorted(names):
-                binding = self._bindings[place][name]
+                binding = self._bindings[scope][name]
                 subject = next(described for key, described in binding.subjects if key in keys)
                 kind, role = binding.role
-                rules, failure = self.role_rules(kind, place, role)
-                where = place if kind == "Role" else ""
-                yield ResolvedRules(binding.title + subject, (kind, where, role), rules, failure)
+                rules, error = self.role_rules(kind, scope, role)
+                role_namespace = scope if kind == "Role" else ""
+                yield ResolvedRules(binding.title + subject, (kind, role_namespace, role), rules, error)
 
     def role_rules(self, kind: str, namespace: str, name: str) -> tuple[Sequence[JsonObject], str]:
+        """Return a role's rules and an error message, which is empty if the role was found."""
         if kind not in _PLURALS:
             return (), f"unsupported role reference kind: {go_value(kind)}"
         rules = None
@@ -259,16 +262,17 @@ class RbacAuthorizer:
         return rules, ""
 
     def rules(self, user: User, namespace: str) -> SubjectRules:
-        resource, path, failures = [], [], []
-        for held in self.rules_for(user, namespace):
-            if held.failure:
-                failures.append(held.failure)
-            for rule in held.rules:
+        """Return the user's permissions in a namespace, for a SelfSubjectRulesReview."""
+        resource, path, errors = [], [], []
+        for resolved in self.rules_for(user, namespace):
+            if resolved.failure:
+                errors.append(resolved.failure)
+            for rule in resolved.rules:
                 if rule.get("resources"):
                     resource.append(_pick_fields(rule, "verbs", "apiGroups", "resources", "resourceNames"))
                 if rule.get("nonResourceURLs"):
                     path.append(_pick_fields(rule, "verbs", "nonResourceURLs"))
-        return SubjectRules(resource, path, False, aggregate(failures))
+        return SubjectRules(resource, path, False, aggregate(errors))
 
 
 def _pick_fields(rule: JsonObject, *names: str) -> JsonObject:
@@ -276,10 +280,10 @@ def _pick_fields(rule: JsonObject, *names: str) -> JsonObject:
 
 
 def _parse_subject(subject: JsonObject, namespace: str) -> tuple[str, str]:
-    """(the key by which users are found, how reasons describe it); no key for a subject that is nobody."""
+    """Return a subject's lookup key and description. The key is empty if no user can match the subject."""
     kind, name = subject.get("kind", ""), subject.get("name", "")
     if kind == "ServiceAccount":
-        place = subject.get("namespace") or namespace
-        key = f"User {SERVICE_ACCOUNT_PREFIX}{place}:{name}" if place else ""
-        return key, f"{kind} {go_value(f'{name}/{place}')}"
+        scope = subject.get("namespace") or namespace
+        key = f"User {SERVICE_ACCOUNT_PREFIX}{scope}:{name}" if scope else ""
+        return key, f"{kind} {go_value(f'{name}/{scope}')}"
     return (f"{kind} {name}" if kind in ("User", "Group") else ""), f"{kind} {go_value(name)}"

@@ -1,4 +1,4 @@
-"""The roles and bindings that every API server with RBAC has, made of `bootstrap_roles.toml`."""
+"""Build the default RBAC roles and bindings from `bootstrap_roles.toml`."""
 
 from __future__ import annotations
 
@@ -14,17 +14,17 @@ from kube32_sim.apis.rbac.authorizer import GROUP
 
 CONTROLLER_PREFIX = "system:controller:"
 _AGGREGATE_PREFIX = "rbac.authorization.k8s.io/aggregate-to-"
-_VERBS = {
+_VERB_ALIASES = {
     "read": ("get", "list", "watch"),
     "write": ("create", "update", "patch", "delete", "deletecollection"),
-    "tend": ("get", "list", "watch", "update", "patch"),
+    "modify": ("get", "list", "watch", "update", "patch"),
 }
-_EVENTS = "create,update,patch core,events.k8s.io events"
-_SUBJECTS = {"user": "User", "group": "Group"}
+_EVENTS_RULE = "create,update,patch core,events.k8s.io events"
+_SUBJECT_KINDS = {"user": "User", "group": "Group"}
 
 
 class BootstrapObject(NamedTuple):
-    """An object to create, without apiVersion and kind; namespace: "" where it is cluster-scoped."""
+    """An object to create at startup, without apiVersion and kind. `namespace` is empty if it is cluster-scoped."""
 
     plural: str
     namespace: str
@@ -33,20 +33,19 @@ class BootstrapObject(NamedTuple):
 
 @cache
 def bootstrap_objects() -> tuple[BootstrapObject, ...]:
-    """In the order in which they are created: roles before what refers to them, parts before what is made of them.
-
-    They are the same ones every time: never change them.
-    """
+    """Return the default roles and bindings in dependency order. The result is cached; do not modify it."""
     data = tomllib.loads(Path(__file__).with_name("bootstrap_roles.toml").read_text(encoding="utf-8"))
     controllers = {CONTROLLER_PREFIX + name: text for name, text in data["controllers"].items()}
     roles = [_build_role(name, "", text) for name, text in {**data["cluster-roles"], **controllers}.items()]
-    for name, part_of in data["aggregated"].items():
-        roles.append(_build_aggregated_role(name, part_of, roles))
-    made = [BootstrapObject("clusterroles", "", role) for role in roles]
+    for name, aggregate_to in data["aggregated"].items():
+        roles.append(_build_aggregated_role(name, aggregate_to, roles))
+    objects = [BootstrapObject("clusterroles", "", role) for role in roles]
     accounts = {CONTROLLER_PREFIX + name: f"account:{name}" for name in data["controllers"]}
     for name, subjects in {**data["cluster-bindings"], **accounts}.items():
-        made.append(BootstrapObject("clusterrolebindings", "", _build_binding(name, "", "ClusterRole", name, subjects)))
-    return (*made, *_namespaced_objects(data))
+        objects.append(
+            BootstrapObject("clusterrolebindings", "", _build_binding(name, "", "ClusterRole", name, subjects))
+        )
+    return (*objects, *_namespaced_objects(data))
 
 
 def _namespaced_objects(data: Mapping[str, Any]) -> Iterator[BootstrapObject]:
@@ -75,19 +74,19 @@ def _build_role(name: str, namespace: str, text: str) -> JsonObject:
     return {"metadata": metadata, "rules": [_parse_rule(line) for line in text.strip().splitlines()]}
 
 
-def _build_aggregated_role(name: str, part_of: str, roles: list[JsonObject]) -> JsonObject:
+def _build_aggregated_role(name: str, aggregate_to: str, roles: list[JsonObject]) -> JsonObject:
     metadata = _build_metadata(name, "")
-    if part_of:
-        metadata["labels"][_AGGREGATE_PREFIX + part_of] = "true"
+    if aggregate_to:
+        metadata["labels"][_AGGREGATE_PREFIX + aggregate_to] = "true"
     selectors = [{"matchLabels": {_AGGREGATE_PREFIX + name: "true"}}]
     role: JsonObject = {"metadata": metadata, "aggregationRule": {"clusterRoleSelectors": selectors}}
     return {**role, "rules": aggregate_rules(role, roles)}
 
 
 def _parse_rule(line: str) -> JsonObject:
-    """Everything in it is sorted, as upstream's are."""
-    words = (_EVENTS if line == "events" else line).split()
-    verbs = sorted({verb for word in words[0].split(",") for verb in _VERBS.get(word, (word,))})
+    """Parse one line into a PolicyRule whose lists are sorted, like upstream's."""
+    words = (_EVENTS_RULE if line == "events" else line).split()
+    verbs = sorted({verb for word in words[0].split(",") for verb in _VERB_ALIASES.get(word, (word,))})
     if words[1] == "urls":
         return {"nonResourceURLs": sorted(words[2].split(",")), "verbs": verbs}
     groups = sorted("" if group == "core" else group for group in words[1].split(","))
@@ -111,4 +110,4 @@ def _parse_subject(word: str) -> JsonObject:
     kind, _, name = word.partition(":")
     if kind == "account":
         return {"kind": "ServiceAccount", "name": name, "namespace": "kube-system"}
-    return {"apiGroup": GROUP, "kind": _SUBJECTS[kind], "name": name}
+    return {"apiGroup": GROUP, "kind": _SUBJECT_KINDS[kind], "name": name}

@@ -1,6 +1,6 @@
 """Prevent privilege escalation: users can grant only permissions that their own rules cover.
 
-Upstream's `pkg/registry/rbac/*/policybased`; the strategies of the four types call it before they validate.
+Follows upstream's `pkg/registry/rbac/*/policybased`. The RBAC strategies run these checks before validation.
 """
 
 from __future__ import annotations
@@ -19,15 +19,9 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.rbac.authorizer import GROUP
 
-# Whether somebody's rules cover others: who hands out permissions must hold them. The rules are upstream's
-# (`component-helpers/auth/rbac/validation`): what is to be covered is broken down to single verbs, resources and names,
-# each of which one rule must cover alone.
+Masks = list[tuple[str, int]]  # each value of a rule field, with the bitmask of held rules that allow it
 
-Masks = list[tuple[str, int]]
-"""Values of a rule, each with the rules held that allow it."""
-
-MAX_SUBRULES = 10_000
-"""Parts of which it is told that they are missing."""
+MAX_SUBRULES = 10_000  # limit on the missing permissions listed in an error
 _FIELDS = (
     ("APIGroups", "apiGroups"),
     ("Resources", "resources"),
@@ -37,48 +31,51 @@ _FIELDS = (
 )
 
 
-def find_uncovered_rules(held: Sequence[JsonObject], wanted: Sequence[JsonObject]) -> list[JsonObject]:
-    """The parts of the wanted rules that no rule held covers, the first of them where they are very many."""
+def find_uncovered_rules(held: Sequence[JsonObject], requested: Sequence[JsonObject]) -> list[JsonObject]:
+    """Return up to `MAX_SUBRULES` requested permissions that the held rules do not cover.
+
+    As in upstream's `component-helpers/auth/rbac/validation`, each requested rule is split into subrules with one verb,
+    resource and name. A subrule must be covered by a single held rule.
+    """
     missing: list[JsonObject] = []
-    holdings = _RuleIndex(held)
-    for rule in wanted:
-        for part in holdings.find_uncovered(rule):
-            missing.append(part)
+    index = _RuleIndex(held)
+    for rule in requested:
+        for subrule in index.find_uncovered(rule):
+            missing.append(subrule)
             if len(missing) == MAX_SUBRULES:
                 return missing
     return missing
 
 
 class _RuleIndex:
-    """Rules by what they allow: for each verb, group, resource, name and path the set of rules that allow it.
+    """Index from each verb, group, resource, name and path to the set of rules that allow it.
 
-    A set of rules is an integer with a bit for each of them, so whether one rule allows all of several things is told
-    by `&`, of thousands of rules at once.
+    Sets are integer bitmasks with one bit per rule, so a single `&` intersects thousands of rules.
     """
 
     def __init__(self, rules: Sequence[JsonObject]) -> None:
-        self._allowing: dict[str, dict[str, int]] = {name: {} for _, name in _FIELDS}
-        self._nameless = 0
+        self._masks: dict[str, dict[str, int]] = {name: {} for _, name in _FIELDS}
+        self._any_name_mask = 0
         bit = 1
         for rule in rules:
-            for field, allowing in self._allowing.items():
+            for field, allowing in self._masks.items():
                 for value in rule.get(field) or ():
                     allowing[value] = allowing.get(value, 0) | bit
             if not rule.get("resourceNames"):
-                self._nameless |= bit
+                self._any_name_mask |= bit
             bit <<= 1
         self._prefixes: dict[str, int] = {}
-        for path, mask in self._allowing["nonResourceURLs"].items():
+        for path, mask in self._masks["nonResourceURLs"].items():
             if path.endswith("*"):
                 prefix = path.rstrip("*")
                 self._prefixes[prefix] = self._prefixes.get(prefix, 0) | mask
         self._lengths = sorted({len(prefix) for prefix in self._prefixes})
 
     def find_uncovered(self, rule: JsonObject) -> Iterator[JsonObject]:
-        """The parts of one rule that are not covered."""
+        """Yield the subrules of `rule` that no indexed rule covers."""
         verbs = [
             (verb, self._matching("verbs", verb, "*")) for verb in rule.get("verbs") or ()
-        ]  # validation tells of none
+        ]  # The rule has not been validated yet, so it may have no verbs.
         yield from self._missing_resources(rule, verbs)
         for path in rule.get("nonResourceURLs") or ():
             allowing = self._matching_path(path)
@@ -92,48 +89,48 @@ class _RuleIndex:
             (each, self._matching("resources", each, "*", _wildcard_subresource(each)))
             for each in rule.get("resources") or ()
         ]
-        names: Masks = [("", self._nameless)]
+        names: Masks = [("", self._any_name_mask)]
         if named := rule.get("resourceNames"):
-            names = [(name, self._nameless | self._matching("resourceNames", name)) for name in named]
+            names = [(name, self._any_name_mask | self._matching("resourceNames", name)) for name in named]
         if reduce(and_, (mask for _, mask in chain(verbs, groups, resources, names))):
-            return  # one rule covers it all: there may be very many parts
-        for group, of_group in groups:
-            for resource, of_resource in resources:
-                for verb, of_verb in verbs:
-                    allowing = of_group & of_resource & of_verb
-                    part = {"apiGroups": [group], "resources": [resource], "verbs": [verb]}
-                    for name, of_name in names:
-                        if not allowing & of_name:
-                            yield {**part, "resourceNames": [name]} if named else part
+            return  # one rule covers everything, so skip the potentially huge expansion
+        for group, group_mask in groups:
+            for resource, resource_mask in resources:
+                for verb, verb_mask in verbs:
+                    allowing = group_mask & resource_mask & verb_mask
+                    subrule = {"apiGroups": [group], "resources": [resource], "verbs": [verb]}
+                    for name, name_mask in names:
+                        if not allowing & name_mask:
+                            yield {**subrule, "resourceNames": [name]} if named else subrule
 
     def _matching(self, field: str, *values: str) -> int:
-        """The rules that allow any of the values."""
-        allowing = self._allowing[field]
+        """Return the bitmask of rules that allow any of the values."""
+        allowing = self._masks[field]
         return reduce(or_, (allowing.get(value, 0) for value in values))
 
     def _matching_path(self, path: str) -> int:
-        """A rule that is about names covers nothing that has none."""
-        found = self._allowing["nonResourceURLs"].get(path, 0)
+        """Return the bitmask of rules that allow a non-resource path. Rules with resourceNames never do."""
+        mask = self._masks["nonResourceURLs"].get(path, 0)
         for length in self._lengths:
-            found |= self._prefixes.get(path[:length], 0)
-        return found & self._nameless
+            mask |= self._prefixes.get(path[:length], 0)
+        return mask & self._any_name_mask
 
 
 def _wildcard_subresource(resource: str) -> str:
-    """`pods/log` -> `*/log`; what is no subresource stays as it is."""
+    """Convert `pods/log` to `*/log`. Return a plain resource unchanged."""
     _, slash, subresource = resource.partition("/")
     return f"*/{subresource}" if slash else resource
 
 
-def describe_rules(parts: Sequence[JsonObject]) -> list[str]:
-    """Parts as messages list them, those of one resource together, sorted."""
+def describe_rules(subrules: Sequence[JsonObject]) -> list[str]:
+    """Format subrules for an error message, sorted and with the verbs of each resource merged."""
     plain: dict[tuple[str, str], list[str]] = {}
     rules: list[JsonObject] = []
-    for part in parts:
-        if "resourceNames" in part or "nonResourceURLs" in part:
-            rules.append(part)
+    for subrule in subrules:
+        if "resourceNames" in subrule or "nonResourceURLs" in subrule:
+            rules.append(subrule)
         else:
-            plain.setdefault((part["apiGroups"][0], part["resources"][0]), []).append(part["verbs"][0])
+            plain.setdefault((subrule["apiGroups"][0], subrule["resources"][0]), []).append(subrule["verbs"][0])
     rules += [
         {"apiGroups": [group], "resources": [resource], "verbs": verbs} for (group, resource), verbs in plain.items()
     ]
@@ -149,11 +146,11 @@ FULL_AUTHORITY: Sequence[JsonObject] = (
     {"verbs": ["*"], "nonResourceURLs": ["*"]},
 )
 _GC_FIELDS = ("ownerReferences", "finalizers", "managedFields", "resourceVersion")
-"""Metadata by which objects are cleared away: who changes nothing else hands nothing out."""
+"""Metadata that the garbage collector updates. Changing only these fields grants no permissions."""
 
 
 class AuthorizationContext(Protocol):
-    """The circumstances of a write, as far as they matter here (see `apimachinery.strategy.WriteContext`)."""
+    """The subset of `apimachinery.strategy.WriteContext` that escalation checks need."""
 
     @property
     def namespace(self) -> str: ...
@@ -169,7 +166,7 @@ class AuthorizationContext(Protocol):
 
 
 def check_role(obj: JsonObject, old: JsonObject | None, context: AuthorizationContext, plural: str) -> None:
-    """Of a Role or ClusterRole that is to be written; raises ApiError 403."""
+    """Raise a 403 ApiError if writing this Role or ClusterRole would escalate the user's privileges."""
     if MASTERS_GROUP in context.user.groups or _only_gc_fields_changed(obj, old):
         return
     name = "" if old is None else context.name
@@ -185,7 +182,11 @@ def check_role(obj: JsonObject, old: JsonObject | None, context: AuthorizationCo
 
 
 def check_binding(obj: JsonObject, old: JsonObject | None, context: AuthorizationContext, plural: str) -> None:
-    """Of a RoleBinding or ClusterRoleBinding that is to be written; raises ApiError 403, or 404 of its role."""
+    """Check that writing a RoleBinding or ClusterRoleBinding does not escalate the user's privileges.
+
+    Raises:
+        ApiError: 403 if it does, or 404 if the referenced role does not exist.
+    """
     if MASTERS_GROUP in context.user.groups or _only_gc_fields_changed(obj, old):
         return
     reference = obj.get("roleRef") or {}
@@ -193,11 +194,11 @@ def check_binding(obj: JsonObject, old: JsonObject | None, context: Authorizatio
     roles = {"ClusterRole": "clusterroles", "Role": "roles"}.get(kind, "")
     if roles and _is_allowed(context, "bind", roles, role):
         return
-    rules, failure = context.authorizer.rule_resolver.role_rules(kind, context.namespace, role)
-    if failure and roles:
+    rules, error = context.authorizer.rule_resolver.role_rules(kind, context.namespace, role)
+    if error and roles:
         raise errors.not_found(GROUP, roles, role)
-    if failure:
-        raise errors.forbidden(GROUP, plural, name_of(obj), failure)
+    if error:
+        raise errors.forbidden(GROUP, plural, name_of(obj), error)
     _confirm_no_escalation(rules, context, plural, obj)
 
 
@@ -220,12 +221,12 @@ def _is_allowed(context: AuthorizationContext, verb: str, plural: str, name: str
 def _confirm_no_escalation(
     rules: Sequence[JsonObject], context: AuthorizationContext, plural: str, obj: JsonObject
 ) -> None:
-    """Raises ApiError 403 where the user does not hold all of these."""
-    user, held, failures = context.user, list[JsonObject](), list[str]()
-    for each in context.authorizer.rule_resolver.rules_for(user, context.namespace):
-        held += each.rules
-        if each.failure:
-            failures.append(each.failure)
+    """Raise a 403 ApiError unless the user holds all of the given permissions."""
+    user, held, resolution_errors = context.user, list[JsonObject](), list[str]()
+    for resolved in context.authorizer.rule_resolver.rules_for(user, context.namespace):
+        held += resolved.rules
+        if resolved.failure:
+            resolution_errors.append(resolved.failure)
     missing = find_uncovered_rules(held, rules)
     if not missing:
         return
@@ -233,6 +234,6 @@ def _confirm_no_escalation(
         f"user {go_value(user.name)} (groups={go_list(user.groups)}) is attempting to grant RBAC permissions "
         "not currently held:\n" + "\n".join(describe_rules(missing))
     )
-    if failures:
-        text += f"; resolution errors: [{aggregate(failures)}]"
+    if resolution_errors:
+        text += f"; resolution errors: [{aggregate(resolution_errors)}]"
     raise errors.forbidden(GROUP, plural, name_of(obj), text)

@@ -21,6 +21,8 @@ class _RbacStrategy(Strategy):
 
 
 class RoleStrategy(_RbacStrategy):
+    """Write strategy for Roles and ClusterRoles."""
+
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)
         escalation.check_role(obj, None, context, context.resource_type.plural)
@@ -34,6 +36,8 @@ class RoleStrategy(_RbacStrategy):
 
 
 class RoleBindingStrategy(_RbacStrategy):
+    """Write strategy for RoleBindings and ClusterRoleBindings."""
+
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)
         escalation.check_binding(obj, None, context, context.resource_type.plural)

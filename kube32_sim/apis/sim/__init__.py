@@ -1,7 +1,6 @@
-"""Types of the simulator's own, group `sim.kube32.io`: their definitions, beside those of Kubernetes (`schema`).
+"""Schemas of the simulator's own API group, `sim.kube32.io`, with one module per kind.
 
-One module a type.  The rows that serve them are in `apis/builtin.py`, like all others; decoding, OpenAPI and messages
-follow from both.  What answers for them is put together in `cluster/wiring.py`.
+The resource types are listed in `apis/builtin.py`, and their handlers are registered in `cluster/wiring.py`.
 """
 
 from kube32_sim.apimachinery import schema
@@ -15,8 +14,8 @@ _TYPES = (clocks, explanations, faults, forks, previews, recordings, snapshots)
 
 
 def definitions() -> dict[str, JsonObject]:
-    """By key, in the form of `apimachinery.schema.all_definitions`."""
-    return {f"{PREFIX}.{name}": entry for one in _TYPES for name, entry in one.definitions().items()}
+    """Return the group's schemas by qualified name, in the format of `apimachinery.schema.all_definitions`."""
+    return {f"{PREFIX}.{name}": entry for module in _TYPES for name, entry in module.definitions().items()}
 
 
 schema.register(definitions)

@@ -1,4 +1,4 @@
-"""`clocks`: what time it is, and `advance`; `features/clock` answers."""
+"""Schemas of `clocks` and its `advance` subresource, served by `features/clock`."""
 
 from __future__ import annotations
 
@@ -13,29 +13,29 @@ from kube32_sim.apis.sim.schema_helpers import (
     string,
 )
 
-_MODE = "Real: time moves by itself. Virtual: it moves only when it is advanced."
-_NOW = "The time that it is, by this clock."
+_MODE = "Real follows the wall clock. Virtual moves only when it is advanced."
+_NOW = "The current time on this clock."
 
 
 def definitions() -> dict[str, JsonObject]:
     status = object_schema(
-        "How a clock goes, and what time it is.", {"mode": string(_MODE), "now": reference(f"{META}.MicroTime", _NOW)}
+        "The mode and current time of a clock.", {"mode": string(_MODE), "now": reference(f"{META}.MicroTime", _NOW)}
     )
-    asked = object_schema(
-        "How far a clock is to be advanced.",
-        {"duration": string("How far, as Go writes durations: 500ms, 15s, 1m30s; or a number of seconds. Required.")},
+    spec = object_schema(
+        "The amount by which to advance the clock.",
+        {"duration": string("A Go duration (500ms, 15s, 1m30s) or a number of seconds. Required.")},
     )
     clock = kind_schema(
         "Clock",
-        "The simulator's clock: there is one, named cluster.",
-        status=sim_reference("ClockStatus", "What it shows."),
+        "The simulator's clock, a singleton named cluster.",
+        status=sim_reference("ClockStatus", "The mode and current time."),
     )
     clocks = list_schema("Clock")
     advance = kind_schema(
         "ClockAdvance",
-        "Moves a virtual clock on. The answer comes when everything due by then has run.",
-        spec=sim_reference("ClockAdvanceSpec", "How far."),
-        status=sim_reference("ClockStatus", "The clock afterwards."),
+        "Advances a virtual clock. The request returns once all work due by the new time has run.",
+        spec=sim_reference("ClockAdvanceSpec", "The amount by which to advance the clock."),
+        status=sim_reference("ClockStatus", "The state of the clock after advancing."),
     )
-    found = {"Clock": clock, "ClockList": clocks, "ClockStatus": status}
-    return {**found, "ClockAdvance": advance, "ClockAdvanceSpec": asked}
+    schemas = {"Clock": clock, "ClockList": clocks, "ClockStatus": status}
+    return {**schemas, "ClockAdvance": advance, "ClockAdvanceSpec": spec}

@@ -1,4 +1,4 @@
-"""`explanations`: why a pod is where it is; `features.why` answers (docs/why.md)."""
+"""Schemas of `explanations`, served by `features/why` (see docs/why.md)."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ from kube32_sim.apis.sim.schema_helpers import (
     reference,
     sim_reference,
     string,
-    text_list,
+    string_array,
 )
 
-NAMESPACE, NAME = string("Its namespace; default where none is given."), string("Its name.")
+NAMESPACE, NAME = string("Namespace of the object. Defaults to default."), string("Name of the object.")
 
 
 def _ref_array(name: str, description: str) -> JsonObject:
@@ -23,71 +23,71 @@ def _ref_array(name: str, description: str) -> JsonObject:
 
 
 _TIME = f"{META}.MicroTime"
-_IDENTITY = {"namespace": NAMESPACE, "name": NAME, "uid": string("Its uid.")}
+_IDENTITY = {"namespace": NAMESPACE, "name": NAME, "uid": string("UID of the object.")}
 
 
 def _cause_schema() -> JsonObject:
     return object_schema(
-        "One thing that happened to a pod, or that brought something about that did.",
+        "An event that affected the pod, directly or indirectly.",
         {
-            "time": reference(_TIME, "When."),
-            "revision": string("The resourceVersion that the write made; empty where that is not known."),
-            "actor": string("Who: a component such as deployment-controller, or a user."),
-            "manager": string("The field manager under which it was written, mostly the client's program."),
-            "reason": string("What, in one CamelCase word."),
-            "message": string("What, in one sentence."),
-            "about": sim_reference("ExplainedObject", "What happened to this object."),
-            "node": string("Of a binding: the node."),
+            "time": reference(_TIME, "Time of the event."),
+            "revision": string("The resourceVersion produced by the write. Empty if unknown."),
+            "actor": string("The responsible user or component, such as deployment-controller."),
+            "manager": string("Field manager of the write, usually the name of the client program."),
+            "reason": string("Machine-readable reason, in CamelCase."),
+            "message": string("Human-readable description of the event."),
+            "about": sim_reference("ExplainedObject", "The object that the event affected."),
+            "node": string("The target node, if the event is a binding."),
             "because": {
-                "description": "Its direct causes: their places in the list, from 0.",
+                "description": "Zero-based indexes of this event's direct causes in status.causes.",
                 "items": {"format": "int32", "type": "integer"},
                 "type": ["array", "null"],
             },
-            "source": string("Recorded when it happened; or only told still by an Event, or by the Object itself."),
+            "source": string("Recorded if observed directly; Event or Object if reconstructed from one."),
         },
     )
 
 
 def _status_schema() -> JsonObject:
     return object_schema(
-        "Why the pod is where it is, or is not.",
+        "Why the pod is on its node, is pending, or was deleted.",
         {
-            "now": reference(_TIME, "The time of this answer."),
-            "recordedSince": reference(_TIME, "From when on causes are recorded by the process that answers."),
-            "pod": sim_reference("ExplainedState", "How the pod is now."),
-            "summary": string("How the pod is now, in one sentence."),
-            "causes": _ref_array("ExplainedCause", "The chain of causes, in the order in which they happened."),
-            "nodes": _ref_array("ExplainedNode", "Of a pod that waits: why not on which node, now."),
-            "nodesLeftOut": integer("How many nodes more there are than are listed."),
-            "notes": text_list("What else is to be known, such as what was not recorded."),
+            "now": reference(_TIME, "Time at which the explanation was generated."),
+            "recordedSince": reference(_TIME, "Time at which this server started recording causes."),
+            "pod": sim_reference("ExplainedState", "Current state of the pod."),
+            "summary": string("One-sentence summary of the pod's current state."),
+            "causes": _ref_array("ExplainedCause", "The chain of causes, in chronological order."),
+            "nodes": _ref_array("ExplainedNode", "For a pending pod, the reason why it does not fit on each node."),
+            "nodesLeftOut": integer("Number of nodes omitted from the list."),
+            "notes": string_array("Additional notes, such as gaps in the recorded history."),
         },
     )
 
 
 def definitions() -> dict[str, JsonObject]:
-    pod = sim_reference("ExplainedPod", "The pod. Without a uid: the one of the name, or the last one that was.")
+    pod = sim_reference("ExplainedPod", "The pod to explain. Without a UID, the most recent pod of that name.")
     state = {
         **_IDENTITY,
-        "phase": string("Its status.phase; empty where it has gone."),
-        "node": string("Its spec.nodeName."),
-        "deletionTimestamp": string("When it is to be gone, where it is being deleted."),
-        "gone": boolean("It does not exist any more."),
+        "phase": string("The pod's status.phase. Empty if the pod was deleted."),
+        "node": string("The pod's spec.nodeName."),
+        "deletionTimestamp": string("The pod's deletionTimestamp, if it is terminating."),
+        "gone": boolean("Whether the pod has been deleted."),
     }
-    verdict = {"name": NAME, "reason": string("Why not there.")}
+    node_result = {"name": NAME, "reason": string("Why the pod does not fit on this node.")}
     return {
         "Explanation": kind_schema(
             "Explanation",
-            "Tells why a pod is where it is, and how it came to be there.",
-            spec=sim_reference("ExplanationSpec", "Which pod."),
-            status=sim_reference("ExplanationStatus", "Why."),
+            "Explains why a pod is on its node, is pending, or was deleted.",
+            spec=sim_reference("ExplanationSpec", "The pod to explain."),
+            status=sim_reference("ExplanationStatus", "The explanation."),
         ),
-        "ExplanationSpec": object_schema(
-            "Which pod is to be explained, whether it is still there or not.", {"pod": pod}
-        ),
+        "ExplanationSpec": object_schema("The pod to explain, which may have been deleted.", {"pod": pod}),
         "ExplanationStatus": _status_schema(),
-        "ExplainedPod": object_schema("A pod, by name.", _IDENTITY),
-        "ExplainedState": object_schema("How a pod is.", state),
+        "ExplainedPod": object_schema("A reference to a pod.", _IDENTITY),
+        "ExplainedState": object_schema("The state of a pod.", state),
         "ExplainedCause": _cause_schema(),
-        "ExplainedObject": object_schema("An object that is told of.", {"kind": string("Its kind."), **_IDENTITY}),
-        "ExplainedNode": object_schema("What a node says of a pod that waits for one.", verdict),
+        "ExplainedObject": object_schema(
+            "A reference to an object.", {"kind": string("Kind of the object."), **_IDENTITY}
+        ),
+        "ExplainedNode": object_schema("The scheduling result for a pending pod on one node.", node_result),
     }

@@ -1,4 +1,4 @@
-"""`faultscenarios`: faults of the API that were asked for; `features/faults/resource` keeps them (docs/faults.md)."""
+"""Schemas of `faultscenarios`, served by `features/faults/resource` (see docs/faults.md)."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ from kube32_sim.apis.sim.schema_helpers import (
     reference,
     sim_reference,
     string,
-    text_list,
+    string_array,
 )
 
-_DURATION = "As Go writes durations (500ms, 15s, 1m30s), or a number of seconds."
+_DURATION = "A Go duration (500ms, 15s, 1m30s) or a number of seconds."
 
 
 def _ref_array(name: str, description: str) -> JsonObject:
@@ -26,15 +26,15 @@ def _ref_array(name: str, description: str) -> JsonObject:
 def definitions() -> dict[str, JsonObject]:
     scenario = kind_schema(
         "FaultScenario",
-        "Faults of the API, for clients to be tried with: there is at most one, named cluster. Nothing keeps it.",
-        spec=sim_reference("FaultScenarioSpec", "Which faults."),
-        status=sim_reference("FaultScenarioStatus", "What they did."),
+        "Injects API faults to test clients. It is a singleton named cluster and is not persisted.",
+        spec=sim_reference("FaultScenarioSpec", "The faults to inject."),
+        status=sim_reference("FaultScenarioStatus", "The faults injected so far."),
     )
     spec = object_schema(
-        "Rules, and the seed of their chance: the same requests in the same order meet the same faults.",
+        "Fault rules and a random seed. The same sequence of requests always gets the same faults.",
         {
-            "seed": integer("Of all chance. 0 unless given."),
-            "rules": _ref_array("FaultRule", "Looked at in their order, up to the first that fails the request."),
+            "seed": integer("Seed for all random decisions. Defaults to 0."),
+            "rules": _ref_array("FaultRule", "Rules, evaluated in order until one fails the request."),
         },
     )
     return {
@@ -47,56 +47,60 @@ def definitions() -> dict[str, JsonObject]:
 
 
 def _rule_schemas() -> dict[str, JsonObject]:
-    chance = {
-        "description": "Of each request that matches, from 0 to 1. 1 unless given.",
+    probability = {
+        "description": "Probability, from 0 to 1, that a matching request is affected. Defaults to 1.",
         "format": "double",
         "type": ["number", "null"],
     }
     rule = object_schema(
-        "One fault, and which requests it is for.",
+        "A fault and the requests to which it applies.",
         {
-            "name": string("Of the rule, as answers and the transcript tell it: a DNS label. Required."),
-            "match": sim_reference("FaultMatch", "Which requests; all that the effect can be of unless given."),
-            "probability": chance,
-            "every": integer("Every so manieth request that matches, instead of a probability."),
-            "times": integer("It happens so often and no more."),
-            "effect": sim_reference("FaultEffect", "What happens. Required."),
+            "name": string("Name shown in responses and the transcript. Must be a DNS label. Required."),
+            "match": sim_reference("FaultMatch", "The requests to match. Defaults to all that support the effect."),
+            "probability": probability,
+            "every": integer("Affect every Nth matching request. An alternative to probability."),
+            "times": integer("Maximum number of times to inject the fault."),
+            "effect": sim_reference("FaultEffect", "The fault to inject. Required."),
         },
     )
     match = object_schema(
-        "Requests by what they ask for and who asks; what is not given matches all. In names * stands for anything.",
+        "Selects requests by target and client. Omitted fields match everything. In names, * is a wildcard.",
         {
-            "verbs": text_list("Such as get, list, watch, create, update, patch, delete, deletecollection."),
-            "groups": text_list('API groups; "" is the core group.'),
-            "resources": text_list("Such as pods, pods/status, */scale or *; pods alone is without its subresources."),
-            "namespaces": text_list("Of the objects."),
-            "names": text_list("Of the objects, as the URL has them: a create has none."),
-            "userAgents": text_list("As the header User-Agent has them, such as kubectl/*."),
-            "users": text_list("Names of who asks, such as system:serviceaccount:default:*."),
-            "from": string(f"How long after the scenario was set, by the cluster's clock, it begins. {_DURATION}"),
-            "until": string(f"The same of its end. {_DURATION}"),
-            "first": integer("Only so many of the requests that match."),
+            "verbs": string_array(
+                "Verbs, such as get, list, watch, create, update, patch, delete or deletecollection."
+            ),
+            "groups": string_array('API groups; "" is the core group.'),
+            "resources": string_array(
+                "Resources, such as pods, pods/status, */scale or *. pods excludes subresources."
+            ),
+            "namespaces": string_array("Namespaces of the requested objects."),
+            "names": string_array("Object names as they appear in the URL. A create request has no name."),
+            "userAgents": string_array("User-Agent header values, such as kubectl/*."),
+            "users": string_array("Usernames, such as system:serviceaccount:default:*."),
+            "from": string(f"Start of the active period, in cluster time since the scenario was set. {_DURATION}"),
+            "until": string(f"End of the active period, in cluster time since the scenario was set. {_DURATION}"),
+            "first": integer("Match only the first N requests."),
         },
     )
     effect = object_schema(
-        "What happens to a request: a delay, a failure, or what becomes of its watch.",
+        "The effect on a request: a delay, a failure or a watch disruption.",
         {
-            "status": integer("It is answered with 409, 410, 429, 500, 503 or 504."),
-            "retryAfter": integer("Seconds in the header Retry-After of a 429 (1 unless given) or 503 (none)."),
-            "reset": boolean("Its connection is reset, without an answer."),
-            "when": string("Before the work (the default), or After: a write happens and its answer is lost."),
-            "latency": string(f"Its answer is so late, in real time. {_DURATION}"),
-            "latencyMost": string(f"Or between latency and this, by chance. {_DURATION}"),
-            "watch": sim_reference("FaultWatch", "What becomes of a watch."),
+            "status": integer("HTTP status to return: 409, 410, 429, 500, 503 or 504."),
+            "retryAfter": integer("Retry-After header in seconds. Defaults to 1 for a 429 and is omitted for a 503."),
+            "reset": boolean("Reset the connection without sending a response."),
+            "when": string("Fail Before (default) or After processing. With After, a write still takes effect."),
+            "latency": string(f"Response delay, in real time. {_DURATION}"),
+            "latencyMost": string(f"If set, the delay is random between latency and this value. {_DURATION}"),
+            "watch": sim_reference("FaultWatch", "The disruption to apply to a watch."),
         },
     )
     watch = object_schema(
-        "What becomes of a watch that has begun.",
+        "A disruption of an established watch.",
         {
-            "afterEvents": integer("It ends after so many events, bookmarks not counted."),
-            "after": string(f"It ends after this time, in real time. {_DURATION}"),
-            "ending": string("How: Close (the default), Reset, or Expired, an ERROR event of 410."),
-            "dropBookmarks": boolean("No bookmarks are sent, but for that which ends the initial events."),
+            "afterEvents": integer("End the watch after this many events, excluding bookmarks."),
+            "after": string(f"End the watch after this much real time. {_DURATION}"),
+            "ending": string("How the watch ends: Close (default), Reset, or Expired (an ERROR event with code 410)."),
+            "dropBookmarks": boolean("Drop all bookmarks except the one that ends the initial events."),
         },
     )
     return {"FaultRule": rule, "FaultMatch": match, "FaultEffect": effect, "FaultWatch": watch}
@@ -104,33 +108,33 @@ def _rule_schemas() -> dict[str, JsonObject]:
 
 def _status_schemas() -> dict[str, JsonObject]:
     status = object_schema(
-        "What the faults did since the scenario was set.",
+        "The faults injected since the scenario was set.",
         {
-            "since": reference(f"{META}.MicroTime", "When it was set."),
-            "requests": integer("How many requests were looked at."),
-            "rules": _ref_array("FaultRuleStatus", "The same of each rule."),
-            "transcript": _ref_array("FaultMet", "The latest faults that happened, the first first."),
-            "forgotten": integer("How many happened before those in the transcript."),
+            "since": reference(f"{META}.MicroTime", "Time at which the scenario was set."),
+            "requests": integer("Number of requests evaluated."),
+            "rules": _ref_array("FaultRuleStatus", "Counters for each rule."),
+            "transcript": _ref_array("InjectedFault", "The most recently injected faults, oldest first."),
+            "forgotten": integer("Number of older faults dropped from the transcript."),
         },
     )
     counts = object_schema(
-        "What one rule did.",
+        "Counters for one rule.",
         {
-            "name": string("Of the rule."),
-            "matched": integer("How many requests were of those it is for."),
-            "hit": integer("To how many it happened."),
+            "name": string("Name of the rule."),
+            "matched": integer("Number of requests that matched the rule."),
+            "hit": integer("Number of requests into which the fault was injected."),
         },
     )
-    met = object_schema(
-        "One fault that happened.",
+    injected = object_schema(
+        "An injected fault.",
         {
-            "n": integer("Which of the requests that were looked at."),
-            "time": reference(f"{META}.MicroTime", "When, by the cluster's clock."),
-            "verb": string("Of the request."),
-            "path": string("Of the request."),
-            "userAgent": string("Who sent it."),
-            "rule": string("Whose fault it is."),
-            "effect": string("What happened: 429, reset after, latency 120ms, watch Close after 3 events."),
+            "n": integer("Sequence number of the request among those evaluated."),
+            "time": reference(f"{META}.MicroTime", "Time of the injection, on the cluster's clock."),
+            "verb": string("Verb of the request."),
+            "path": string("URL path of the request."),
+            "userAgent": string("User-Agent header of the request."),
+            "rule": string("Name of the rule that injected the fault."),
+            "effect": string("The effect, for example: 429, reset after, latency 120ms, watch Close after 3 events."),
         },
     )
-    return {"FaultScenarioStatus": status, "FaultRuleStatus": counts, "FaultMet": met}
+    return {"FaultScenarioStatus": status, "FaultRuleStatus": counts, "InjectedFault": injected}

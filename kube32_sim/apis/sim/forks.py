@@ -1,4 +1,4 @@
-"""`forks`: branches of the cluster with servers of their own; `features/fork/resource` answers (docs/forks.md)."""
+"""Schemas of `forks`, served by `features/fork/resource` (see docs/forks.md)."""
 
 from __future__ import annotations
 
@@ -16,21 +16,19 @@ from kube32_sim.apis.sim.schema_helpers import (
 
 
 def definitions() -> dict[str, JsonObject]:
-    asked = object_schema(
-        "How a fork is to be served.", {"port": integer("Where it listens; 0: at any port that is free.")}
-    )
+    spec = object_schema("Server settings of a fork.", {"port": integer("Port to listen on, or 0 for any free port.")})
     status = object_schema(
-        "Where a fork is, and from which moment it goes on.",
+        "The address and starting point of a fork.",
         {
-            "server": string("Its address; it is called as the original is, with the same credentials."),
-            "revision": string("The resourceVersion up to which both have the same past."),
-            "forkedAt": reference(f"{META}.MicroTime", "What time it was then, by both clocks."),
+            "server": string("URL of the fork's API server. It accepts the same credentials as the original."),
+            "revision": string("The last resourceVersion that the fork shares with the original."),
+            "forkedAt": reference(f"{META}.MicroTime", "Cluster time at which the fork was created."),
         },
     )
     fork = kind_schema(
         "Fork",
-        "A branch of the cluster on a virtual clock. What happens on either side is not seen on the other.",
-        spec=sim_reference("ForkSpec", "How it is to be served."),
-        status=sim_reference("ForkStatus", "Where it is."),
+        "An independent copy of the cluster on a virtual clock. Changes to one do not affect the other.",
+        spec=sim_reference("ForkSpec", "Server settings of the fork."),
+        status=sim_reference("ForkStatus", "The address and starting point of the fork."),
     )
-    return {"Fork": fork, "ForkList": list_schema("Fork"), "ForkSpec": asked, "ForkStatus": status}
+    return {"Fork": fork, "ForkList": list_schema("Fork"), "ForkSpec": spec, "ForkStatus": status}

@@ -1,4 +1,4 @@
-"""`schedulingpreviews`: where pods would go; `features/preview/resource` says (docs/preview.md)."""
+"""Schemas of `schedulingpreviews`, served by `features/preview/resource` (see docs/preview.md)."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from kube32_sim.apis.sim.schema_helpers import (
     reference,
     sim_reference,
     string,
-    text_list,
+    string_array,
 )
 
 POD = "io.k8s.api.core.v1.Pod"
@@ -25,12 +25,12 @@ def _array(description: str, items: JsonObject) -> JsonObject:
 def _spec_schema() -> JsonObject:
     manifest = reference(RAW_EXTENSION, "A manifest.")
     return object_schema(
-        "What is to be placed, and by which rules.",
+        "The pods to schedule and the scheduler profile to use.",
         {
-            "profile": string("kube32, as the simulator schedules (the default), or kestrel."),
-            "pods": _array("Pods that are to be placed, in order.", reference(POD, "A pod.")),
-            "objects": _array("Manifests of any kind, whose pods are placed after those, in order.", manifest),
-            "limit": integer("How many nodes to tell of for each pod, of the best; 0: all of them."),
+            "profile": string("Scheduler profile: kube32 (default) or kestrel."),
+            "pods": _array("Pods to schedule, in order.", reference(POD, "A pod.")),
+            "objects": _array("Manifests of any kind. Their pods are scheduled in order, after spec.pods.", manifest),
+            "limit": integer("Maximum number of top-ranked nodes to report per pod, or 0 for all."),
         },
     )
 
@@ -38,18 +38,18 @@ def _spec_schema() -> JsonObject:
 def _node_result_schema() -> JsonObject:
     percentages = {
         "additionalProperties": {"format": "int32", "type": "integer"},
-        "description": "What would be left there of the two resources that make the score, in percent.",
+        "description": "Percentage of each of the two scored resources that would remain free.",
         "type": ["object", "null"],
     }
     return object_schema(
-        "What a node says of a pod.",
+        "The result of evaluating one node for a pod.",
         {
-            "name": string("The node's."),
-            "feasible": boolean("Whether it passes all filters."),
-            "reason": string("Of the first filter that fails."),
-            "score": integer("Of a feasible node."),
+            "name": string("Name of the node."),
+            "feasible": boolean("Whether the node passes all filters."),
+            "reason": string("Reason given by the first failing filter."),
+            "score": integer("Score of the node, if it is feasible."),
             "percentages": percentages,
-            "detail": string("More about the reason: how much was asked for, and how much is free."),
+            "detail": string("Details of the reason, such as the requested and free amounts."),
         },
     )
 
@@ -58,51 +58,49 @@ def _victim_schema() -> JsonObject:
     return object_schema(
         "A pod that would be evicted.",
         {
-            "pod": string("Its namespace and name."),
-            "priority": integer("Its priority."),
-            "node": string("Where it would go then."),
-            "phase": string("Pending where it would go nowhere."),
+            "pod": string("Namespace and name of the pod."),
+            "priority": integer("Priority of the pod."),
+            "node": string("Node to which the pod would be rescheduled."),
+            "phase": string("Pending if the pod would not fit on any node."),
         },
     )
 
 
 def _placement_schema() -> JsonObject:
     return object_schema(
-        "Where a pod would go.",
+        "The predicted placement of a pod.",
         {
-            "pod": string("Its name; one that would be generated ends in a number."),
-            "namespace": string("Its namespace."),
-            "owner": string("What it comes from, such as Deployment/web."),
-            "node": string("Where it would go; null where it fits nowhere."),
-            "score": integer("Of that node."),
-            "message": string("In the words of the scheduler."),
-            "note": string("What is to be known besides, such as that the board would refuse it."),
-            "tieBreak": text_list("The nodes of that score, where there are several: the first by name is taken."),
+            "pod": string("Name of the pod. Generated names end in a number."),
+            "namespace": string("Namespace of the pod."),
+            "owner": string("The workload that owns the pod, such as Deployment/web."),
+            "node": string("The selected node, or null if the pod is unschedulable."),
+            "score": integer("Score of the selected node."),
+            "message": string("The scheduler's message."),
+            "note": string("Additional information, for example that the kubelet would reject the pod."),
+            "tieBreak": string_array("The nodes tied for the best score, if any. The first by name is selected."),
             "victims": _array(
-                "Pods that would be evicted for it.", sim_reference("SchedulingPreviewVictim", "One of them.")
+                "Pods that would be preempted.", sim_reference("SchedulingPreviewVictim", "A preempted pod.")
             ),
-            "nodes": _array("What each node says of it.", sim_reference("SchedulingPreviewNode", "One of them.")),
-            "nodesOmitted": integer("How many nodes are not among them because of spec.limit."),
+            "nodes": _array("Results for each node.", sim_reference("SchedulingPreviewNode", "A node result.")),
+            "nodesOmitted": integer("Number of nodes omitted because of spec.limit."),
         },
     )
 
 
 def definitions() -> dict[str, JsonObject]:
-    placements = _array(
-        "A pod each, in the order of their placing.", sim_reference("SchedulingPreviewPlacement", "Of a pod.")
-    )
-    warnings = text_list("What the answer leaves out, or takes for granted.")
+    placements = _array("Placements in scheduling order.", sim_reference("SchedulingPreviewPlacement", "A placement."))
+    warnings = string_array("Omissions and assumptions that affect the result.")
     preview = kind_schema(
         "SchedulingPreview",
-        "Where pods would go, and why not elsewhere. Nothing is stored.",
-        spec=sim_reference("SchedulingPreviewSpec", "What is asked."),
-        status=sim_reference("SchedulingPreviewStatus", "The answer."),
+        "Predicts where pods would be scheduled and why other nodes are ruled out. Nothing is stored.",
+        spec=sim_reference("SchedulingPreviewSpec", "The pods to schedule."),
+        status=sim_reference("SchedulingPreviewStatus", "The predicted placements."),
     )
     return {
         "SchedulingPreview": preview,
         "SchedulingPreviewSpec": _spec_schema(),
         "SchedulingPreviewStatus": object_schema(
-            "Where they would go.", {"placements": placements, "warnings": warnings}
+            "The predicted placements.", {"placements": placements, "warnings": warnings}
         ),
         "SchedulingPreviewPlacement": _placement_schema(),
         "SchedulingPreviewNode": _node_result_schema(),

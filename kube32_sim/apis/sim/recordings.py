@@ -1,4 +1,4 @@
-"""`recordings`: what clients write, and where pods go, from a moment on; `recording` answers (docs/replay.md)."""
+"""Schemas of `recordings`, which capture client writes and pod placements (see docs/replay.md)."""
 
 from __future__ import annotations
 
@@ -7,26 +7,24 @@ from kube32_sim.apis.sim.schema_helpers import boolean, integer, kind_schema, ob
 
 
 def definitions() -> dict[str, JsonObject]:
-    asked = object_schema(
-        "What is to be told.",
+    spec = object_schema(
+        "The part of the recording to return.",
         {
-            "after": integer("The number up to which it was told already: status.next of the answer before."),
-            "end": boolean("This is the last time: the recording ends with the answer."),
+            "after": integer("Return lines after this sequence number. Pass status.next of the previous response."),
+            "end": boolean("Stop the recording after this response."),
         },
     )
-    told = object_schema(
-        "What has happened.",
+    status = object_schema(
+        "A batch of recorded lines.",
         {
-            "now": string("The time that it is in the cluster."),
-            "lines": string("JSON lines: events of audit.k8s.io/v1, and steps of pods (PlacementStep)."),
-            "next": integer("The number of the last line, or of the newest that there is."),
-            "more": boolean("There is more already."),
-            "lost": integer("How many lines were lost because nobody asked for them in time."),
-            "resourceVersion": string(
-                "In the first answer: as of when the cluster's state is that these lines follow."
-            ),
+            "now": string("The current cluster time."),
+            "lines": string("JSON Lines of audit.k8s.io/v1 events and PlacementStep records."),
+            "next": integer("Sequence number to pass as spec.after in the next request."),
+            "more": boolean("Whether more lines are already available."),
+            "lost": integer("Number of lines dropped because they were not fetched in time."),
+            "resourceVersion": string("The resourceVersion at which the recording starts. First response only."),
             "options": {
-                "description": "In the first answer: the server's options that decide where pods go.",
+                "description": "The server options that affect scheduling. First response only.",
                 "type": ["object", "null"],
                 "additionalProperties": {"type": "string"},
             },
@@ -34,8 +32,8 @@ def definitions() -> dict[str, JsonObject]:
     )
     recording = kind_schema(
         "Recording",
-        "What clients write and where pods go, from its first POST on. Its name tells the POSTs of one recording.",
-        spec=sim_reference("RecordingSpec", "What is to be told."),
-        status=sim_reference("RecordingStatus", "What has happened."),
+        "Records client writes and pod placements. The first POST starts it; later POSTs with the same name poll it.",
+        spec=sim_reference("RecordingSpec", "The part of the recording to return."),
+        status=sim_reference("RecordingStatus", "A batch of recorded lines."),
     )
-    return {"Recording": recording, "RecordingSpec": asked, "RecordingStatus": told}
+    return {"Recording": recording, "RecordingSpec": spec, "RecordingStatus": status}

@@ -1,4 +1,4 @@
-"""What definitions of the simulator's own types are made of, in the form of `apimachinery.schema.all_definitions`."""
+"""Helpers that build `sim.kube32.io` schemas in the format of `apimachinery.schema.all_definitions`."""
 
 from __future__ import annotations
 
@@ -36,22 +36,24 @@ def object_schema(description: str, properties: JsonObject) -> JsonObject:
     return {"description": description, "properties": properties, "type": ["object", "null"]}
 
 
-def kind_schema(name: str, description: str, **parts: JsonObject) -> JsonObject:
+def kind_schema(name: str, description: str, **properties: JsonObject) -> JsonObject:
+    """Build the schema of a kind from its properties, adding apiVersion, kind and metadata."""
     identity = {
-        "apiVersion": {**string("Which version of which group the object is written in."), "enum": [API_VERSION]},
-        "kind": {**string("What the object is."), "enum": [name]},
+        "apiVersion": {**string("API group and version of the object."), "enum": [API_VERSION]},
+        "kind": {**string("Kind of the object."), "enum": [name]},
         "metadata": reference(f"{META}.ObjectMeta", "Standard metadata."),
     }
-    named = [{"group": GROUP, "kind": name, "version": VERSION}]
-    return {**object_schema(description, {**identity, **parts}), "x-kubernetes-group-version-kind": named}
+    gvks = [{"group": GROUP, "kind": name, "version": VERSION}]
+    return {**object_schema(description, {**identity, **properties}), "x-kubernetes-group-version-kind": gvks}
 
 
 def list_schema(name: str) -> JsonObject:
+    """Build the schema of the list type for the kind `name`."""
     items = {"description": "The objects.", "items": {"$ref": f"#/$defs/{PREFIX}.{name}"}, "type": "array"}
-    made = kind_schema(f"{name}List", f"A list of objects of kind {name}.", items=items)
-    made["properties"]["metadata"] = reference(f"{META}.ListMeta", "Standard metadata of lists.")
-    return {**made, "required": ["items"]}
+    schema = kind_schema(f"{name}List", f"A list of objects of kind {name}.", items=items)
+    schema["properties"]["metadata"] = reference(f"{META}.ListMeta", "Standard list metadata.")
+    return {**schema, "required": ["items"]}
 
 
-def text_list(description: str) -> JsonObject:
+def string_array(description: str) -> JsonObject:
     return {"description": description, "items": {"type": "string"}, "type": ["array", "null"]}

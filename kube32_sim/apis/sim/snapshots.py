@@ -1,5 +1,4 @@
-"""`snapshots`: objects to be stored as they are; `features.snapshot.importer` says what becomes of them
-(docs/snapshots.md)."""
+"""Schemas of `snapshots`, which import objects verbatim (see docs/how-to/snapshots.md)."""
 
 from __future__ import annotations
 
@@ -8,28 +7,28 @@ from kube32_sim.apis.sim.schema_helpers import boolean, integer, kind_schema, ob
 
 
 def definitions() -> dict[str, JsonObject]:
-    asked = object_schema(
-        "Objects that are to be stored as they are, and how.",
+    spec = object_schema(
+        "The objects to import and the import options.",
         {
-            "part": integer("Which part of the snapshot this is, from 0; parts come in order."),
-            "more": boolean("More parts follow: nothing is stored until the last one has come."),
-            "lines": string("JSON lines: objects of any type, one a line."),
-            "time": string("When the snapshot was taken, RFC 3339: a virtual clock that is behind it is set to it."),
-            "complete": boolean("It holds everything that there was: an owner that is not in it is gone."),
-            "onConflict": string("Of objects that there are already: Fail (the default), Skip or Replace."),
-            "foreign": boolean("It is of a cluster that is no simulator: its objects are translated."),
-            "strict": boolean("Refuse what is left out otherwise: types that are not served, unknown fields."),
-            "leaveNodes": boolean("Let no simulated boards run the nodes."),
+            "part": integer("Zero-based index of this part of the snapshot. Parts must be sent in order."),
+            "more": boolean("Whether more parts follow. Nothing is stored until the last part arrives."),
+            "lines": string("Objects of any kind, in JSON Lines format."),
+            "time": string("When the snapshot was taken (RFC 3339). A virtual clock is advanced to this time."),
+            "complete": boolean("Whether the snapshot covers the whole cluster, so missing owners count as deleted."),
+            "onConflict": string("How to handle objects that already exist: Fail (default), Skip or Replace."),
+            "foreign": boolean("Whether the snapshot comes from a real cluster, so its objects need translation."),
+            "strict": boolean("Reject unsupported kinds and unknown fields instead of skipping them."),
+            "leaveNodes": boolean("Do not start simulated kubelets for the imported nodes."),
         },
     )
-    outcome = object_schema(
-        "What became of it.",
+    status = object_schema(
+        "The result of the import.",
         {
-            "phase": string("Staged: more parts are to come. Checked: it was a dry run. Loaded: it is stored."),
-            "loaded": integer("How many objects were stored."),
-            "replaced": integer("How many of them took the place of others."),
+            "phase": string("Staged (waiting for more parts), Checked (dry run) or Loaded (stored)."),
+            "loaded": integer("Number of objects stored."),
+            "replaced": integer("Number of stored objects that replaced existing ones."),
             "notes": {
-                "description": "What was left out, added or changed, and why.",
+                "description": "Notes on anything that was skipped, added or changed.",
                 "items": {"type": "string"},
                 "type": ["array", "null"],
             },
@@ -37,8 +36,8 @@ def definitions() -> dict[str, JsonObject]:
     )
     snapshot = kind_schema(
         "Snapshot",
-        "State of a cluster that is to be loaded, by an administrator. Its name tells the parts of one load.",
-        spec=sim_reference("SnapshotSpec", "What is to be loaded."),
-        status=sim_reference("SnapshotStatus", "What became of it."),
+        "Imports cluster state. Only administrators can use it. All parts of an import share one name.",
+        spec=sim_reference("SnapshotSpec", "The objects to import."),
+        status=sim_reference("SnapshotStatus", "The result of the import."),
     )
-    return {"Snapshot": snapshot, "SnapshotSpec": asked, "SnapshotStatus": outcome}
+    return {"Snapshot": snapshot, "SnapshotSpec": spec, "SnapshotStatus": status}

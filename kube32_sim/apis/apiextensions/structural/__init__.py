@@ -40,38 +40,43 @@ _TYPE_META_FIELDS = ("apiVersion", "kind")
 
 
 class StructuralSchema:
-    """schema: as a CustomResourceDefinition stores it; never changed."""
+    """A CRD version's openAPIV3Schema, compiled lazily. The schema is never modified."""
 
     def __init__(self, schema: JsonObject) -> None:
         self._schema = schema
 
     def prune(self, obj: JsonObject, *, preserve: bool = False, stored: bool = False) -> tuple[JsonObject, list[str]]:
-        """A new object, and the paths of the fields that it has not because nobody knows them.
+        """Return a copy of `obj` without unknown fields, and the paths of those fields.
 
-        obj: without apiVersion and kind; its metadata, which is typed already, is in the result as it is, nothing else
-        is shared.  Nulls that may not be there and have no default are gone, too.  preserve: of
-        spec.preserveUnknownFields; drops nothing.  Raises DecodeError where an embedded resource cannot be decoded;
-        stored: of an object that was stored before; its bad fields go instead.
+        Nulls in non-nullable fields without a default are also removed.
+
+        Args:
+            obj: An object without apiVersion and kind. Its decoded metadata is shared with the result.
+            preserve: Skip pruning, as for `spec.preserveUnknownFields`.
+            stored: The object comes from storage, so drop malformed embedded metadata instead of failing.
+
+        Raises:
+            DecodeError: An embedded resource is malformed, or the object is nested too deeply.
         """
         unknown: list[str] = []
         try:
-            made = _copy_unpruned(obj) if preserve else self._pruner.prune(obj, unknown, None)
+            result = _copy_unpruned(obj) if preserve else self._pruner.prune(obj, unknown, None)
         except RecursionError:
             raise DecodeError(MAX_DEPTH_MSG) from None
         unknown.sort()
         if self._embedded is not None:
             dropped: list[str] = []
             if stored:
-                self._embedded.visit(made, "", lambda _, value, __: drop_malformed_metadata(value))
-            self._embedded.visit(made, "", lambda _, value, path: dropped.extend(coerce_metadata(value, path)))
+                self._embedded.visit(result, "", lambda _, value, __: drop_malformed_metadata(value))
+            self._embedded.visit(result, "", lambda _, value, path: dropped.extend(coerce_metadata(value, path)))
             unknown += sorted(dropped)
-        return made, unknown
+        return result, unknown
 
     def default(self, obj: JsonObject) -> None:
-        """Fills an object in, in place: nulls that may not be there go, defaults come.
+        """Apply defaults and drop disallowed nulls in place. Only the object's metadata may be shared.
 
-        obj: what `prune` made, or another that nobody else holds; its metadata is not changed.  Raises
-        DefaultingLimitError where defaults would make more of it than a body may hold.
+        Raises:
+            DefaultingLimitError: The defaults would add more than `MAX_VALUES` values.
         """
         if self._defaulter is None:
             return
@@ -80,27 +85,31 @@ class StructuralSchema:
         self._defaulter.apply(obj, defaulting.DefaultingBudget(MAX_VALUES))
 
     def validate(self, obj: JsonObject, old: JsonObject | None = None) -> list[FieldError]:
-        """All failures but those of CEL rules.
+        """Validate an object against the schema, excluding CEL rules.
 
-        old: what obj is to replace; what did not change is not held against it, except embedded resources and what is
-        missing or too much at the very root.
+        With `old`, errors in unchanged values are ignored (ratcheting), except in embedded resources and for missing or
+        excess fields at the root.
         """
         try:
-            found = [] if self._checker.is_valid(obj) else self._explained(obj, old)
+            errors = [] if self._checker.is_valid(obj) else self._collect_errors(obj, old)
         except RecursionError:
             return [invalid_value(NIL_PATH, "", MAX_DEPTH_MSG)]
         if self._embedded is not None:
-            self._embedded.visit(obj, "", lambda _, value, path: found.extend(validate_embedded(value, path)))
+            self._embedded.visit(obj, "", lambda _, value, path: errors.extend(validate_embedded(value, path)))
         if self._lists is not None and (old is None or not _validate_unique_items(self._lists, old)):
-            found += _validate_unique_items(self._lists, obj)
-        return found
+            errors += _validate_unique_items(self._lists, obj)
+        return errors
 
-    def _explained(self, obj: JsonObject, old: JsonObject | None) -> list[FieldError]:
-        findings = validate_value(self._checked, obj) if old is None else validate_object(self._checked, obj, old)
-        return [fault.error("") for fault in findings.violations.values()]
+    def _collect_errors(self, obj: JsonObject, old: JsonObject | None) -> list[FieldError]:
+        findings = (
+            validate_value(self._validation_schema, obj)
+            if old is None
+            else validate_object(self._validation_schema, obj, old)
+        )
+        return [violation.error("") for violation in findings.violations.values()]
 
     def shape(self) -> Shape:
-        """What is managed by itself: typed metadata, and the rest by its list types and map types."""
+        """Return the object's shape for field ownership tracking."""
         return self._shape
 
     @property
@@ -124,18 +133,18 @@ class StructuralSchema:
         return defaulting.has_defaults((self._schema.get("properties") or {}).get("metadata") or {})
 
     @cached_property
-    def _checked(self) -> JsonObject:
-        """The schema without what it says of apiVersion and kind, which are checked before they are taken off."""
+    def _validation_schema(self) -> JsonObject:
+        """The schema without apiVersion and kind, which are checked and removed during decoding."""
         properties, required = self._schema.get("properties") or {}, self._schema.get("required") or []
         if not any(name in properties or name in required for name in _TYPE_META_FIELDS):
             return self._schema
-        made = {**self._schema, "required": [name for name in required if name not in _TYPE_META_FIELDS]}
-        made["properties"] = {name: each for name, each in properties.items() if name not in _TYPE_META_FIELDS}
-        return made
+        result = {**self._schema, "required": [name for name in required if name not in _TYPE_META_FIELDS]}
+        result["properties"] = {name: child for name, child in properties.items() if name not in _TYPE_META_FIELDS}
+        return result
 
     @cached_property
     def _checker(self) -> FastValidator:
-        return FastValidator(self._checked)
+        return FastValidator(self._validation_schema)
 
     @cached_property
     def _embedded(self) -> Visitor | None:
@@ -155,6 +164,6 @@ def _copy_unpruned(obj: JsonObject) -> JsonObject:
 
 
 def _validate_unique_items(lists: Visitor, obj: JsonObject) -> list[FieldError]:
-    found: list[FieldError] = []
-    lists.visit(obj, "", lambda schema, value, path: found.extend(validate_list(schema, value, path)))
-    return found
+    errors: list[FieldError] = []
+    lists.visit(obj, "", lambda schema, value, path: errors.extend(validate_list(schema, value, path)))
+    return errors

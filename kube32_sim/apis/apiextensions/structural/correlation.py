@@ -1,6 +1,6 @@
-"""Which part of an old object a part of the new one comes from, and whether it changed (upstream's CorrelatedObject).
+"""Match the parts of a new object to those of the old one, like upstream's CorrelatedObject.
 
-Fields are told by their names, items of lists that are maps by their keys; items of other lists are not told apart.
+Fields are matched by name and map-list items by key. Items of other lists are not matched.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from kube32_sim.apis.apiextensions.structural.values import child_schema, deep_e
 
 
 class CorrelatedObject:
-    """A value, what it was, and its schema."""
+    """The new and old versions of a value, with their schema."""
 
     __slots__ = ("_equal", "_old_items", "_schema", "new", "old")
 
@@ -22,15 +22,15 @@ class CorrelatedObject:
         self._old_items: dict[tuple[Any, ...], Any] | None = None
 
     def field(self, name: str) -> CorrelatedObject | None:
-        """None: it was not there, or has no schema."""
+        """Correlate a field. Return None if either version lacks it or it has no schema."""
         new, old = self.new, self.old
         if not isinstance(new, dict) or not isinstance(old, dict) or name not in new or name not in old:
             return None
         schema = child_schema(self._schema, name)
         return None if schema is None else CorrelatedObject(schema, new[name], old[name])
 
-    def item(self, at: int) -> CorrelatedObject | None:
-        """None: nothing in the old list has the same keys, or the list is no map."""
+    def item(self, index: int) -> CorrelatedObject | None:
+        """Correlate a list item. Return None unless this is a map list with a matching old item."""
         schema = items_schema(self._schema)
         if not self._is_map or schema is None or not isinstance(self.new, list) or not isinstance(self.old, list):
             return None
@@ -39,8 +39,8 @@ class CorrelatedObject:
             for old in self.old:
                 if (key := self._key(old)) is not None:
                     self._old_items.setdefault(key, old)
-        found = self._old_items.get(self._key(self.new[at]) or ())
-        return None if found is None else CorrelatedObject(schema, self.new[at], found)
+        old_item = self._old_items.get(self._key(self.new[index]) or ())
+        return None if old_item is None else CorrelatedObject(schema, self.new[index], old_item)
 
     @property
     def _is_map(self) -> bool:
@@ -54,17 +54,17 @@ class CorrelatedObject:
 
     @property
     def equal(self) -> bool:
-        """Whether nothing changed; a field without a schema is taken for a change."""
+        """Whether the value is unchanged. A field without a schema counts as changed."""
         if self._equal is None:
-            self._equal = self._compared()
+            self._equal = self._compare()
         return self._equal
 
-    def _compared(self) -> bool:
+    def _compare(self) -> bool:
         new, old = self.new, self.old
         if isinstance(new, dict) and isinstance(old, dict):
             return len(new) == len(old) and all(_is_unchanged(self.field(name)) for name in new)
         if isinstance(new, list) and isinstance(old, list) and self._is_map and new and old:
-            return len(new) == len(old) and all(_is_unchanged(self.item(at)) for at in range(len(new)))
+            return len(new) == len(old) and all(_is_unchanged(self.item(index)) for index in range(len(new)))
         return deep_equal(new, old)
 
 

@@ -1,4 +1,4 @@
-"""Defaults: what fills an object in, and the nulls that go because nothing may be null there."""
+"""Apply a schema's defaults, and drop nulls from non-nullable fields."""
 
 from __future__ import annotations
 
@@ -16,45 +16,49 @@ from kube32_sim.apis.apiextensions.structural.values import (
 
 
 class DefaultingLimitError(Exception):
-    """An object that would be far too large with its defaults: each of many items gets many."""
+    """Applying defaults would make an object too large."""
 
 
 class DefaultingBudget:
-    """How many values defaults may still add to an object."""
+    """The number of values that defaulting may still add to an object."""
 
-    __slots__ = ("_left",)
+    __slots__ = ("_remaining",)
 
     def __init__(self, values: int) -> None:
-        self._left = values
+        self._remaining = values
 
-    def take(self, values: int) -> None:
-        self._left -= values
-        if self._left < 0:
+    def spend(self, values: int) -> None:
+        self._remaining -= values
+        if self._remaining < 0:
             raise DefaultingLimitError
 
 
 def has_defaults(schema: JsonObject) -> bool:
-    """Whether anything in a schema has a default, itself included."""
-    inside = [*(schema.get("properties") or {}).values(), additional_properties(schema), items_schema(schema)]
-    return schema.get("default") is not None or any(has_defaults(each) for each in inside if each is not None)
+    """Return whether a schema or any of its subschemas has a default."""
+    children = [*(schema.get("properties") or {}).values(), additional_properties(schema), items_schema(schema)]
+    return schema.get("default") is not None or any(
+        has_defaults(subschema) for subschema in children if subschema is not None
+    )
 
 
 class Defaulter:
-    """Fills in what is in a map or list; `build_defaulter` says where there is anything to do."""
+    """The compiled defaulting logic for one object or array schema."""
 
-    __slots__ = ("_additional", "_children", "_constants", "_items", "_made", "_schema")
+    __slots__ = ("_additional", "_children", "_composites", "_constants", "_items", "_schema")
 
     def __init__(self, schema: JsonObject) -> None:
         self._schema = schema
         properties = schema.get("properties") or {}
-        defaults = {name: each["default"] for name, each in properties.items() if each.get("default") is not None}
+        defaults = {
+            name: subschema["default"] for name, subschema in properties.items() if subschema.get("default") is not None
+        }
         self._constants = [(name, value) for name, value in defaults.items() if not isinstance(value, dict | list)]
-        made = ((name, value) for name, value in defaults.items() if isinstance(value, dict | list))
-        self._made = [(name, value, count_values(value)) for name, value in made]
-        found = {name: build_defaulter(each) for name, each in properties.items()}
-        self._children = [(name, child) for name, child in found.items() if child is not None]
-        more, items = additional_properties(schema), items_schema(schema)
-        self._additional = None if more is None else build_defaulter(more)
+        composites = ((name, value) for name, value in defaults.items() if isinstance(value, dict | list))
+        self._composites = [(name, value, count_values(value)) for name, value in composites]
+        defaulters = {name: build_defaulter(subschema) for name, subschema in properties.items()}
+        self._children = [(name, child) for name, child in defaulters.items() if child is not None]
+        additional, items = additional_properties(schema), items_schema(schema)
+        self._additional = None if additional is None else build_defaulter(additional)
         self._items = None if items is None else Defaulter(items) if _defaults_null(items) else build_defaulter(items)
 
     @property
@@ -65,22 +69,22 @@ class Defaulter:
 
     def apply(self, value: Any, budget: DefaultingBudget) -> None:
         if type(value) is dict:
-            self._fields(value, budget)
+            self._apply_to_fields(value, budget)
         elif type(value) is list and self._items is not None:
-            self._list(value, budget)
+            self._apply_to_items(value, budget)
 
-    def _fields(self, value: JsonObject, budget: DefaultingBudget) -> None:
+    def _apply_to_fields(self, value: JsonObject, budget: DefaultingBudget) -> None:
         if None in value.values():
-            self._nulls(value)
+            self._replace_nulls(value)
         before = len(value)
         for name, default in self._constants:
             if name not in value:
                 value[name] = default
         if len(value) > before:
-            budget.take(len(value) - before)
-        for name, default, parts in self._made:
+            budget.spend(len(value) - before)
+        for name, default, size in self._composites:
             if name not in value:
-                budget.take(parts)
+                budget.spend(size)
                 value[name] = deep_copy(default)
         for name, child in self._children:
             item = value.get(name)
@@ -92,8 +96,8 @@ class Defaulter:
                 if name not in properties:
                     self._additional.apply(item, budget)
 
-    def _nulls(self, value: JsonObject) -> None:
-        """Drops nulls that may not be there, or puts the default in their place."""
+    def _replace_nulls(self, value: JsonObject) -> None:
+        """Replace each non-nullable null with its default, or drop it if there is none."""
         for name in [name for name, item in value.items() if item is None]:
             child = child_schema(self._schema, name)
             if should_drop_null(child):
@@ -101,21 +105,21 @@ class Defaulter:
             elif child is not None and not child.get("nullable"):
                 value[name] = deep_copy(child["default"])
 
-    def _list(self, value: list[Any], budget: DefaultingBudget) -> None:
+    def _apply_to_items(self, value: list[Any], budget: DefaultingBudget) -> None:
         items = items_schema(self._schema) or {}
-        for at, item in enumerate(value):
+        for index, item in enumerate(value):
             if item is None and _defaults_null(items):
-                value[at] = deep_copy(items["default"])
+                value[index] = deep_copy(items["default"])
             if self._items is not None:
-                self._items.apply(value[at], budget)
+                self._items.apply(value[index], budget)
 
 
 def _defaults_null(schema: JsonObject) -> bool:
-    """Whether a null among items becomes the default."""
+    """Return whether a null list item is replaced by the default."""
     return not schema.get("nullable") and schema.get("default") is not None
 
 
 def build_defaulter(schema: JsonObject) -> Defaulter | None:
-    """None: there is nothing to do."""
-    made = Defaulter(schema)
-    return None if made.is_noop else made
+    """Compile a schema's defaulter, or return None if it would do nothing."""
+    defaulter = Defaulter(schema)
+    return None if defaulter.is_noop else defaulter

@@ -1,4 +1,4 @@
-"""Embedded resources (`x-kubernetes-embedded-resource`): typed metadata, and an apiVersion and a kind."""
+"""Decode and validate the apiVersion, kind and metadata of `x-kubernetes-embedded-resource` values."""
 
 from __future__ import annotations
 
@@ -20,9 +20,9 @@ _NOT_STRING_MSG = "must be a string"
 class MalformedMetadataError(DecodeError):
     """An embedded resource that cannot be decoded."""
 
-    def __init__(self, fault: FieldError) -> None:
-        super().__init__(str(fault))
-        self.field_error = fault
+    def __init__(self, field_error: FieldError) -> None:
+        super().__init__(str(field_error))
+        self.field_error = field_error
 
 
 def is_embedded(schema: JsonObject) -> bool:
@@ -30,7 +30,7 @@ def is_embedded(schema: JsonObject) -> bool:
 
 
 def coerce_metadata(value: Any, path: str) -> list[str]:
-    """Types the metadata of an embedded resource, in place; answers the paths of unknown fields; raises Malformed."""
+    """Decode embedded metadata in place and return its unknown fields. May raise `MalformedMetadataError`."""
     if not isinstance(value, dict):
         return []
     for name in ("apiVersion", "kind"):
@@ -40,16 +40,16 @@ def coerce_metadata(value: Any, path: str) -> list[str]:
             )
     if "metadata" not in value:
         return []
-    at = child_path(path, "metadata")
+    metadata_path = child_path(path, "metadata")
     try:
         value["metadata"], unknown = decode_value(value["metadata"], OBJECT_META)
     except DecodeError as error:
-        raise MalformedMetadataError(invalid_value(at, to_go_json(value["metadata"]), str(error))) from None
-    return [f"{at}.{each}" for each in unknown]
+        raise MalformedMetadataError(invalid_value(metadata_path, to_go_json(value["metadata"]), str(error))) from None
+    return [f"{metadata_path}.{field}" for field in unknown]
 
 
 def drop_malformed_metadata(value: Any) -> None:
-    """Drops what `coerce_metadata` would refuse, in place: from objects that were stored when nobody looked."""
+    """Remove the fields that `coerce_metadata` would reject, for objects stored under an earlier schema."""
     if not isinstance(value, dict):
         return
     for name in ("apiVersion", "kind"):
@@ -71,26 +71,26 @@ def _is_decodable(metadata: JsonObject) -> bool:
 
 
 def validate_embedded(value: Any, path: str) -> list[FieldError]:
-    """Failures of apiVersion, kind and metadata."""
+    """Validate the apiVersion, kind and metadata of an embedded resource."""
     if not isinstance(value, dict):
         return []
-    found = [required(child_path(path, name)) for name in ("apiVersion", "kind") if name not in value]
+    errors = [required(child_path(path, name)) for name in ("apiVersion", "kind") if name not in value]
     for name, item in value.items():
         if name == "apiVersion":
-            found += _validate_string_field(item, child_path(path, name), _version_error)
+            errors += _validate_string_field(item, child_path(path, name), _version_error)
         elif name == "kind":
-            found += _validate_string_field(item, child_path(path, name), _kind_error)
+            errors += _validate_string_field(item, child_path(path, name), _kind_error)
         elif name == "metadata":
-            found += _validate_metadata(item, child_path(path, name))
-    return found
+            errors += _validate_metadata(item, child_path(path, name))
+    return errors
 
 
-def _validate_string_field(value: Any, path: str, fault_of: Callable[[str], str]) -> list[FieldError]:
+def _validate_string_field(value: Any, path: str, check: Callable[[str], str]) -> list[FieldError]:
     if not isinstance(value, str):
         return [invalid_value(path, to_go_json(value), _NOT_STRING_MSG)]
     if not value:
         return [required(path)]
-    reason = fault_of(value)
+    reason = check(value)
     return [invalid_value(path, value, reason)] if reason else []
 
 
@@ -99,8 +99,8 @@ def _version_error(version: str) -> str:
 
 
 def _kind_error(kind: str) -> str:
-    why = validate_dns1035_label(kind.lower())
-    return f"may have mixed case, but should otherwise match: {','.join(why)}" if why else ""
+    reasons = validate_dns1035_label(kind.lower())
+    return f"may have mixed case, but should otherwise match: {','.join(reasons)}" if reasons else ""
 
 
 def _validate_metadata(value: Any, path: str) -> list[FieldError]:

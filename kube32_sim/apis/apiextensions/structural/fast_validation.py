@@ -1,7 +1,6 @@
-"""Whether a value is valid, and nothing more: one lookup and at most one call for each value.
+"""Check quickly whether a value matches a schema. The `validation` module explains why one does not.
 
-The tests of a schema are a dict from the type of a value to a function, or to None where every value of that type will
-do.  They are made when first needed.  What is wrong with a value that is not valid `validation` says.
+A schema compiles to a dict from Python type to predicate, in which None accepts every value of that type.
 """
 
 from __future__ import annotations
@@ -46,20 +45,20 @@ def _fits_int64(value: int) -> bool:
 
 
 class FastValidator:
-    """The tests of one schema and of what is in it."""
+    """The lazily compiled predicates of one schema."""
 
-    __slots__ = ("_schema", "_tests")
+    __slots__ = ("_predicates", "_schema")
 
     def __init__(self, schema: JsonObject) -> None:
         self._schema = schema
-        self._tests: PredicatesByType | None = None
+        self._predicates: PredicatesByType | None = None
 
     @property
     def predicates(self) -> PredicatesByType:
-        found = self._tests
-        if found is None:
-            found = self._tests = predicates_for(self._schema)
-        return found
+        predicates = self._predicates
+        if predicates is None:
+            predicates = self._predicates = predicates_for(self._schema)
+        return predicates
 
     def is_valid(self, value: Any) -> bool:
         test = self.predicates[type(value)]
@@ -73,7 +72,7 @@ _IGNORED_KEYWORDS = frozenset(
 
 
 def predicates_for(schema: JsonObject) -> PredicatesByType:
-    """Schemas without parts that say the same have their tests in common: most schemas are of a few kinds."""
+    """Compile a schema's predicates. Identical leaf schemas, which are common, share one result."""
     if not _NESTING_KEYWORDS.isdisjoint(schema):
         return _compile_predicates(schema)
     return _cached_predicates(json.dumps({key: schema[key] for key in sorted(schema.keys() - _IGNORED_KEYWORDS)}))
@@ -85,10 +84,10 @@ def _cached_predicates(schema: str) -> PredicatesByType:
 
 
 def _compile_predicates(schema: JsonObject) -> PredicatesByType:
-    tests: PredicatesByType = {kind: _compile_predicate(schema, kind) for kind in _KINDS}
-    null_fits = (not allowed_types(schema) or schema.get("nullable")) and not schema.get("enum")
-    tests[type(None)] = None if null_fits else _never
-    return tests
+    predicates: PredicatesByType = {kind: _compile_predicate(schema, kind) for kind in _KINDS}
+    allows_null = (not allowed_types(schema) or schema.get("nullable")) and not schema.get("enum")
+    predicates[type(None)] = None if allows_null else _never
+    return predicates
 
 
 def _compile_predicate(schema: JsonObject, kind: type) -> Predicate | None:
@@ -107,10 +106,10 @@ def _compile_predicate(schema: JsonObject, kind: type) -> Predicate | None:
 
 
 def _compile_type(schema: JsonObject, kind: type) -> Predicate | None:
-    types, form = allowed_types(schema), known_format(schema)
-    if not types and not form:
+    types, format_name = allowed_types(schema), known_format(schema)
+    if not types and not format_name:
         return None
-    if kind in (str, list) and form and not {"number", "integer"} & set(types):
+    if kind in (str, list) and format_name and not {"number", "integer"} & set(types):
         return None
     if kind is int and "number" not in types:
         return _fits_int64 if "integer" in types else _never
@@ -124,9 +123,9 @@ def _compile_type(schema: JsonObject, kind: type) -> Predicate | None:
 def _compile_string(schema: JsonObject) -> Predicate | None:
     if not has_string_constraints(schema):
         return None
-    most, least, pattern = schema.get("maxLength"), schema.get("minLength"), schema.get("pattern")
-    form = known_format(schema)
-    fits = get_format_checker(form) if form else None
+    maximum, minimum, pattern = schema.get("maxLength"), schema.get("minLength"), schema.get("pattern")
+    format_name = known_format(schema)
+    check_format = get_format_checker(format_name) if format_name else None
     try:
         matches = compile_matcher(pattern) if pattern else None
     except PatternError:
@@ -134,10 +133,10 @@ def _compile_string(schema: JsonObject) -> Predicate | None:
 
     def test(value: str) -> bool:
         return (
-            (most is None or len(value) <= most)
-            and (least is None or len(value) >= least)
+            (maximum is None or len(value) <= maximum)
+            and (minimum is None or len(value) >= minimum)
             and (matches is None or bool(matches(value)))
-            and (fits is None or fits(value))
+            and (check_format is None or check_format(value))
         )
 
     return test
@@ -152,34 +151,34 @@ def _compile_number(schema: JsonObject) -> Predicate | None:
 def _compile_integer(schema: JsonObject) -> Predicate | None:
     if not has_number_constraints(schema):
         return None
-    least, most = schema.get("minimum"), schema.get("maximum")
-    bounds = [bound for bound in (least, most) if bound is not None]
+    minimum, maximum = schema.get("minimum"), schema.get("maximum")
+    bounds = [bound for bound in (minimum, maximum) if bound is not None]
     plain = not any(schema.get(key) for key in ("multipleOf", "exclusiveMinimum", "exclusiveMaximum"))
     if not plain or allowed_types(schema) != ("integer",):
         return _compile_number(schema)
     low, high = (-(1 << 31), (1 << 31) - 1) if known_format(schema) == "int32" else (MIN_INT64, MAX_INT64)
     if not all(bound == int(bound) and low <= bound <= high for bound in bounds):
         return _compile_number(schema)
-    low = low if least is None else max(low, int(least))
-    high = high if most is None else min(high, int(most))
+    low = low if minimum is None else max(low, int(minimum))
+    high = high if maximum is None else min(high, int(maximum))
     return lambda value: low <= value <= high
 
 
 def _compile_list(schema: JsonObject) -> Predicate | None:
-    least, most, unique = schema.get("minItems"), schema.get("maxItems"), bool(schema.get("uniqueItems"))
-    found = items_schema(schema)
-    if least is None and most is None and not unique and found is None:
+    minimum, maximum, unique = schema.get("minItems"), schema.get("maxItems"), bool(schema.get("uniqueItems"))
+    item_schema = items_schema(schema)
+    if minimum is None and maximum is None and not unique and item_schema is None:
         return None
-    items = None if found is None else FastValidator(found)
+    items = None if item_schema is None else FastValidator(item_schema)
 
     def test(value: list[Any]) -> bool:
-        if (least is not None and len(value) < least) or (most is not None and len(value) > most):
+        if (minimum is not None and len(value) < minimum) or (maximum is not None and len(value) > maximum):
             return False
         if items is not None and value:
-            tests = items.predicates
+            predicates = items.predicates
             for item in value:
-                one = tests[type(item)]
-                if one is not None and not one(item):
+                predicate = predicates[type(item)]
+                if predicate is not None and not predicate(item):
                     return False
         return not unique or not has_duplicates(value)
 
@@ -187,27 +186,27 @@ def _compile_list(schema: JsonObject) -> Predicate | None:
 
 
 class _FieldPredicates(dict[str, PredicatesByType | None]):
-    """name -> tests, made when asked for; None for fields without a schema."""
+    """Lazily compiled predicates by field name. A field without a schema maps to None."""
 
-    __slots__ = ("_more", "_properties")
+    __slots__ = ("_additional", "_properties")
 
     def __init__(self, schema: JsonObject) -> None:
         self._properties: JsonObject = schema.get("properties") or {}
-        more = additional_properties(schema)
-        self._more = None if more is None else FastValidator(more)
+        additional = additional_properties(schema)
+        self._additional = None if additional is None else FastValidator(additional)
 
     def __missing__(self, name: str) -> PredicatesByType | None:
         if name in self._properties:
-            made = self[name] = predicates_for(self._properties[name])
-            return made
-        return None if self._more is None else self._more.predicates
+            predicates = self[name] = predicates_for(self._properties[name])
+            return predicates
+        return None if self._additional is None else self._additional.predicates
 
 
 def _compile_object(schema: JsonObject) -> Predicate | None:
-    least, most = schema.get("minProperties"), schema.get("maxProperties")
+    minimum, maximum = schema.get("minProperties"), schema.get("maxProperties")
     required = tuple(schema.get("required") or ())
-    known = bool(schema.get("properties")) or additional_properties(schema) is not None
-    if least is None and most is None and not required and not known:
+    has_fields = bool(schema.get("properties")) or additional_properties(schema) is not None
+    if minimum is None and maximum is None and not required and not has_fields:
         return None
     fields = _FieldPredicates(schema)
 
@@ -215,13 +214,13 @@ def _compile_object(schema: JsonObject) -> Predicate | None:
         for name in required:
             if name not in value:
                 return False
-        if (least is not None and len(value) < least) or (most is not None and len(value) > most):
+        if (minimum is not None and len(value) < minimum) or (maximum is not None and len(value) > maximum):
             return False
         for name, item in value.items():
-            tests = fields[name]
-            if tests is not None:
-                one = tests[type(item)]
-                if one is not None and not one(item):
+            predicates = fields[name]
+            if predicates is not None:
+                predicate = predicates[type(item)]
+                if predicate is not None and not predicate(item):
                     return False
         return True
 
@@ -251,15 +250,15 @@ def _compile_enum(schema: JsonObject, kind: type) -> Predicate | None:
 
 
 def _compile_combinators(schema: JsonObject) -> list[Predicate]:
-    """anyOf, oneOf, allOf, not."""
-    found: list[Predicate] = []
-    if some := [FastValidator(each) for each in schema.get("anyOf") or ()]:
-        found.append(lambda value: any(each.is_valid(value) for each in some))
-    if one := [FastValidator(each) for each in schema.get("oneOf") or ()]:
-        found.append(lambda value: sum(each.is_valid(value) for each in one) == 1)
-    if every := [FastValidator(each) for each in schema.get("allOf") or ()]:
-        found.append(lambda value: all(each.is_valid(value) for each in every))
+    """Compile anyOf, oneOf, allOf and not."""
+    predicates: list[Predicate] = []
+    if any_of := [FastValidator(validator) for validator in schema.get("anyOf") or ()]:
+        predicates.append(lambda value: any(validator.is_valid(value) for validator in any_of))
+    if one_of := [FastValidator(validator) for validator in schema.get("oneOf") or ()]:
+        predicates.append(lambda value: sum(validator.is_valid(value) for validator in one_of) == 1)
+    if all_of := [FastValidator(validator) for validator in schema.get("allOf") or ()]:
+        predicates.append(lambda value: all(validator.is_valid(value) for validator in all_of))
     if schema.get("not") is not None:
-        refused = FastValidator(schema["not"])
-        found.append(lambda value: not refused.is_valid(value))
-    return found
+        negated = FastValidator(schema["not"])
+        predicates.append(lambda value: not negated.is_valid(value))
+    return predicates

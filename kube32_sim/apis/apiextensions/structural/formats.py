@@ -23,11 +23,11 @@ _ADDRESS = rf"{_MAIL_SPACE}(?:{_LOCAL}{_MAIL_SPACE}@{_MAIL_SPACE}{_DOMAIN}|{_PHR
 
 @cache
 def _address_pattern() -> re.Pattern[str]:
-    """Compiled when first asked for: that takes longer than all else that schemas need."""
+    """Compile the email regex on first use, because it is slow to compile."""
     return re.compile(_ADDRESS)
 
 
-def is_address(text: str) -> bool:
+def is_email_address(text: str) -> bool:
     return _address_pattern().fullmatch(text) is not None
 
 
@@ -40,7 +40,7 @@ _HOST_ESCAPES = re.compile("%(?!25)[0-7]")
 
 
 def is_request_uri(text: str) -> bool:
-    """An absolute URI, or an absolute path."""
+    """Return whether `text` is an absolute URI or an absolute path."""
     if not text or any(ord(char) < 0x20 or ord(char) == 0x7F for char in text):
         return False
     if text == "*":
@@ -61,8 +61,8 @@ def is_request_uri(text: str) -> bool:
 
 
 def _is_authority(text: str) -> bool:
-    user, at, host = text.rpartition("@")
-    if at and (not _USER.fullmatch(user) or _BAD_ESCAPE.search(user)):
+    user, separator, host = text.rpartition("@")
+    if separator and (not _USER.fullmatch(user) or _BAD_ESCAPE.search(user)):
         return False
     if host.startswith("["):
         inside, bracket, port = host.rpartition("]")
@@ -83,8 +83,7 @@ _CARD = (
     "|3(?:0[0-5]|[68][0-9])[0-9]{11}|(?:2131|1800|35[0-9]{3})[0-9]{11})"
 )
 _HOSTNAME = re.compile(r"a(?:-?a{0,62})?|(?:a(?:[a-]{0,61}a)?\.)+a(?:-?a){1,62}")
-"""Of what `_char_class` makes of a name: as upstream's, which allows a single label no dash but after its first
-letter."""
+"""Matches the output of `_char_class`. As upstream, a single-label name allows a dash only in second position."""
 _BASE64 = "(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=|[A-Za-z0-9+/]{4})"
 _TIME = re.compile("([0-9]{2}):([0-9]{2}):([0-9]{2})(?:.[0-9]+)?(?:z|[+-][0-9]{2}:[0-9]{2})", re.ASCII)
 _DATE = re.compile("([0-9]{4})-([0-9]{2})-([0-9]{2})")
@@ -106,7 +105,7 @@ def _matcher(pattern: str) -> Callable[[str], bool]:
 
 
 def _is_hostname(text: str) -> bool:
-    """Letters of any script and symbols are as good as ASCII letters and digits."""
+    """Check a hostname, accepting Unicode letters and symbols as well as ASCII letters and digits."""
     if byte_length(text) > 255 or any(byte_length(part) > 63 for part in text.split(".")):
         return False
     return _HOSTNAME.fullmatch("".join(map(_char_class, text))) is not None
@@ -133,8 +132,8 @@ def _is_cidr(text: str) -> bool:
 def _is_mac(text: str) -> bool:
     if _DOTTED_MAC.fullmatch(text):
         return (text.count(".") + 1) * 2 in _MAC_BYTES
-    found = _MAC.fullmatch(text)
-    return found is not None and text.count(found[1]) + 1 in _MAC_BYTES
+    match = _MAC.fullmatch(text)
+    return match is not None and text.count(match[1]) + 1 in _MAC_BYTES
 
 
 def _is_isbn10(text: str) -> bool:
@@ -142,14 +141,14 @@ def _is_isbn10(text: str) -> bool:
     if not re.fullmatch("[0-9]{9}[0-9X]", digits):
         return False
     values = [10 if digit == "X" else int(digit) for digit in digits]
-    return sum((at + 1) * value for at, value in enumerate(values)) % 11 == 0
+    return sum((index + 1) * value for index, value in enumerate(values)) % 11 == 0
 
 
 def _is_isbn13(text: str) -> bool:
     digits = _SEPARATORS.sub("", text)
     if not re.fullmatch("[0-9]{13}", digits):
         return False
-    total = sum((1, 3)[at % 2] * int(digit) for at, digit in enumerate(digits[:12]))
+    total = sum((1, 3)[index % 2] * int(digit) for index, digit in enumerate(digits[:12]))
     return int(digits[12]) == (10 - total % 10) % 10
 
 
@@ -160,51 +159,51 @@ def _is_credit_card(text: str) -> bool:
     digits = _NOT_DIGITS.sub("", text)
     if not _is_card(digits):
         return False
-    doubled = (int(digit) * (2 if at % 2 else 1) for at, digit in enumerate(reversed(digits)))
+    doubled = (int(digit) * (2 if index % 2 else 1) for index, digit in enumerate(reversed(digits)))
     return sum(value // 10 + value % 10 for value in doubled) % 10 == 0
 
 
 def _is_valid_date(text: str) -> bool:
-    found = _DATE.fullmatch(text)
-    if found is None:
+    match = _DATE.fullmatch(text)
+    if match is None:
         return False
-    year, month, day = map(int, found.groups())
+    year, month, day = map(int, match.groups())
     try:
-        date(year or 4, month, day)  # Go knows a year 0, which is a leap year
+        date(year or 4, month, day)  # Go accepts year 0, which is a leap year
     except ValueError:
         return False
     return True
 
 
 def _is_date_time(text: str) -> bool:
-    """A date, a letter t, and a time with its zone."""
+    """Check for a date and a time with a zone, separated by a case-insensitive `T`."""
     if len(text) < 4:
         return False
     parts = text.lower().split("t")
     if len(parts) < 2 or not _is_valid_date(parts[0]):
         return False
-    found = _TIME.fullmatch(parts[1])
-    return found is not None and int(found[1]) <= 23 and int(found[2]) <= 59 and int(found[3]) <= 59
+    match = _TIME.fullmatch(parts[1])
+    return match is not None and int(match[1]) <= 23 and int(match[2]) <= 59 and int(match[3]) <= 59
 
 
 def _is_duration(text: str) -> bool:
-    """Go's (`1h30m`), or numbers with words (`3 days`)."""
+    """Check for a Go duration (`1h30m`) or a duration with unit words (`3 days`)."""
     if _GO_DURATION.fullmatch(text):
         return True
     if not _DURATION.fullmatch(text):
         return False
-    units = [found[1].lower() for found in _DURATION_PART.finditer(text)]
+    units = [match[1].lower() for match in _DURATION_PART.finditer(text)]
     return any(unit in _UNITS or unit.startswith(_UNIT_WORDS) for unit in units)
 
 
-def _with_max_length(maximum: int, fits: Callable[[str], bool]) -> Callable[[str], bool]:
-    return lambda text: byte_length(text) <= maximum and fits(text)
+def _with_max_length(maximum: int, check: Callable[[str], bool]) -> Callable[[str], bool]:
+    return lambda text: byte_length(text) <= maximum and check(text)
 
 
 _CHECKS: dict[str, Callable[[str], bool]] = {
     "bsonobjectid": _matcher("[0-9a-fA-F]{24}"),
     "uri": is_request_uri,
-    "email": is_address,
+    "email": is_email_address,
     "hostname": _is_hostname,
     "ipv4": _is_ipv4,
     "ipv6": _is_ipv6,
@@ -233,5 +232,5 @@ _CHECKS: dict[str, Callable[[str], bool]] = {
 
 
 def get_format_checker(name: str) -> Callable[[str], bool] | None:
-    """What tells whether a text has a format; None: the format is not known."""
+    """Return the predicate for a string format, or None if the format is unknown."""
     return _CHECKS.get(name.replace("-", ""))

@@ -1,4 +1,4 @@
-"""The shape of a custom resource: what of it is managed by itself, and what only as a whole."""
+"""Derive a custom resource's field ownership shape from its schema."""
 
 from __future__ import annotations
 
@@ -16,29 +16,31 @@ _META: JsonObject = {
 
 
 def shape_of_object(schema: JsonObject) -> Shape:
-    """Of a whole object; its metadata is typed, whatever the schema says of it."""
+    """Return the shape of a root schema. Its metadata is always ObjectMeta, regardless of the schema."""
     if not schema:
         return custom_shape()
     typed = _with_typed_metadata(schema)
     inner = shape_of({key: value for key, value in typed.items() if key != "x-kubernetes-map-type"})
-    keeps = schema.get("x-kubernetes-preserve-unknown-fields") or schema.get("additionalProperties") is not None
-    item = inner.item or FREE_SHAPE if keeps else None
+    allows_unknown = (
+        schema.get("x-kubernetes-preserve-unknown-fields") or schema.get("additionalProperties") is not None
+    )
+    item = inner.item or FREE_SHAPE if allows_unknown else None
     return Shape(MAP, properties={**(typed.get("properties") or {}), **_META}, item=item)
 
 
 def _with_typed_metadata(schema: JsonObject) -> JsonObject:
-    """A schema whose embedded resources, however deep, have typed metadata; itself where there are none."""
+    """Return the schema with apiVersion, kind and ObjectMeta added to every embedded resource."""
     if build_visitor(schema, is_embedded) is None:
         return schema
-    made = dict(schema)
-    properties = {name: _with_typed_metadata(each) for name, each in (schema.get("properties") or {}).items()}
+    result = dict(schema)
+    properties = {name: _with_typed_metadata(child) for name, child in (schema.get("properties") or {}).items()}
     if is_embedded(schema):
         properties |= _META
     if properties:
-        made["properties"] = properties
-    more, items = additional_properties(schema), items_schema(schema)
-    if more is not None:
-        made["additionalProperties"] = _with_typed_metadata(more)
+        result["properties"] = properties
+    additional, items = additional_properties(schema), items_schema(schema)
+    if additional is not None:
+        result["additionalProperties"] = _with_typed_metadata(additional)
     if items is not None:
-        made["items"] = _with_typed_metadata(items)
-    return made
+        result["items"] = _with_typed_metadata(items)
+    return result

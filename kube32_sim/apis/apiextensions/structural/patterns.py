@@ -11,8 +11,7 @@ from collections.abc import Callable, Iterator
 from functools import lru_cache, partial
 from typing import Protocol
 
-# What Go says of the regular expressions it refuses, made of RE2's errors and of the few differences between the two.
-# The words, limits and offending texts are those of Go's package regexp/syntax.
+# Error messages and limits follow Go's regexp/syntax package.
 
 TOO_LARGE = "expression too large"
 _REPEAT_COUNT = "invalid repeat count"
@@ -31,15 +30,13 @@ _CODES = {
     "trailing \\": "trailing backslash at end of expression",
     "unexpected error": "regexp/syntax: internal error",
 }
-"""RE2's codes that Go words in another way; of the others it has the same."""
+"""RE2 error codes that Go words differently."""
 _LOOKBEHIND = ("(?<=", "(?<!")
 
 _MAX_REPEATS = 1000
 _MAX_DEPTH = 1000
-_MAX_WEIGHT = (128 << 20) // 40
-"""Go's bound: 128 MB of instructions."""
-_CLASS_WEIGHT = 1500
-"""Instructions for a class of Unicode's, some."""
+_MAX_WEIGHT = (128 << 20) // 40  # Go's limit: 128 MB of instructions
+_CLASS_WEIGHT = 1500  # approximate number of instructions for a Unicode class
 _CLASSES = re.compile(r"\\[pP]")
 _COUNTS = re.compile(r"\b([0-9]{1,4}),?\}")
 
@@ -51,11 +48,11 @@ _TOKEN_RE = re.compile(
     r"|\(\?[imsU-]++\)|\(\?P?<[^>]*+>|\(\??|\)",
     re.DOTALL,
 )
-"""What Go may refuse and RE2 does not, and what it cannot be in."""
+"""Matches constructs that only Go may reject, and skips quoted text, escapes and character classes."""
 
 
 class PatternError(ValueError):
-    """A pattern that Go refuses; the message is Go's: error parsing regexp: ….."""
+    """An invalid regular expression. The message matches Go."""
 
     def __init__(self, code: str, expression: str) -> None:
         super().__init__(f"error parsing regexp: {code}: `{expression}`")
@@ -63,7 +60,7 @@ class PatternError(ValueError):
 
 
 def translate_re2_error(message: str, pattern: str) -> PatternError:
-    """RE2's error, as Go words it."""
+    """Convert an RE2 error message to the equivalent Go error."""
     if message.startswith("pattern too large"):
         return PatternError(TOO_LARGE, pattern)
     code, _, text = message.partition(": ")
@@ -71,27 +68,26 @@ def translate_re2_error(message: str, pattern: str) -> PatternError:
     if code in (_NESTED_REPETITION, _REPETITION_ARGUMENT, _REPEAT_COUNT):
         count = _LAST_COUNT.search(text)
         if count is not None and _is_invalid_repeat(int(count[2]), int(count[3] or count[2])):
-            return PatternError(_REPEAT_COUNT, count[1])  # Go looks at counts first
+            return PatternError(_REPEAT_COUNT, count[1])  # Go checks repeat counts first
     if text in _LOOKBEHIND:
         return PatternError(_NAMED_CAPTURE, _group_name_prefix(pattern[pattern.index(text) :]))
     return PatternError(code, text)
 
 
 def find_go_only_error(pattern: str) -> PatternError | None:
-    """Why Go refuses a pattern that RE2 takes."""
-    captures: list[bool] = []
-    """For each open group, whether it captures."""
-    for found in _TOKEN_RE.finditer(pattern):
-        piece = found[0]
-        if piece == r"\C":
-            return PatternError("invalid escape sequence", piece)
-        if piece[0] == "{":
-            return PatternError(_REPEAT_COUNT, piece)
-        if piece[-1] == ">" and not piece.isascii():
-            return PatternError(_NAMED_CAPTURE, piece)
-        if piece in ("(", "(?") or piece[-1] == ">":
-            captures.append(piece != "(?")
-        elif piece == ")" and captures:
+    """Return the error that Go reports for a pattern that RE2 accepts, if any."""
+    captures: list[bool] = []  # for each open group, whether it captures
+    for match in _TOKEN_RE.finditer(pattern):
+        token = match[0]
+        if token == r"\C":
+            return PatternError("invalid escape sequence", token)
+        if token[0] == "{":
+            return PatternError(_REPEAT_COUNT, token)
+        if token[-1] == ">" and not token.isascii():
+            return PatternError(_NAMED_CAPTURE, token)
+        if token in ("(", "(?") or token[-1] == ">":
+            captures.append(token != "(?")
+        elif token == ")" and captures:
             captures.pop()
         if len(captures) >= _MAX_DEPTH and sum(captures) >= _MAX_DEPTH:
             return PatternError("expression nests too deeply", pattern)
@@ -99,9 +95,9 @@ def find_go_only_error(pattern: str) -> PatternError | None:
 
 
 def check_limits(pattern: str) -> None:
-    """Raises PatternError for what would take much memory or time before RE2 finds it too large."""
+    """Reject an oversized pattern early, before RE2 spends time and memory on it."""
     classes = sum(1 for _ in _CLASSES.finditer(pattern))
-    repeats = sum(int(found[1]) for found in _COUNTS.finditer(pattern))
+    repeats = sum(int(match[1]) for match in _COUNTS.finditer(pattern))
     if len(pattern) + classes * _CLASS_WEIGHT + repeats > _MAX_WEIGHT:
         raise PatternError(TOO_LARGE, pattern)
 
@@ -111,15 +107,14 @@ def _is_invalid_repeat(minimum: int, maximum: int) -> bool:
 
 
 def _group_name_prefix(text: str) -> str:
-    """Up to the end of what may be the name of a group."""
+    """Return `text` up to and including the `>` that would end a group name."""
     head, angle, _ = text.partition(">")
     return head + angle
 
 
 __all__ = ["PatternError", "compile_matcher", "find_all"]
 
-_SMALL_MEMORY_LIMIT, _LARGE_MEMORY_LIMIT = 1 << 20, 1 << 26
-"""Bytes for a program and what it remembers of texts; Go allows twice the larger."""
+_SMALL_MEMORY_LIMIT, _LARGE_MEMORY_LIMIT = 1 << 20, 1 << 26  # bytes per program; Go allows 128 MB
 _SURROGATE = re.compile("[\ud800-\udfff]")
 
 
@@ -136,7 +131,7 @@ class _Program(Protocol):
 
 @lru_cache(maxsize=4096)
 def compile_matcher(pattern: str) -> Callable[[str], bool]:
-    """What tells whether a text matches somewhere; raises PatternError with Go's words."""
+    """Return a predicate that searches a string for `pattern`. Raise `PatternError` if it is invalid."""
     program = _compile_small(pattern)
     if program is not None:
         return partial(_matches, program)
@@ -145,20 +140,20 @@ def compile_matcher(pattern: str) -> Callable[[str], bool]:
 
 
 def find_all(pattern: str, text: str, maximum: int = -1) -> list[str]:
-    """The matches from left to right, at most so many where it is not negative; raises PatternError with Go's words.
+    """Return up to `maximum` matches, or all if it is negative. Raise `PatternError` for an invalid pattern.
 
-    As in Go, nothing is found where a match has just ended.
+    As in Go, an empty match directly after the previous match is ignored.
     """
     program = _compile_small(pattern) or _compile_large(pattern)
-    found: list[str] = []
+    matches: list[str] = []
     end = -1
     for match in program.finditer(_replace_surrogates(text)):
-        if len(found) == maximum:
+        if len(matches) == maximum:
             break
         if not match.start() == match.end() == end:
-            found.append(match.group())
+            matches.append(match.group())
         end = match.end()
-    return found
+    return matches
 
 
 def _matches(program: _Program, text: str) -> bool:
@@ -166,13 +161,12 @@ def _matches(program: _Program, text: str) -> bool:
 
 
 def _replace_surrogates(text: str) -> str:
-    """With U+FFFD for halves of characters, as Go decodes them."""
+    """Replace lone surrogates with U+FFFD, as Go does when decoding."""
     return text if text.isascii() else _SURROGATE.sub("\ufffd", text)
 
 
 @lru_cache(maxsize=4096)
 def _compile_small(pattern: str) -> _Program | None:
-    """None: the program is large."""
     return _compile(pattern, _SMALL_MEMORY_LIMIT)
 
 
@@ -184,23 +178,23 @@ def _compile_large(pattern: str) -> _Program:
     return program
 
 
-def _compile(pattern: str, maximum: int) -> _Program | None:
-    """None: it takes more bytes than `maximum`."""
-    import re2  # which only those pay for who have patterns
+def _compile(pattern: str, max_memory: int) -> _Program | None:
+    """Compile a pattern, or return None if it needs more than `max_memory` bytes."""
+    import re2  # imported lazily, because many clusters use no patterns
 
     pattern = _replace_surrogates(pattern)
     check_limits(pattern)
     options = re2.Options()
-    options.log_errors, options.never_capture, options.max_mem = False, True, maximum
+    options.log_errors, options.never_capture, options.max_mem = False, True, max_memory
     try:
         program: _Program = re2.compile(pattern.encode(), options)
     except re2.error as error:
-        refused: PatternError | None = translate_re2_error(error.args[0].decode(), pattern)
+        pattern_error: PatternError | None = translate_re2_error(error.args[0].decode(), pattern)
     else:
-        refused = find_go_only_error(pattern)
-    re2.purge()  # its own cache keeps large programs too
-    if refused is None:
+        pattern_error = find_go_only_error(pattern)
+    re2.purge()  # re2's own cache would retain large programs
+    if pattern_error is None:
         return program
-    if refused.code == TOO_LARGE:
+    if pattern_error.code == TOO_LARGE:
         return None
-    raise refused
+    raise pattern_error

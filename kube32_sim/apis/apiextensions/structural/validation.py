@@ -1,8 +1,8 @@
 """Validate a value against a structural schema and report every field error.
 
-Every validator that applies to a kind of value speaks, even after the type is wrong.  Where one of several schemas must
-fit, the faults of the one that fitted best are told; `ValidationResult.matches` counts that as upstream does.  With the
-old value at hand, a part that did not change has no faults, except below anyOf and its like.
+Messages follow go-openapi. All applicable checks run, even after a type error. If no alternative of anyOf or oneOf
+matches, the errors of the closest one are reported. On update, errors in unchanged values are ignored (ratcheting),
+except inside combinators such as anyOf.
 """
 
 from __future__ import annotations
@@ -34,6 +34,7 @@ from kube32_sim.apis.apiextensions.structural.patterns import PatternError, comp
 from kube32_sim.apis.apiextensions.structural.values import (
     MAX_INT64,
     MIN_INT64,
+    EnumValues,
     additional_properties,
     allowed_types,
     get_enum,
@@ -43,16 +44,14 @@ from kube32_sim.apis.apiextensions.structural.values import (
     known_format,
     to_go_json,
 )
-from kube32_sim.apis.apiextensions.structural.values import EnumValues as Enumeration
 
-# What a value does wrong, in go-openapi's words, and how upstream's `apiserver/validation` makes a field error of it.
-# Two faults of the same words are one. Those that say nothing of one field (`anyOf` and its like) are about `<nil>`.
+# Upstream's path for errors that do not belong to one field, such as an anyOf failure.
 
 NIL_PATH = "<nil>"
 
 
 class ViolationCode(Enum):
-    """Which field error a fault becomes."""
+    """The type of field error that a violation is converted to."""
 
     REQUIRED = "required"
     ENUM = "enum"
@@ -60,12 +59,17 @@ class ViolationCode(Enum):
     TOO_MANY = "too many"
     TYPE = "type"
     INVALID = "invalid"
-    PLACELESS = "placeless"
+    PATHLESS = "pathless"
 
 
 @dataclass(frozen=True, slots=True)
 class SchemaViolation:
-    """name: the path, with a dot before it where upstream's has one.  valid: the limit, or the list."""
+    """A failed schema check.
+
+    Attributes:
+        name: The value's path, with a leading dot if upstream has one.
+        valid: The exceeded limit, or the allowed enum values.
+    """
 
     code: ViolationCode
     name: str
@@ -74,14 +78,14 @@ class SchemaViolation:
     valid: Any = None
 
     def error(self, base: str) -> FieldError:
-        """base: the path of the validated value, "" for an object."""
-        name = "" if self.code is ViolationCode.PLACELESS or self.name == "." else self.name.removeprefix(".")
+        """Convert to a field error. `base` is the path of the validated value, or "" for a whole object."""
+        name = "" if self.code is ViolationCode.PATHLESS or self.name == "." else self.name.removeprefix(".")
         path = ".".join(part for part in (base, name) if part) or NIL_PATH
         match self.code:
             case ViolationCode.REQUIRED:
                 return required(path)
             case ViolationCode.ENUM:
-                texts = [each if isinstance(each, str) else _to_json(each) for each in self.valid]
+                texts = [item if isinstance(item, str) else _to_json(item) for item in self.valid]
                 return not_supported(path, to_go_json(self.value), texts)
             case ViolationCode.TOO_LONG:
                 return too_long(path, self.valid)
@@ -98,17 +102,19 @@ def _to_json(value: Any) -> str:
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False, sort_keys=True)
 
 
-def wrong_type(name: str, wanted: str, value: str) -> SchemaViolation:
-    return SchemaViolation(ViolationCode.TYPE, name, f"{name} in body must be of type {wanted}: {quote(value)}", value)
+def wrong_type(name: str, expected: str, value: str) -> SchemaViolation:
+    return SchemaViolation(
+        ViolationCode.TYPE, name, f"{name} in body must be of type {expected}: {quote(value)}", value
+    )
 
 
 def missing(name: str) -> SchemaViolation:
     return SchemaViolation(ViolationCode.REQUIRED, name, f"{name} in body is required")
 
 
-def not_in_enum(name: str, value: Any, allowed: Enumeration) -> SchemaViolation:
+def not_in_enum(name: str, value: Any, allowed: EnumValues) -> SchemaViolation:
     return SchemaViolation(
-        ViolationCode.ENUM, name, f"{name} in body should be one of {allowed.shown}", value, allowed.values
+        ViolationCode.ENUM, name, f"{name} in body should be one of {allowed.formatted}", value, allowed.values
     )
 
 
@@ -121,12 +127,11 @@ def invalid(name: str, message: str, value: Any) -> SchemaViolation:
 
 
 def pathless(message: str) -> SchemaViolation:
-    return SchemaViolation(ViolationCode.PLACELESS, "", message)
+    return SchemaViolation(ViolationCode.PATHLESS, "", message)
 
 
 _INT32 = (-(1 << 31), (1 << 31) - 1)
-_MAX_FLOAT32 = 3.4028235677973366e38
-"""From here on a number is none for 32 bits, rounded."""
+_MAX_FLOAT32 = 3.4028235677973366e38  # values from here on overflow when rounded to float32
 
 
 def has_string_constraints(schema: JsonObject) -> bool:
@@ -134,24 +139,24 @@ def has_string_constraints(schema: JsonObject) -> bool:
 
 
 def validate_string(schema: JsonObject, value: str, name: str) -> list[SchemaViolation]:
-    """The first of length and pattern, and the format."""
-    fault = _check_length_and_pattern(schema, value, name)
-    found = [] if fault is None else [fault]
+    """Return the first length or pattern violation, and any format violation."""
+    violation = _check_length_and_pattern(schema, value, name)
+    violations = [] if violation is None else [violation]
     form = known_format(schema)
-    fits = get_format_checker(form) if form else None
-    if fits is not None and not fits(value):
-        found.append(wrong_type(name, form, value))
-    return found
+    check_format = get_format_checker(form) if form else None
+    if check_format is not None and not check_format(value):
+        violations.append(wrong_type(name, form, value))
+    return violations
 
 
 def _check_length_and_pattern(schema: JsonObject, value: str, name: str) -> SchemaViolation | None:
-    most, least, pattern = schema.get("maxLength"), schema.get("minLength"), schema.get("pattern")
-    if most is not None and len(value) > most:
+    maximum, minimum, pattern = schema.get("maxLength"), schema.get("minLength"), schema.get("pattern")
+    if maximum is not None and len(value) > maximum:
         return SchemaViolation(
-            ViolationCode.TOO_LONG, name, f"{name} in body should be at most {most} chars long", value, most
+            ViolationCode.TOO_LONG, name, f"{name} in body should be at most {maximum} chars long", value, maximum
         )
-    if least is not None and len(value) < least:
-        return invalid(name, f"should be at least {least} chars long", value)
+    if minimum is not None and len(value) < minimum:
+        return invalid(name, f"should be at least {minimum} chars long", value)
     if not pattern:
         return None
     try:
@@ -167,16 +172,16 @@ def has_number_constraints(schema: JsonObject) -> bool:
 
 
 def validate_number(schema: JsonObject, value: float, name: str) -> list[SchemaViolation]:
-    """The value's own range, multipleOf, minimum, maximum.
+    """Check a number's format range, multipleOf, minimum and maximum.
 
-    A bound of an integer is cut to an integer, as upstream compares them; a bound that is none by itself is reported.
+    As upstream, limits are truncated when compared with an integer, and a limit outside the type's range is reported.
     """
     types, form = allowed_types(schema), known_format(schema)
-    kind = next((each for each in ("integer", "number") if each in types), "")
-    found = []
+    kind = next((item for item in ("integer", "number") if item in types), "")
+    violations = []
     if not _in_range(value, kind, form):
-        found.append(_out_of_range("Checked", kind, form, name))
-    for key, what, fault_of in (
+        violations.append(_out_of_range("Checked", kind, form, name))
+    for key, subject, check in (
         ("multipleOf", "MultipleOf", _check_multiple_of),
         ("minimum", "Minimum boundary", _check_minimum),
         ("maximum", "Maximum boundary", _check_maximum),
@@ -186,12 +191,12 @@ def validate_number(schema: JsonObject, value: float, name: str) -> list[SchemaV
             continue
         exact = _in_range(bound, kind, form)
         if not exact:
-            found.append(_out_of_range(what, kind, form, name))
+            violations.append(_out_of_range(subject, kind, form, name))
         exclusive = bool(schema.get(f"exclusive{key.capitalize()}"))
-        fault = fault_of(name, *_coerce_numbers(value, bound, exact=exact), exclusive)
-        if fault is not None:
-            found.append(fault)
-    return found
+        violation = check(name, *_coerce_numbers(value, bound, exact=exact), exclusive)
+        if violation is not None:
+            violations.append(violation)
+    return violations
 
 
 def _in_range(value: float, kind: str, form: str) -> bool:
@@ -203,13 +208,13 @@ def _in_range(value: float, kind: str, form: str) -> bool:
     return form != "float" or abs(value) < _MAX_FLOAT32
 
 
-def _out_of_range(what: str, kind: str, form: str, name: str) -> SchemaViolation:
-    shown = f"with format {form}" if form else "(default format)"
-    return pathless(f"{what} value must be of type {kind} {shown} in {name}")
+def _out_of_range(subject: str, kind: str, form: str, name: str) -> SchemaViolation:
+    format_text = f"with format {form}" if form else "(default format)"
+    return pathless(f"{subject} value must be of type {kind} {format_text} in {name}")
 
 
 def _coerce_numbers(value: float, bound: float, *, exact: bool) -> tuple[float, float]:
-    """Both as integers, or both as floats."""
+    """Convert a value and a limit to the same type, either int or float."""
     if exact and isinstance(value, int) and MIN_INT64 <= value <= MAX_INT64 and abs(bound) < MAX_INT64:
         return value, int(bound)
     return float(value), float(bound)
@@ -220,91 +225,95 @@ def _check_multiple_of(name: str, value: float, factor: float, _: bool) -> Schem
         message = f"factor MultipleOf declared for {name} must be positive: {format_number(factor)}"
         return SchemaViolation(ViolationCode.INVALID, name, message, factor)
     if isinstance(value, int) and factor:
-        fits = value % factor == 0
+        is_valid = value % factor == 0
     else:
-        fits = bool(factor) and is_integral(1 / factor * value if factor < 1 else value / factor)
-    return None if fits else invalid(name, f"should be a multiple of {format_number(factor)}", value)
+        is_valid = bool(factor) and is_integral(1 / factor * value if factor < 1 else value / factor)
+    return None if is_valid else invalid(name, f"should be a multiple of {format_number(factor)}", value)
 
 
-def _check_minimum(name: str, value: float, least: float, exclusive: bool) -> SchemaViolation | None:
-    if value > least or (value == least and not exclusive):
+def _check_minimum(name: str, value: float, minimum: float, exclusive: bool) -> SchemaViolation | None:
+    if value > minimum or (value == minimum and not exclusive):
         return None
-    return invalid(name, f"should be greater than {'' if exclusive else 'or equal to '}{format_number(least)}", value)
+    return invalid(name, f"should be greater than {'' if exclusive else 'or equal to '}{format_number(minimum)}", value)
 
 
-def _check_maximum(name: str, value: float, most: float, exclusive: bool) -> SchemaViolation | None:
-    if value < most or (value == most and not exclusive):
+def _check_maximum(name: str, value: float, maximum: float, exclusive: bool) -> SchemaViolation | None:
+    if value < maximum or (value == maximum and not exclusive):
         return None
-    return invalid(name, f"should be less than {'' if exclusive else 'or equal to '}{format_number(most)}", value)
+    return invalid(name, f"should be less than {'' if exclusive else 'or equal to '}{format_number(maximum)}", value)
 
 
-MAX_VISITS = 100_000
-"""Of an object that is wrong already: many schemas for each of many values take long, and each says much the same."""
+MAX_VISITS = 100_000  # stop after this many checks once an object is known to be invalid
 _META = frozenset(("apiVersion", "kind", "metadata"))
 
 
 class ValidationResult:
-    """faults: by their words.  matches: how many checks were passed.  looks: how often a value was held to a schema."""
+    """The outcome of validating a value.
 
-    __slots__ = ("_text", "matches", "violations", "visits")
+    Attributes:
+        violations: Failed checks, deduplicated by message.
+        matches: Number of passed checks, counted as upstream does to rank alternatives.
+        visits: Amount of work done, for enforcing `MAX_VISITS`.
+    """
 
-    def __init__(self, faults: Iterable[SchemaViolation] = (), matches: int = 0) -> None:
+    __slots__ = ("_text_length", "matches", "violations", "visits")
+
+    def __init__(self, violations: Iterable[SchemaViolation] = (), matches: int = 0) -> None:
         self.violations: dict[str, SchemaViolation] = {}
         self.matches = matches
         self.visits = 1
-        self._text = 0
-        for fault in faults:
-            self.add_violation(fault)
+        self._text_length = 0
+        for violation in violations:
+            self.add_violation(violation)
 
     def add(self, other: ValidationResult) -> None:
-        for fault in other.violations.values():
-            self.add_violation(fault)
+        for violation in other.violations.values():
+            self.add_violation(violation)
         self.matches += other.matches
         self.visits += other.visits
 
-    def add_violation(self, fault: SchemaViolation) -> None:
-        self.violations.setdefault(fault.message, fault)
-        self._text += len(fault.message)
+    def add_violation(self, violation: SchemaViolation) -> None:
+        self.violations.setdefault(violation.message, violation)
+        self._text_length += len(violation.message)
 
     @property
     def full(self) -> bool:
-        """Whether nobody is told more of one object: what is left of a list or a map needs no look."""
-        many = len(self.violations) >= MAX_FIELD_ERRORS or self._text >= MAX_ERROR_TEXT_LENGTH
+        """Whether an error limit has been reached, so that the remaining values can be skipped."""
+        many = len(self.violations) >= MAX_FIELD_ERRORS or self._text_length >= MAX_ERROR_TEXT_LENGTH
         return many or (self.visits >= MAX_VISITS and bool(self.violations))
 
 
 def validate_object(schema: JsonObject, value: JsonObject, old: JsonObject) -> ValidationResult:
-    """Of a whole object that is to take the place of another; what is wrong at its root is never pardoned, for its
-    metadata and type, which no schema tells, count as changed."""
+    """Validate an update of a whole object. Root errors are never ratcheted, as metadata counts as changed."""
     return _validate_value(schema, value, "", CorrelatedObject(schema, value, old))
 
 
 def validate_value(
     schema: JsonObject, value: Any, name: str = "", pair: CorrelatedObject | None = None
 ) -> ValidationResult:
-    """pair: the value beside what it was, where that is known."""
-    found = _validate_value(schema, value, name, pair)
-    if found.violations and pair is not None and pair.equal:
-        return ValidationResult((), found.matches)
-    return found
+    """Validate a value, ignoring its violations if `pair` shows that it is unchanged."""
+    result = _validate_value(schema, value, name, pair)
+    if result.violations and pair is not None and pair.equal:
+        return ValidationResult((), result.matches)
+    return result
 
 
 def _validate_value(schema: JsonObject, value: Any, name: str, pair: CorrelatedObject | None) -> ValidationResult:
-    found = ValidationResult()
+    result = ValidationResult()
     if value is None:
-        found.add(_validate_null(schema, name))
-        found.add(_validate_enum(schema, value, name))
-        return found
+        result.add(_validate_null(schema, name))
+        result.add(_validate_enum(schema, value, name))
+        return result
     if allowed_types(schema) or known_format(schema):
-        found.add(_validate_type(schema, value, name))
-        found.matches += 1
-    found.add(_validate_combinators(schema, value, name))
-    found.matches += 1
+        result.add(_validate_type(schema, value, name))
+        result.matches += 1
+    result.add(_validate_combinators(schema, value, name))
+    result.matches += 1
     for findings in _validate_by_kind(schema, value, name, pair):
-        found.add(findings)
-        found.matches += 1
-    found.matches += 1
-    return found
+        result.add(findings)
+        result.matches += 1
+    result.matches += 1
+    return result
 
 
 def _validate_by_kind(
@@ -332,18 +341,18 @@ def _validate_null(schema: JsonObject, name: str) -> ValidationResult:
 
 def _validate_type(schema: JsonObject, value: Any, name: str) -> ValidationResult:
     types, form = allowed_types(schema), known_format(schema)
-    kind, own_form = json_type(value)
+    kind, value_format = json_type(value)
     numeric = "number" in types or "integer" in types
-    fits = (
+    is_valid = (
         kind in types
         or (kind == "integer" and "number" in types)
         or (kind == "number" and "integer" in types and is_integral(value))
     )
-    if form and kind not in ("string", "array") and not fits and own_form != form:
-        return ValidationResult([wrong_type(name, form, own_form)])
+    if form and kind not in ("string", "array") and not is_valid and value_format != form:
+        return ValidationResult([wrong_type(name, form, value_format)])
     if form and kind in ("string", "array") and not numeric:
         return ValidationResult((), 1)
-    return ValidationResult((), 1) if fits else ValidationResult([wrong_type(name, ",".join(types), kind)])
+    return ValidationResult((), 1) if is_valid else ValidationResult([wrong_type(name, ",".join(types), kind)])
 
 
 def _validate_enum(schema: JsonObject, value: Any, name: str) -> ValidationResult:
@@ -354,52 +363,51 @@ def _validate_enum(schema: JsonObject, value: Any, name: str) -> ValidationResul
 
 
 def _validate_list(schema: JsonObject, value: list[Any], name: str, pair: CorrelatedObject | None) -> ValidationResult:
-    found, items = ValidationResult((), 1), items_schema(schema)
+    result, items = ValidationResult((), 1), items_schema(schema)
     if items is not None:
-        for at, item in enumerate(value):
-            if found.full:
+        for index, item in enumerate(value):
+            if result.full:
                 break
-            found.add(validate_value(items, item, f"{name}[{at}]", pair.item(at) if pair is not None else None))
-    least, most = schema.get("minItems"), schema.get("maxItems")
-    if least is not None and len(value) < least:
-        found.add_violation(invalid(name, f"should have at least {least} items", len(value)))
-    if most is not None and len(value) > most:
-        found.add_violation(too_many_items(name, f"should have at most {most} items", len(value), most))
+            result.add(validate_value(items, item, f"{name}[{index}]", pair.item(index) if pair is not None else None))
+    minimum, maximum = schema.get("minItems"), schema.get("maxItems")
+    if minimum is not None and len(value) < minimum:
+        result.add_violation(invalid(name, f"should have at least {minimum} items", len(value)))
+    if maximum is not None and len(value) > maximum:
+        result.add_violation(too_many_items(name, f"should have at most {maximum} items", len(value), maximum))
     if schema.get("uniqueItems") and has_duplicates(value):
-        found.add_violation(invalid(name, "shouldn't contain duplicates", None))
-    return found
+        result.add_violation(invalid(name, "shouldn't contain duplicates", None))
+    return result
 
 
 def has_duplicates(value: list[Any]) -> bool:
-    """Whether something is in a list twice."""
     return len({json.dumps(item, sort_keys=True) for item in value}) < len(value)
 
 
 def _validate_fields(
     schema: JsonObject, value: JsonObject, name: str, pair: CorrelatedObject | None
 ) -> ValidationResult:
-    found = ValidationResult()
-    least, most = schema.get("minProperties"), schema.get("maxProperties")
-    if least is not None and len(value) < least:
-        found.add_violation(invalid(name, f"should have at least {least} properties", len(value)))
-    if most is not None and len(value) > most:
-        found.add_violation(too_many_items(name, f"should have at most {most} properties", len(value), most))
-    properties, more = schema.get("properties") or {}, additional_properties(schema)
-    if more is not None:
+    result = ValidationResult()
+    minimum, maximum = schema.get("minProperties"), schema.get("maxProperties")
+    if minimum is not None and len(value) < minimum:
+        result.add_violation(invalid(name, f"should have at least {minimum} properties", len(value)))
+    if maximum is not None and len(value) > maximum:
+        result.add_violation(too_many_items(name, f"should have at most {maximum} properties", len(value), maximum))
+    properties, additional = schema.get("properties") or {}, additional_properties(schema)
+    if additional is not None:
         for key in [key for key in value if key not in properties]:
-            if found.full:
+            if result.full:
                 break
-            found.add(validate_value(more, value[key], f"{name}.{key}", _correlate_field(pair, name, key)))
+            result.add(validate_value(additional, value[key], f"{name}.{key}", _correlate_field(pair, name, key)))
     for key, item in value.items():
-        if found.full:
+        if result.full:
             break
         if key in properties:
             path = f"{name}.{key}" if name else key
-            found.add(validate_value(properties[key], item, path, _correlate_field(pair, name, key)))
+            result.add(validate_value(properties[key], item, path, _correlate_field(pair, name, key)))
     for key in schema.get("required") or ():
         if key not in value:
-            found.add_violation(missing(f"{name}.{key}"))
-    return found
+            result.add_violation(missing(f"{name}.{key}"))
+    return result
 
 
 def _correlate_field(pair: CorrelatedObject | None, name: str, key: str) -> CorrelatedObject | None:
@@ -409,53 +417,53 @@ def _correlate_field(pair: CorrelatedObject | None, name: str, key: str) -> Corr
 
 
 def _validate_combinators(schema: JsonObject, value: Any, name: str) -> ValidationResult:
-    """anyOf, oneOf, allOf, not."""
-    found = ValidationResult()
-    for key, judged in _COMBINATORS.items():
-        if each := schema.get(key):
-            tried = [_validate_value(one, value, name, None) for one in each]
-            found.add(judged(tried, name))
-            found.visits += sum(one.visits for one in tried)
-    refused = schema.get("not")
-    if refused is not None and not _validate_value(refused, value, name, None).violations:
-        found.add_violation(pathless(f"{quote(name)} must not validate the schema (not)"))
-    found.matches += 1
-    return found
+    """Check anyOf, oneOf, allOf and not."""
+    result = ValidationResult()
+    for key, combine in _COMBINATORS.items():
+        if subschemas := schema.get(key):
+            results = [_validate_value(alternative, value, name, None) for alternative in subschemas]
+            result.add(combine(results, name))
+            result.visits += sum(alternative.visits for alternative in results)
+    negated = schema.get("not")
+    if negated is not None and not _validate_value(negated, value, name, None).violations:
+        result.add_violation(pathless(f"{quote(name)} must not validate the schema (not)"))
+    result.matches += 1
+    return result
 
 
-def _validate_any_of(tried: list[ValidationResult], name: str) -> ValidationResult:
-    good = next((each for each in tried if not each.violations), None)
-    if good is not None:
-        return good
-    found = ValidationResult([pathless(f"{quote(name)} must validate at least one schema (anyOf)")])
-    found.add(_best_match(tried))
-    return found
+def _validate_any_of(results: list[ValidationResult], name: str) -> ValidationResult:
+    valid = next((item for item in results if not item.violations), None)
+    if valid is not None:
+        return valid
+    result = ValidationResult([pathless(f"{quote(name)} must validate at least one schema (anyOf)")])
+    result.add(_best_match(results))
+    return result
 
 
-def _validate_one_of(tried: list[ValidationResult], name: str) -> ValidationResult:
-    good = [each for each in tried if not each.violations]
-    if len(good) == 1:
-        return good[0]
-    reason = f"Found {len(good)} valid alternatives" if good else "Found none valid"
-    found = ValidationResult([pathless(f"{quote(name)} must validate one and only one schema (oneOf). {reason}")])
-    if not good:
-        found.add(_best_match(tried))
-    return found
+def _validate_one_of(results: list[ValidationResult], name: str) -> ValidationResult:
+    valid = [item for item in results if not item.violations]
+    if len(valid) == 1:
+        return valid[0]
+    reason = f"Found {len(valid)} valid alternatives" if valid else "Found none valid"
+    result = ValidationResult([pathless(f"{quote(name)} must validate one and only one schema (oneOf). {reason}")])
+    if not valid:
+        result.add(_best_match(results))
+    return result
 
 
-def _validate_all_of(tried: list[ValidationResult], name: str) -> ValidationResult:
-    found = ValidationResult()
-    for each in tried:
-        found.add(each)
-    if found.violations:
-        reason = ". None validated" if all(each.violations for each in tried) else ""
-        found.add_violation(pathless(f"{quote(name)} must validate all the schemas (allOf){reason}"))
-    return found
+def _validate_all_of(results: list[ValidationResult], name: str) -> ValidationResult:
+    result = ValidationResult()
+    for item in results:
+        result.add(item)
+    if result.violations:
+        reason = ". None validated" if all(item.violations for item in results) else ""
+        result.add_violation(pathless(f"{quote(name)} must validate all the schemas (allOf){reason}"))
+    return result
 
 
-def _best_match(tried: list[ValidationResult]) -> ValidationResult:
-    """Of several that failed the first that passed most checks."""
-    return max(tried, key=lambda each: each.matches)
+def _best_match(results: list[ValidationResult]) -> ValidationResult:
+    """Return the first of the results that passed the most checks."""
+    return max(results, key=lambda item: item.matches)
 
 
 _COMBINATORS: dict[str, Callable[[list[ValidationResult], str], ValidationResult]] = {
@@ -470,27 +478,27 @@ def is_set_or_map(schema: JsonObject) -> bool:
 
 
 def validate_list(schema: JsonObject, value: Any, path: str) -> list[FieldError]:
-    """Failures of one list, not of what is in it."""
+    """Check that the items of a set or map list are unique. This does not recurse into the items."""
     if not isinstance(value, list):
         return []
     if schema["x-kubernetes-list-type"] == "set":
-        return [duplicate(f"{path}[{at}]", to_go_json(value[at])) for at in _find_duplicates(value)]
-    for at, item in enumerate(value):
+        return [duplicate(f"{path}[{index}]", to_go_json(value[index])) for index in _find_duplicates(value)]
+    for index, item in enumerate(value):
         if item is not None and not isinstance(item, dict):
             reason = "must be an object for an array of list-type map"
-            return [invalid_value(f"{path}[{at}]", to_go_json(item), reason)]
+            return [invalid_value(f"{path}[{index}]", to_go_json(item), reason)]
     keys = schema.get("x-kubernetes-list-map-keys") or ()
-    found = [{name: item[name] for name in sorted(keys) if name in item} if item else {} for item in value]
-    return [duplicate(f"{path}[{at}]", to_go_json(found[at])) for at in _find_duplicates(found)]
+    item_keys = [{name: item[name] for name in sorted(keys) if name in item} if item else {} for item in value]
+    return [duplicate(f"{path}[{index}]", to_go_json(item_keys[index])) for index in _find_duplicates(item_keys)]
 
 
 def _find_duplicates(values: list[Any]) -> list[int]:
-    """Where something is for the second time (not for the third)."""
+    """Return the index of the second occurrence of each duplicated value."""
     seen: dict[Any, int] = {}
-    found = []
-    for at, value in enumerate(values):
+    indexes = []
+    for index, value in enumerate(values):
         key = (type(value), json.dumps(value, sort_keys=True) if isinstance(value, dict | list) else value)
         seen[key] = seen.get(key, 0) + 1
         if seen[key] == 2:
-            found.append(at)
-    return found
+            indexes.append(index)
+    return indexes

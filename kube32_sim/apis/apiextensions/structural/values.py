@@ -11,14 +11,13 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural.formats import get_format_checker
 
 MAX_INT64, MIN_INT64 = (1 << 63) - 1, -(1 << 63)
-_MAX_SAFE_INTEGER = (1 << 53) - 1
-"""The largest float that go-openapi takes for an integer."""
+_MAX_SAFE_INTEGER = (1 << 53) - 1  # the largest float that go-openapi accepts as an integer
 
 _NUMERIC_FORMATS = {"integer": ("int32", "int64"), "number": ("float", "double")}
 
 
 def deep_copy(value: Any) -> Any:
-    """A value that shares nothing which could change."""
+    """Recursively copy a JSON value."""
     kind = type(value)
     if kind is dict:
         return {name: deep_copy(item) for name, item in value.items()}
@@ -26,7 +25,7 @@ def deep_copy(value: Any) -> Any:
 
 
 def copy_normalized(value: Any) -> Any:
-    """A copy of what no schema speaks of, as it is when it is read again."""
+    """Recursively copy a schemaless value, converting whole floats to integers."""
     kind = type(value)
     if kind is dict:
         return {name: copy_normalized(item) for name, item in value.items()}
@@ -36,16 +35,16 @@ def copy_normalized(value: Any) -> Any:
 
 
 def normalize_float(value: float, schema: JsonObject | None) -> float:
-    """A float as it is when it is read again: an integer where it has no fraction, for Go writes none then.
+    """Convert a whole float to an int, as a round trip through Go does, unless the schema is non-numeric.
 
-    Go's clients could not read `1.0` into an integer.  Where the schema wants something else it stays what it is.
+    Go clients cannot decode `1.0` into an integer field.
     """
     types = allowed_types(schema or {})
     return int(value) if is_integral(value) and (not types or not _NUMERIC_FORMATS.keys().isdisjoint(types)) else value
 
 
 def deep_equal(left: Any, right: Any) -> bool:
-    """Go's DeepEqual."""
+    """Compare JSON values by type and value, like Go's reflect.DeepEqual."""
     kind = type(left)
     if kind is not type(right):
         return False
@@ -57,7 +56,7 @@ def deep_equal(left: Any, right: Any) -> bool:
 
 
 def to_go_json(value: Any) -> Any:
-    """A value as Go's JSON has it: maps sorted, floats without a fraction where there is none."""
+    """Sort map keys and convert whole floats to integers, to match Go's JSON output."""
     if isinstance(value, dict):
         return {name: to_go_json(value[name]) for name in sorted(value)}
     if isinstance(value, float) and abs(value) < 1e21 and value == int(value):
@@ -66,12 +65,12 @@ def to_go_json(value: Any) -> Any:
 
 
 def is_integral(value: float) -> bool:
-    """Whether a float counts as an integer."""
+    """Return whether a float is a whole number within the exactly representable range."""
     return -_MAX_SAFE_INTEGER <= value <= _MAX_SAFE_INTEGER and value == int(value)
 
 
 def json_type(value: Any) -> tuple[str, str]:
-    """The type and the format that a value has by itself; an integer that Go cannot hold is a float."""
+    """Return a value's OpenAPI (type, format). An integer outside of int64 counts as a float."""
     kind = type(value)
     if kind is int:
         return ("integer", "int64") if MIN_INT64 <= value <= MAX_INT64 else ("number", "float64")
@@ -81,14 +80,14 @@ def json_type(value: Any) -> tuple[str, str]:
 
 
 def allowed_types(schema: JsonObject) -> tuple[str, ...]:
-    """The types a schema allows; none: any."""
+    """Return the types that a schema allows. An empty tuple means any type."""
     if schema.get("x-kubernetes-int-or-string"):
         return ("integer", "string")
     return (schema["type"],) if schema.get("type") else ()
 
 
 def known_format(schema: JsonObject) -> str:
-    """The format of a schema, where upstream knows it for that type."""
+    """Return a schema's format if upstream supports it for the schema's type, or "" otherwise."""
     name = schema.get("format") or ""
     types = allowed_types(schema)
     if not name or (len(types) == 1 and types[0] in _NUMERIC_FORMATS):
@@ -99,39 +98,36 @@ def known_format(schema: JsonObject) -> str:
 
 
 def additional_properties(schema: JsonObject) -> JsonObject | None:
-    """The schema of properties that have no name of their own."""
-    found = schema.get("additionalProperties")
-    return found if isinstance(found, dict) else None
+    """Return `additionalProperties` if it is a schema rather than a boolean."""
+    child = schema.get("additionalProperties")
+    return child if isinstance(child, dict) else None
 
 
 def items_schema(schema: JsonObject) -> JsonObject | None:
-    found = schema.get("items")
-    return found if isinstance(found, dict) else None
+    child = schema.get("items")
+    return child if isinstance(child, dict) else None
 
 
 def child_schema(schema: JsonObject, name: str) -> JsonObject | None:
-    """The schema of what is under a name in an object."""
+    """Return the schema of a property, falling back to `additionalProperties`."""
     properties = schema.get("properties")
     if properties and name in properties:
-        found: JsonObject = properties[name]
-        return found
+        child: JsonObject = properties[name]
+        return child
     return additional_properties(schema)
 
 
 def should_drop_null(schema: JsonObject | None) -> bool:
-    """Whether a null is dropped: the schema allows none, and no default comes in its place."""
+    """Return whether a null is dropped because the field is not nullable and has no default."""
     return schema is not None and not schema.get("nullable") and schema.get("default") is None
 
-
-# Enums of schemas: one lookup tells whether a value is in one, however long it is. `fast_validation` and `validation`
-# ask; both may ask for each of many values.
 
 _CACHE_SIZE = 256
 _cache: dict[int, EnumValues] = {}
 
 
 class EnumValues:
-    """values: of a schema's enum; never changed."""
+    """The values of a schema's enum, indexed for constant-time membership tests."""
 
     def __init__(self, values: list[Any]) -> None:
         self.values = values
@@ -141,7 +137,7 @@ class EnumValues:
         self._others = frozenset(_key(value) for value in values if isinstance(value, bool | dict | list))
 
     def __contains__(self, value: Any) -> bool:
-        """A number is converted to the enum's kind of number first; null is never in it."""
+        """Test membership, converting a number to the enum's numeric type first. Null is never a member."""
         if isinstance(value, str):
             return value in self.texts
         if type(value) is int:
@@ -151,21 +147,20 @@ class EnumValues:
         return value is not None and bool(self._others) and _key(value) in self._others
 
     @cached_property
-    def shown(self) -> str:
-        """As Go's `%v` has the list."""
+    def formatted(self) -> str:
         return format_value(self.values)
 
 
 def _key(value: Any) -> str:
-    """The same for what Go's DeepEqual takes for the same: 1, 1.0 and true differ."""
+    """Return a hashable key that distinguishes 1, 1.0 and true, as Go's DeepEqual does."""
     return json.dumps(value, sort_keys=True)
 
 
 def get_enum(values: list[Any]) -> EnumValues:
-    """The last ones asked for are kept: a list of wrong values asks for each of them."""
-    found = _cache.get(id(values))
-    if found is None or found.values is not values:
+    """Return the index of an enum, cached because validating a list needs it for every item."""
+    enum = _cache.get(id(values))
+    if enum is None or enum.values is not values:
         if len(_cache) >= _CACHE_SIZE:
             _cache.clear()
-        found = _cache[id(values)] = EnumValues(values)
-    return found
+        enum = _cache[id(values)] = EnumValues(values)
+    return enum

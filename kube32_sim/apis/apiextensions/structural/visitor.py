@@ -1,4 +1,4 @@
-"""A walk to those values of an object whose schemas are of a wanted kind, and past everything else."""
+"""Visit the values whose schemas match a predicate, skipping subtrees that cannot match."""
 
 from __future__ import annotations
 
@@ -8,8 +8,7 @@ from typing import Any
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural.values import additional_properties, items_schema
 
-VisitFunc = Callable[[JsonObject, Any, str], None]
-"""What is done with (schema, value, path)."""
+VisitFunc = Callable[[JsonObject, Any, str], None]  # called with (schema, value, path)
 
 
 def child_path(path: str, name: str) -> str:
@@ -17,42 +16,42 @@ def child_path(path: str, name: str) -> str:
 
 
 class Visitor:
-    """Of one schema; `build_visitor` makes it."""
+    """A precomputed traversal of one schema. Create it with `build_visitor`."""
 
-    __slots__ = ("_additional", "_children", "_items", "_properties", "_schema", "_wanted")
+    __slots__ = ("_additional", "_children", "_items", "_matches", "_properties", "_schema")
 
-    def __init__(self, schema: JsonObject, wanted: Callable[[JsonObject], bool]) -> None:
+    def __init__(self, schema: JsonObject, predicate: Callable[[JsonObject], bool]) -> None:
         self._schema = schema
-        self._wanted = wanted(schema)
+        self._matches = predicate(schema)
         self._properties: JsonObject = schema.get("properties") or {}
-        found = {name: build_visitor(each, wanted) for name, each in self._properties.items()}
-        self._children = [(name, child) for name, child in found.items() if child is not None]
-        self._additional = build_visitor(additional_properties(schema), wanted)
-        self._items = build_visitor(items_schema(schema), wanted)
+        visitors = {name: build_visitor(subschema, predicate) for name, subschema in self._properties.items()}
+        self._children = [(name, child) for name, child in visitors.items() if child is not None]
+        self._additional = build_visitor(additional_properties(schema), predicate)
+        self._items = build_visitor(items_schema(schema), predicate)
 
     @property
     def is_noop(self) -> bool:
-        return not (self._wanted or self._children or self._additional is not None or self._items is not None)
+        return not (self._matches or self._children or self._additional is not None or self._items is not None)
 
-    def visit(self, value: Any, path: str, act: VisitFunc) -> None:
-        """The outer value first."""
-        if self._wanted:
-            act(self._schema, value, path)
+    def visit(self, value: Any, path: str, callback: VisitFunc) -> None:
+        """Call `callback` for each matching value, parents before children."""
+        if self._matches:
+            callback(self._schema, value, path)
         if isinstance(value, dict):
             for name, child in self._children:
                 if name in value:
-                    child.visit(value[name], child_path(path, name), act)
+                    child.visit(value[name], child_path(path, name), callback)
             if self._additional is not None:
                 for name in [name for name in value if name not in self._properties]:
-                    self._additional.visit(value[name], f"{path}[{name}]", act)
+                    self._additional.visit(value[name], f"{path}[{name}]", callback)
         elif isinstance(value, list) and self._items is not None:
-            for at, item in enumerate(value):
-                self._items.visit(item, f"{path}[{at}]", act)
+            for index, item in enumerate(value):
+                self._items.visit(item, f"{path}[{index}]", callback)
 
 
-def build_visitor(schema: JsonObject | None, wanted: Callable[[JsonObject], bool]) -> Visitor | None:
-    """None: nothing in the schema is wanted."""
+def build_visitor(schema: JsonObject | None, predicate: Callable[[JsonObject], bool]) -> Visitor | None:
+    """Build a visitor, or return None if no part of the schema matches `predicate`."""
     if schema is None:
         return None
-    made = Visitor(schema, wanted)
-    return None if made.is_noop else made
+    visitor = Visitor(schema, predicate)
+    return None if visitor.is_noop else visitor

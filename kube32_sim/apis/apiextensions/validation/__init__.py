@@ -1,7 +1,7 @@
-"""Validation of CustomResourceDefinitions: of a definition, of a change of one, and of its status.
+"""Validate CustomResourceDefinitions on create, update and status update.
 
-Rules, order and words are apiextensions-apiserver's `pkg/apis/apiextensions/validation` and `pkg/apiserver/schema`; two
-things are the simulator's own: it refuses conversion by webhooks, and schemas that are nested deeper than 100 levels.
+Rules and messages follow apiextensions-apiserver's `pkg/apis/apiextensions/validation` and `pkg/apiserver/schema`.
+Unlike upstream, conversion webhooks and schemas nested more than 100 levels deep are rejected.
 
     definition   the spec and status, except for schemas     schemas      all checks of one openAPIV3Schema, in order
     structural   whether a schema is structural              openapi      constraints on every schema

@@ -25,16 +25,16 @@ from kube32_sim.apis.apiextensions.validation.schemas import validate_schema
 from kube32_sim.apis.apiextensions.validation.selectable import validate_selectable_fields
 from kube32_sim.apis.validation import validate_immutable
 
-# A definition's spec the way upstream's internal type has it, which is the one that is validated. What all versions
-# have in common stands there once, beside `versions` and not in them; paths in messages follow from it
-# (`spec.validation.openAPIV3Schema` and not `spec.versions[0].schema.openAPIV3Schema`).
-
 _HOISTABLE_FIELDS = ("schema", "subresources", "additionalPrinterColumns", "selectableFields")
 _LISTS = ("additionalPrinterColumns", "selectableFields")
 
 
 class InternalSpec(NamedTuple):
-    """spec: as it was sent.  versions: without what stands beside them.  version: the name of the first."""
+    """A CRD spec in upstream's internal form, with the fields that all versions share moved to the top level.
+
+    Upstream validates this form, which is why errors can refer to `spec.validation.openAPIV3Schema`. `spec` is the
+    original, and `version` is the name of the first version.
+    """
 
     spec: JsonObject
     versions: list[JsonObject]
@@ -45,8 +45,8 @@ class InternalSpec(NamedTuple):
     selectable: list[JsonObject]
 
     def subresources_of(self, version: JsonObject) -> JsonObject | None:
-        """The subresources that count for one of `versions`."""
-        if any(each.get("subresources") is not None for each in self.versions):
+        """Return the subresources that apply to one of `versions`."""
+        if any(entry.get("subresources") is not None for entry in self.versions):
             return version.get("subresources")
         return self.subresources
 
@@ -56,7 +56,7 @@ def to_internal(spec: JsonObject) -> InternalSpec:
     common = _shared_fields(versions)
     return InternalSpec(
         spec,
-        [{key: value for key, value in each.items() if key not in common} for each in versions],
+        [{key: value for key, value in entry.items() if key not in common} for entry in versions],
         versions[0].get("name", "") if versions else "",
         common.get("schema"),
         common.get("subresources"),
@@ -66,30 +66,28 @@ def to_internal(spec: JsonObject) -> InternalSpec:
 
 
 def _shared_fields(versions: list[JsonObject]) -> JsonObject:
-    """What is the same in all versions, by field; selectable fields move only along with the schema."""
-    found: JsonObject = {}
+    """Return the fields that are identical in all versions. selectableFields also needs a shared schema."""
+    shared: JsonObject = {}
     for field in _HOISTABLE_FIELDS if versions else ():
         value = _get_field(versions[0], field)
-        if all(_get_field(each, field) == value for each in versions[1:]):
-            found[field] = value
-    if "schema" not in found:
-        found.pop("selectableFields", None)
-    return found
+        if all(_get_field(entry, field) == value for entry in versions[1:]):
+            shared[field] = value
+    if "schema" not in shared:
+        shared.pop("selectableFields", None)
+    return shared
 
 
 def _get_field(version: JsonObject, field: str) -> Any:
-    """An empty list is as good as none."""
     return version.get(field) or None if field in _LISTS else version.get(field)
 
-
-# Definitions in Kubernetes' own groups: they need an annotation that says where the API was approved, or why not. The
-# condition KubernetesAPIApprovalPolicyConformant says the same of what is stored.
 
 _DOCS_HINT = "see https://github.com/kubernetes/enhancements/pull/1111"
 _APPROVAL_PATH = f"metadata.annotations[{APPROVAL_ANNOTATION}]"
 
 
 class ApprovalState(Enum):
+    """The state of the `api-approved.kubernetes.io` annotation, which CRDs in protected groups require."""
+
     INVALID = "Invalid"
     APPROVED = "Approved"
     BYPASSED = "Bypassed"
@@ -97,12 +95,12 @@ class ApprovalState(Enum):
 
 
 def is_protected(group: str) -> bool:
-    """Whether a group is Kubernetes' own."""
+    """Return whether an API group is reserved for the Kubernetes project."""
     return group in ("k8s.io", "kubernetes.io") or group.endswith((".k8s.io", ".kubernetes.io"))
 
 
 def get_approval_state(annotations: JsonObject | None) -> tuple[ApprovalState, str]:
-    """What the annotation says, and the reason that upstream gives."""
+    """Return the state of the approval annotation and upstream's message for it."""
     text = (annotations or {}).get(APPROVAL_ANNOTATION, "")
     if not text:
         return (
@@ -113,10 +111,10 @@ def get_approval_state(annotations: JsonObject | None) -> tuple[ApprovalState, s
         return ApprovalState.BYPASSED, f"not approved: {go_value(text)}"
     if _is_url(text):
         return ApprovalState.APPROVED, f"approved in {text}"
-    either = 'with either a URL or a reason starting with "unapproved"'
+    requirement = 'with either a URL or a reason starting with "unapproved"'
     return (
         ApprovalState.INVALID,
-        f"protected groups must have approval annotation {go_value(APPROVAL_ANNOTATION)} {either}, {_DOCS_HINT}",
+        f"protected groups must have approval annotation {go_value(APPROVAL_ANNOTATION)} {requirement}, {_DOCS_HINT}",
     )
 
 
@@ -129,7 +127,7 @@ def _is_url(text: str) -> bool:
 
 
 def validate_approval(obj: JsonObject, old: JsonObject | None) -> list[FieldError]:
-    """Who does not change what the annotation says is not asked to."""
+    """Require a valid approval annotation in protected groups, unless an update leaves its state unchanged."""
     if not is_protected(obj["spec"].get("group", "")):
         return []
     annotations = obj["metadata"].get("annotations")
@@ -149,50 +147,50 @@ _CONVERSION_PATH = "spec.conversion"
 _STRATEGIES = ("None", "Webhook")
 _REVIEW_VERSIONS = ("v1", "v1beta1")
 _ONLY_WEBHOOKS_MSG = "should not be set when strategy is not set to Webhook"
-_WEBHOOK_UNSUPPORTED_MSG = "kube32-sim converts with strategy None only and calls no conversion webhooks"
+_WEBHOOK_UNSUPPORTED_MSG = "kube32-sim does not support conversion webhooks; use strategy None"
 
 
-def validate_conversion(conversion: JsonObject | None, *, preserves: bool) -> list[FieldError]:
-    """preserves: spec.preserveUnknownFields."""
+def validate_conversion(conversion: JsonObject | None, *, preserve_unknown: bool) -> list[FieldError]:
+    """Validate `spec.conversion`, rejecting the unsupported Webhook strategy."""
     if conversion is None:
         return []
     strategy, webhook = conversion.get("strategy", ""), conversion.get("webhook") or {}
-    found: list[FieldError] = []
-    if preserves and strategy != "None":
+    errors: list[FieldError] = []
+    if preserve_unknown and strategy != "None":
         reason = "must be None if spec.preserveUnknownFields is true"
-        found.append(invalid_value(f"{_CONVERSION_PATH}.strategy", strategy, reason))
+        errors.append(invalid_value(f"{_CONVERSION_PATH}.strategy", strategy, reason))
     if not strategy:
-        found.append(required(f"{_CONVERSION_PATH}.strategy"))
+        errors.append(required(f"{_CONVERSION_PATH}.strategy"))
     elif strategy not in _STRATEGIES:
-        found.append(not_supported(f"{_CONVERSION_PATH}.strategy", strategy, _STRATEGIES))
+        errors.append(not_supported(f"{_CONVERSION_PATH}.strategy", strategy, _STRATEGIES))
     if strategy == "Webhook":
-        found += _validate_webhook(webhook)
-        return found or [invalid_value(f"{_CONVERSION_PATH}.strategy", strategy, _WEBHOOK_UNSUPPORTED_MSG)]
+        errors += _validate_webhook(webhook)
+        return errors or [invalid_value(f"{_CONVERSION_PATH}.strategy", strategy, _WEBHOOK_UNSUPPORTED_MSG)]
     if webhook.get("clientConfig") is not None:
-        found.append(forbidden_field(f"{_CONVERSION_PATH}.webhookClientConfig", _ONLY_WEBHOOKS_MSG))
+        errors.append(forbidden_field(f"{_CONVERSION_PATH}.webhookClientConfig", _ONLY_WEBHOOKS_MSG))
     if webhook.get("conversionReviewVersions"):
-        found.append(forbidden_field(f"{_CONVERSION_PATH}.conversionReviewVersions", _ONLY_WEBHOOKS_MSG))
-    return found
+        errors.append(forbidden_field(f"{_CONVERSION_PATH}.conversionReviewVersions", _ONLY_WEBHOOKS_MSG))
+    return errors
 
 
 def _validate_webhook(webhook: JsonObject) -> list[FieldError]:
-    config, at = webhook.get("clientConfig"), f"{_CONVERSION_PATH}.webhookClientConfig"
-    lacking = [required(at, "required when strategy is set to Webhook")]
-    found = lacking if config is None else validate_client_config(config, at)
-    return found + _validate_review_versions(webhook.get("conversionReviewVersions") or [])
+    config, field_path = webhook.get("clientConfig"), f"{_CONVERSION_PATH}.webhookClientConfig"
+    missing = [required(field_path, "required when strategy is set to Webhook")]
+    errors = missing if config is None else validate_client_config(config, field_path)
+    return errors + _validate_review_versions(webhook.get("conversionReviewVersions") or [])
 
 
 def _validate_review_versions(versions: list[str]) -> list[FieldError]:
     path = f"{_CONVERSION_PATH}.conversionReviewVersions"
     if not versions:
         return [required(path)]
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for index, version in enumerate(versions):
         reasons = ["duplicate version"] if version in versions[:index] else names.validate_dns1035_label(version)
-        found += [invalid_value(f"{path}[{index}]", version, reason) for reason in reasons]
+        errors += [invalid_value(f"{path}[{index}]", version, reason) for reason in reasons]
     if not any(version in _REVIEW_VERSIONS for version in versions):
-        found.append(invalid_value(path, versions, f"must include at least one of {', '.join(_REVIEW_VERSIONS)}"))
-    return found
+        errors.append(invalid_value(path, versions, f"must include at least one of {', '.join(_REVIEW_VERSIONS)}"))
+    return errors
 
 
 _COLUMN_TYPES = ("boolean", "date", "integer", "number", "string")
@@ -201,7 +199,6 @@ _MAX_WARNING_LENGTH = 256
 
 
 def validate_deprecation(version: JsonObject, path: str) -> list[FieldError]:
-    """Of `deprecationWarning`."""
     text = version.get("deprecationWarning")
     if text is None:
         return []
@@ -215,40 +212,39 @@ def _validate_warning(text: str) -> list[str]:
     reasons = ["must be <= 256 characters long"] if len(raw) > _MAX_WARNING_LENGTH else []
     if not text:
         reasons.append("must not be an empty string")
-    bad = next((index for index, letter in enumerate(text) if not _is_print(letter)), None)
+    bad = next((index for index, char in enumerate(text) if not _is_print(char)), None)
     if bad is not None:
-        where = len(text[:bad].encode("utf-8", "surrogatepass"))
-        what = f"non-printable character found at index {where}"
-        reasons.append(f"must only contain printable UTF-8 characters; {what}")
+        offset = len(text[:bad].encode("utf-8", "surrogatepass"))
+        detail = f"non-printable character found at index {offset}"
+        reasons.append(f"must only contain printable UTF-8 characters; {detail}")
     return reasons
 
 
-def _is_print(letter: str) -> bool:
-    """Go's unicode.IsPrint: letters, marks, numbers, punctuation, symbols, and the ASCII space."""
-    return letter == " " or unicodedata.category(letter)[0] in "LMNPS"
+def _is_print(char: str) -> bool:
+    """Match Go's unicode.IsPrint: letters, marks, numbers, punctuation, symbols and the ASCII space."""
+    return char == " " or unicodedata.category(char)[0] in "LMNPS"
 
 
 def validate_columns(columns: list[JsonObject], path: str) -> list[FieldError]:
-    """Of `additionalPrinterColumns`."""
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for index, column in enumerate(columns):
-        found += _validate_column(column, f"{path}[{index}]")
-    return found
+        errors += _validate_column(column, f"{path}[{index}]")
+    return errors
 
 
 def _validate_column(column: JsonObject, path: str) -> list[FieldError]:
-    found = [] if column.get("name") else [required(f"{path}.name")]
-    kind, form, target = (column.get(each, "") for each in ("type", "format", "jsonPath"))
+    errors = [] if column.get("name") else [required(f"{path}.name")]
+    kind, form, target = (column.get(key, "") for key in ("type", "format", "jsonPath"))
     reason = f"must be one of {','.join(_COLUMN_TYPES)}"
     if not kind:
-        found.append(required(f"{path}.type", reason))
+        errors.append(required(f"{path}.type", reason))
     elif kind not in _COLUMN_TYPES:
-        found.append(invalid_value(f"{path}.type", kind, reason))
+        errors.append(invalid_value(f"{path}.type", kind, reason))
     if form and form not in _COLUMN_FORMATS:
-        found.append(invalid_value(f"{path}.format", form, f"must be one of {','.join(_COLUMN_FORMATS)}"))
+        errors.append(invalid_value(f"{path}.format", form, f"must be one of {','.join(_COLUMN_FORMATS)}"))
     if not target:
-        return [*found, required(f"{path}.JSONPath")]
-    return found + _validate_json_path(target, f"{path}.JSONPath")
+        return [*errors, required(f"{path}.JSONPath")]
+    return errors + _validate_json_path(target, f"{path}.JSONPath")
 
 
 def _validate_json_path(text: str, path: str) -> list[FieldError]:
@@ -258,38 +254,38 @@ def _validate_json_path(text: str, path: str) -> list[FieldError]:
 
 
 def validate_subresources(subresources: JsonObject | None, path: str) -> list[FieldError]:
-    """Of `subresources`, where only scale has fields."""
+    """Validate the JSON paths of the scale subresource, if there is one."""
     scale = (subresources or {}).get("scale")
     if scale is None:
         return []
-    found = _validate_scale_path(scale, "specReplicasPath", path, ".spec.")
-    found += _validate_scale_path(scale, "statusReplicasPath", path, ".status.")
+    errors = _validate_scale_path(scale, "specReplicasPath", path, ".spec.")
+    errors += _validate_scale_path(scale, "statusReplicasPath", path, ".status.")
     if scale.get("labelSelectorPath"):
-        found += _validate_scale_path(scale, "labelSelectorPath", path, ".spec.", ".status.")
-    return found
+        errors += _validate_scale_path(scale, "labelSelectorPath", path, ".spec.", ".status.")
+    return errors
 
 
-def _validate_scale_path(scale: JsonObject, field: str, path: str, *under: str) -> list[FieldError]:
-    at, text = f"{path}.scale.{field}", scale.get(field, "")
+def _validate_scale_path(scale: JsonObject, field: str, path: str, *prefixes: str) -> list[FieldError]:
+    field_path, text = f"{path}.scale.{field}", scale.get(field, "")
     if not text:
-        return [required(at)]
-    found = _validate_json_path(text, at)
-    if found or text.startswith(under):
-        return found
-    where = "either .spec or .status" if len(under) > 1 else under[0].rstrip(".")
-    return [invalid_value(at, text, f"should be a json path under {where}")]
+        return [required(field_path)]
+    errors = _validate_json_path(text, field_path)
+    if errors or text.startswith(prefixes):
+        return errors
+    location = "either .spec or .status" if len(prefixes) > 1 else prefixes[0].rstrip(".")
+    return [invalid_value(field_path, text, f"should be a json path under {location}")]
 
 
 class RatchetOptions(NamedTuple):
-    """schemas: every version must have one.  old: the schemas before, by version."""
+    """The rules to enforce on a CRD spec. `old` holds the previous schemas by version name."""
 
     options: ValidationOptions = ValidationOptions()
-    schemas: bool = True
+    require_schemas: bool = True
     old: Mapping[str, JsonObject] = {}
 
 
 def build_ratchet_options(spec: JsonObject) -> RatchetOptions:
-    """What is asked of a change of a definition with this spec."""
+    """Return options for an update that disable the rules that the old `spec` already violates."""
     old = schemas_by_version(spec)
     return RatchetOptions(
         ValidationOptions(
@@ -297,19 +293,19 @@ def build_ratchet_options(spec: JsonObject) -> RatchetOptions:
             atomic_sets=not _any_schema(spec, is_non_atomic_set),
             map_keys=not _any_schema(spec, lambda node: bool(validate_list_keys(node, ""))),
         ),
-        schemas=len(old) == len(spec.get("versions") or ()),
+        require_schemas=len(old) == len(spec.get("versions") or ()),
         old=old,
     )
 
 
 def schemas_by_version(spec: JsonObject) -> dict[str, JsonObject]:
     versions = spec.get("versions") or ()
-    found = {each.get("name", ""): (each.get("schema") or {}).get("openAPIV3Schema") for each in versions}
-    return {name: schema for name, schema in found.items() if schema is not None}
+    schemas = {entry.get("name", ""): (entry.get("schema") or {}).get("openAPIV3Schema") for entry in versions}
+    return {name: schema for name, schema in schemas.items() if schema is not None}
 
 
-def _any_schema(spec: JsonObject, is_so: Callable[[JsonObject], bool]) -> bool:
-    return any(is_so(node) for schema in iter_schemas(spec) for node in walk_schema(schema))
+def _any_schema(spec: JsonObject, predicate: Callable[[JsonObject], bool]) -> bool:
+    return any(predicate(node) for schema in iter_schemas(spec) for node in walk_schema(schema))
 
 
 _SCOPES = ("Cluster", "Namespaced")
@@ -323,81 +319,83 @@ _STORED_VERSION_MSG = (
 
 
 def validate_crd(obj: JsonObject) -> list[FieldError]:
-    """Failures of a new definition, apart from those of metadata that any object could have."""
+    """Return the field errors of a new CRD, excluding generic metadata validation."""
     spec, name = obj["spec"], obj["metadata"].get("name", "")
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if name != f"{(spec.get('names') or {}).get('plural', '')}.{spec.get('group', '')}":
-        found.append(invalid_value("metadata.name", name, 'must be spec.names.plural+"."+spec.group'))
-    return found + _validate_spec(spec, RatchetOptions()) + _validate_non_spec(obj, None)
+        errors.append(invalid_value("metadata.name", name, 'must be spec.names.plural+"."+spec.group'))
+    return errors + _validate_spec(spec, RatchetOptions()) + _validate_non_spec(obj, None)
 
 
 def validate_crd_update(obj: JsonObject, old: JsonObject) -> list[FieldError]:
-    """Failures of a change; a rule that the old definition breaks is not asked of the new one."""
-    spec, before = obj["spec"], old["spec"]
-    found = _validate_spec(spec, RatchetOptions(old=schemas_by_version(before)))
-    if found:
-        found = _validate_spec(spec, build_ratchet_options(before))
+    """Return the field errors of a CRD update, relaxing the rules that the old CRD already violates."""
+    spec, old_spec = obj["spec"], old["spec"]
+    errors = _validate_spec(spec, RatchetOptions(old=schemas_by_version(old_spec)))
+    if errors:
+        errors = _validate_spec(spec, build_ratchet_options(old_spec))
     return (
-        found + _validate_immutable(spec, before, is_condition_true(old, "Established")) + _validate_non_spec(obj, old)
+        errors
+        + _validate_immutable(spec, old_spec, is_condition_true(old, "Established"))
+        + _validate_non_spec(obj, old)
     )
 
 
 def validate_crd_status(obj: JsonObject) -> list[FieldError]:
-    """Failures of a write to the status subresource; upstream looks at the names that were accepted only."""
+    """Validate a status update. As upstream, only `acceptedNames` is checked."""
     return _validate_names((obj.get("status") or {}).get("acceptedNames") or {}, "status.acceptedNames")
 
 
 def _validate_non_spec(obj: JsonObject, old: JsonObject | None) -> list[FieldError]:
-    """What comes after the spec."""
-    spec, found = obj["spec"], validate_crd_status(obj)
-    found += _validate_stored_versions((obj.get("status") or {}).get("storedVersions"), spec.get("versions") or [])
-    found += validate_approval(obj, old)
+    """Validate the status, the approval annotation and `preserveUnknownFields`."""
+    spec, errors = obj["spec"], validate_crd_status(obj)
+    errors += _validate_stored_versions((obj.get("status") or {}).get("storedVersions"), spec.get("versions") or [])
+    errors += validate_approval(obj, old)
     if spec.get("preserveUnknownFields") and not (old and old["spec"].get("preserveUnknownFields")):
-        found.append(invalid_value("spec.preserveUnknownFields", True, _PRESERVE_UNKNOWN_MSG))
-    return found
+        errors.append(invalid_value("spec.preserveUnknownFields", True, _PRESERVE_UNKNOWN_MSG))
+    return errors
 
 
 def _validate_stored_versions(stored: list[str] | None, versions: list[JsonObject]) -> list[FieldError]:
     path = "status.storedVersions"
     if not stored:
         return [invalid_value(path, stored, "must have at least one stored version")]
-    known = {version.get("name", "") for version in versions}
-    found = [
+    version_names = {version.get("name", "") for version in versions}
+    errors = [
         invalid_value(path, stored, f"must have the storage version {version.get('name', '')}")
         for version in versions
         if version.get("storage") and version.get("name", "") not in stored
     ]
     for index, name in enumerate(stored):
-        if name not in known:
-            found.append(invalid_value(f"{path}[{index}]", name, _STORED_VERSION_MSG.format(name)))
-    return found
+        if name not in version_names:
+            errors.append(invalid_value(f"{path}[{index}]", name, _STORED_VERSION_MSG.format(name)))
+    return errors
 
 
-def _validate_immutable(spec: JsonObject, before: JsonObject, established: bool) -> list[FieldError]:
-    own, old = spec.get("names") or {}, before.get("names") or {}
-    found: list[FieldError] = []
+def _validate_immutable(spec: JsonObject, old_spec: JsonObject, established: bool) -> list[FieldError]:
+    crd_names, old = spec.get("names") or {}, old_spec.get("names") or {}
+    errors: list[FieldError] = []
     if established:
-        found += validate_immutable(spec.get("scope"), before.get("scope"), "spec.scope")
-        found += validate_immutable(own.get("kind"), old.get("kind"), "spec.names.kind")
-    found += validate_immutable(spec.get("group"), before.get("group"), "spec.group")
-    return found + validate_immutable(own.get("plural"), old.get("plural"), "spec.names.plural")
+        errors += validate_immutable(spec.get("scope"), old_spec.get("scope"), "spec.scope")
+        errors += validate_immutable(crd_names.get("kind"), old.get("kind"), "spec.names.kind")
+    errors += validate_immutable(spec.get("group"), old_spec.get("group"), "spec.group")
+    return errors + validate_immutable(crd_names.get("plural"), old.get("plural"), "spec.names.plural")
 
 
 def _validate_spec(spec: JsonObject, ratchet: RatchetOptions) -> list[FieldError]:
-    inner, preserves = to_internal(spec), bool(spec.get("preserveUnknownFields"))
-    found = _validate_group(spec.get("group", "")) + _validate_scope(spec.get("scope", ""))
-    found += _validate_schemas_present(inner, ratchet, preserves)
-    if preserves and any(
+    internal, preserve_unknown = to_internal(spec), bool(spec.get("preserveUnknownFields"))
+    errors = _validate_group(spec.get("group", "")) + _validate_scope(spec.get("scope", ""))
+    errors += _validate_schemas_present(internal, ratchet, preserve_unknown)
+    if preserve_unknown and any(
         node.get("default") is not None for schema in iter_schemas(spec) for node in walk_schema(schema)
     ):
         reason = "must be false in order to use defaults in the schema"
-        found.append(invalid_value("spec.preserveUnknownFields", True, reason))
-    for index, version in enumerate(inner.versions):
-        found += _validate_version(version, f"spec.versions[{index}]", inner, ratchet)
-    found += _validate_version_list(inner)
-    found += _validate_required_names(spec.get("names") or {}) + _validate_names(spec.get("names") or {}, "spec.names")
-    found += _common(inner, ratchet)
-    return found + validate_conversion(spec.get("conversion"), preserves=preserves)
+        errors.append(invalid_value("spec.preserveUnknownFields", True, reason))
+    for index, version in enumerate(internal.versions):
+        errors += _validate_version(version, f"spec.versions[{index}]", internal, ratchet)
+    errors += _validate_version_list(internal)
+    errors += _validate_required_names(spec.get("names") or {}) + _validate_names(spec.get("names") or {}, "spec.names")
+    errors += _validate_shared_fields(internal, ratchet)
+    return errors + validate_conversion(spec.get("conversion"), preserve_unknown=preserve_unknown)
 
 
 def _validate_group(group: str) -> list[FieldError]:
@@ -416,19 +414,21 @@ def _validate_scope(scope: str) -> list[FieldError]:
     return [] if scope in _SCOPES else [not_supported("spec.scope", scope, _SCOPES)]
 
 
-def _validate_schemas_present(inner: InternalSpec, ratchet: RatchetOptions, preserves: bool) -> list[FieldError]:
-    """Every version has a schema; of a definition that has none already, only the versions that are served."""
-    if _get_openapi_schema(inner.validation) is not None:
+def _validate_schemas_present(
+    internal: InternalSpec, ratchet: RatchetOptions, preserve_unknown: bool
+) -> list[FieldError]:
+    """Require a schema for every version, or only for served versions if the old CRD already lacked one."""
+    if _get_openapi_schema(internal.validation) is not None:
         return []
-    lacking = [
+    missing = [
         (f"spec.versions[{index}].schema.openAPIV3Schema", version)
-        for index, version in enumerate(inner.versions)
+        for index, version in enumerate(internal.versions)
         if _get_openapi_schema(version.get("schema")) is None
     ]
-    if ratchet.schemas:
-        return [required(path) for path, _ in lacking]
+    if ratchet.require_schemas:
+        return [required(path) for path, _ in missing]
     reason = "because otherwise all fields are pruned"
-    return [required(path, reason) for path, version in lacking if version.get("served") and not preserves]
+    return [required(path, reason) for path, version in missing if version.get("served") and not preserve_unknown]
 
 
 def _get_openapi_schema(validation: JsonObject | None) -> JsonObject | None:
@@ -436,38 +436,40 @@ def _get_openapi_schema(validation: JsonObject | None) -> JsonObject | None:
     return schema
 
 
-def _validate_version(version: JsonObject, path: str, inner: InternalSpec, ratchet: RatchetOptions) -> list[FieldError]:
-    """A version, without what all have in common."""
+def _validate_version(
+    version: JsonObject, path: str, internal: InternalSpec, ratchet: RatchetOptions
+) -> list[FieldError]:
+    """Validate the version-specific fields of one version."""
     name, schema = version.get("name", ""), _get_openapi_schema(version.get("schema"))
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if reasons := names.validate_dns1035_label(name):
-        found.append(invalid_value(f"{path}.name", name, ",".join(reasons)))
-    found += validate_deprecation(version, path)
+        errors.append(invalid_value(f"{path}.name", name, ",".join(reasons)))
+    errors += validate_deprecation(version, path)
     if schema is not None:
-        found += validate_schema(
+        errors += validate_schema(
             schema,
             f"{path}.schema.openAPIV3Schema",
-            status=_has_status(inner.subresources_of(version)),
+            status=_has_status(internal.subresources_of(version)),
             options=ratchet.options,
             old=ratchet.old.get(name),
         )
-    found += validate_subresources(version.get("subresources"), f"{path}.subresources")
-    found += validate_columns(version.get("additionalPrinterColumns") or [], f"{path}.additionalPrinterColumns")
-    return found + _validate_selectable(version.get("selectableFields") or [], schema, path, _NO_VERSION_SCHEMA_MSG)
+    errors += validate_subresources(version.get("subresources"), f"{path}.subresources")
+    errors += validate_columns(version.get("additionalPrinterColumns") or [], f"{path}.additionalPrinterColumns")
+    return errors + _validate_selectable(version.get("selectableFields") or [], schema, path, _NO_VERSION_SCHEMA_MSG)
 
 
 _NO_VERSION_SCHEMA_MSG = "selectableFields may only be set when version.schema.openAPIV3Schema is not included"
-"""Upstream's words, which say the opposite of what is meant."""
+"""Copied from upstream, including the erroneous "not"."""
 _NO_COMMON_SCHEMA_MSG = "selectableFields may only be set when validations.schema is included"
 
 
 def _validate_selectable(
-    fields: list[JsonObject], schema: JsonObject | None, path: str, lacking: str
+    fields: list[JsonObject], schema: JsonObject | None, path: str, no_schema_message: str
 ) -> list[FieldError]:
     if not fields:
         return []
     if schema is None:
-        return [invalid_value(f"{path}.selectableFields", "", lacking)]
+        return [invalid_value(f"{path}.selectableFields", "", no_schema_message)]
     return validate_selectable_fields(fields, schema, f"{path}.selectableFields")
 
 
@@ -475,63 +477,64 @@ def _has_status(subresources: JsonObject | None) -> bool:
     return (subresources or {}).get("status") is not None
 
 
-def _validate_version_list(inner: InternalSpec) -> list[FieldError]:
-    versions, listed = inner.versions, [each.get("name", "") for each in inner.versions]
+def _validate_version_list(internal: InternalSpec) -> list[FieldError]:
+    versions, version_names = internal.versions, [entry.get("name", "") for entry in internal.versions]
     reasons = []
-    if len(set(listed)) < len(listed):
+    if len(set(version_names)) < len(version_names):
         reasons.append("must contain unique version names")
     if sum(1 for version in versions if version.get("storage")) != 1:
         reasons.append("must have exactly one version marked as storage version")
-    found = [invalid_value("spec.versions", [format_version(each) for each in versions], reason) for reason in reasons]
-    if inner.version and (reasons := names.validate_dns1035_label(inner.version)):
-        found.append(invalid_value("spec.version", inner.version, ",".join(reasons)))
-    return found
+    errors = [
+        invalid_value("spec.versions", [format_version(entry) for entry in versions], reason) for reason in reasons
+    ]
+    if internal.version and (reasons := names.validate_dns1035_label(internal.version)):
+        errors.append(invalid_value("spec.version", internal.version, ",".join(reasons)))
+    return errors
 
 
-def _validate_required_names(own: JsonObject) -> list[FieldError]:
+def _validate_required_names(crd_names: JsonObject) -> list[FieldError]:
     fields = ("plural", "singular", "kind", "listKind")
-    return [required(f"spec.names.{field}") for field in fields if not own.get(field)]
+    return [required(f"spec.names.{field}") for field in fields if not crd_names.get(field)]
 
 
-def _validate_names(own: JsonObject, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_names(crd_names: JsonObject, path: str) -> list[FieldError]:
+    errors: list[FieldError] = []
     for field in ("plural", "singular"):
-        found += _validate_label(own.get(field), f"{path}.{field}")
+        errors += _validate_label(crd_names.get(field), f"{path}.{field}")
     for field in ("kind", "listKind"):
-        value = own.get(field)
+        value = crd_names.get(field)
         if value and (reasons := names.validate_dns1035_label(value.lower())):
             reason = f"may have mixed case, but should otherwise match: {','.join(reasons)}"
-            found.append(invalid_value(f"{path}.{field}", value, reason))
-    for index, short in enumerate(own.get("shortNames") or ()):
-        found += _validate_label(short, f"{path}.shortNames[{index}]", empty=False)
-    if own.get("kind") and own["kind"] == own.get("listKind"):
-        found.append(invalid_value(f"{path}.listKind", own["listKind"], "kind and listKind may not be the same"))
-    for index, category in enumerate(own.get("categories") or ()):
-        found += _validate_label(category, f"{path}.categories[{index}]", empty=False)
-    return found
+            errors.append(invalid_value(f"{path}.{field}", value, reason))
+    for index, short in enumerate(crd_names.get("shortNames") or ()):
+        errors += _validate_label(short, f"{path}.shortNames[{index}]", allow_empty=False)
+    if crd_names.get("kind") and crd_names["kind"] == crd_names.get("listKind"):
+        errors.append(invalid_value(f"{path}.listKind", crd_names["listKind"], "kind and listKind may not be the same"))
+    for index, category in enumerate(crd_names.get("categories") or ()):
+        errors += _validate_label(category, f"{path}.categories[{index}]", allow_empty=False)
+    return errors
 
 
-def _validate_label(value: str | None, path: str, *, empty: bool = True) -> list[FieldError]:
-    """empty: a missing value is no failure here."""
-    if not value and empty:
+def _validate_label(value: str | None, path: str, *, allow_empty: bool = True) -> list[FieldError]:
+    if not value and allow_empty:
         return []
     reasons = names.validate_dns1035_label(value or "")
     return [invalid_value(path, value or "", ",".join(reasons))] if reasons else []
 
 
-def _common(inner: InternalSpec, ratchet: RatchetOptions) -> list[FieldError]:
-    """What all versions have in common."""
-    schema = _get_openapi_schema(inner.validation)
-    found: list[FieldError] = []
+def _validate_shared_fields(internal: InternalSpec, ratchet: RatchetOptions) -> list[FieldError]:
+    """Validate the fields that all versions share."""
+    schema = _get_openapi_schema(internal.validation)
+    errors: list[FieldError] = []
     if schema is not None:
-        subresources = [inner.subresources, *(each.get("subresources") for each in inner.versions)]
-        found += validate_schema(
+        subresources = [internal.subresources, *(entry.get("subresources") for entry in internal.versions)]
+        errors += validate_schema(
             schema,
             "spec.validation.openAPIV3Schema",
             status=any(map(_has_status, subresources)),
             options=ratchet.options,
-            old=ratchet.old.get(inner.version),
+            old=ratchet.old.get(internal.version),
         )
-    found += validate_subresources(inner.subresources, "spec.subresources")
-    found += validate_columns(inner.columns, "spec.additionalPrinterColumns")
-    return found + _validate_selectable(inner.selectable, schema, "spec", _NO_COMMON_SCHEMA_MSG)
+    errors += validate_subresources(internal.subresources, "spec.subresources")
+    errors += validate_columns(internal.columns, "spec.additionalPrinterColumns")
+    return errors + _validate_selectable(internal.selectable, schema, "spec", _NO_COMMON_SCHEMA_MSG)

@@ -1,7 +1,6 @@
-"""The rules of a schema when its CustomResourceDefinition is stored: whether they compile, and what they may cost.
+"""Check that the CEL rules of a CRD schema compile and stay within the cost limits.
 
-Follows apiextensions-apiserver's `validation.go`.  What else a rule's fields may say (lengths, reasons, fieldPath) is
-checked by `openapi`; this is called for schemas that are in order otherwise.
+Follows apiextensions-apiserver's `validation.go`. This runs after `openapi` has validated the rules' other fields.
 """
 
 from __future__ import annotations
@@ -24,10 +23,12 @@ _NO_TYPE = f"failed to retrieve type information for {RULES}"
 
 
 class _SchemaNode(NamedTuple):
-    """A schema within the whole.
+    """A subschema and its position in the root schema.
 
-    cardinality: how often it can occur in an object.  uncorrelated: path of the list above whose items of before and
-    after are not told apart, "" for none.  root: whether its values are whole objects.
+    Attributes:
+        cardinality: How many times its value can occur in one object.
+        uncorrelated: Path of an enclosing list whose old and new items cannot be matched, or "".
+        root: Whether its values are whole resources.
     """
 
     schema: JsonObject
@@ -38,7 +39,7 @@ class _SchemaNode(NamedTuple):
 
 
 class _CompilationResult(NamedTuple):
-    """cost: what one evaluation costs at most.  error: why it is none, "" for nothing."""
+    """An expression's worst-case cost, its compile error (or ""), and whether it uses `oldSelf`."""
 
     cost: int
     error: str
@@ -46,96 +47,94 @@ class _CompilationResult(NamedTuple):
 
 
 def check_schema_rules(schema: JsonObject, path: str, old_schema: JsonObject | None = None) -> list[FieldError]:
-    """Failures of all rules of one version's schema.
-
-    path: of the schema (`….openAPIV3Schema`).  old_schema: what it was before an update; where it is the same, a single
-    rule may be as expensive as it is.
-    """
+    """Validate all CEL rules of a schema. If it equals `old_schema`, the per-rule cost limit is waived."""
     budget = CostBudget(per_expression=old_schema is None or old_schema != schema)
-    spots = list(_walk_nodes(_SchemaNode(schema, path, Cardinality(), "", True)))
-    found = [fault for spot in spots if spot.schema.get(RULES) for fault in _check_node(spot, budget)]
-    found += budget.validate_total(path)
-    return found or [fault for spot in spots for fault in _validate_default(spot)]
+    nodes = list(_walk_nodes(_SchemaNode(schema, path, Cardinality(), "", True)))
+    errors = [error for node in nodes if node.schema.get(RULES) for error in _check_node(node, budget)]
+    errors += budget.validate_total(path)
+    return errors or [error for node in nodes for error in _validate_default(node)]
 
 
-def _validate_default(spot: _SchemaNode) -> list[FieldError]:
-    """Of a default that the rules do not allow."""
-    default = spot.schema.get("default")
-    return [] if default is None else validate_value(spot.schema, default, f"{spot.path}.default")
+def _validate_default(node: _SchemaNode) -> list[FieldError]:
+    """Evaluate a node's rules against its default value."""
+    default = node.schema.get("default")
+    return [] if default is None else validate_value(node.schema, default, f"{node.path}.default")
 
 
-def _walk_nodes(spot: _SchemaNode) -> Iterator[_SchemaNode]:
-    """All schemas below and this one, those below first, as upstream reports them."""
-    schema, path = spot.schema, spot.path
-    below = spot.cardinality.child(schema)
+def _walk_nodes(node: _SchemaNode) -> Iterator[_SchemaNode]:
+    """Yield the subschemas that have rules or defaults, children first to match upstream's error order."""
+    schema, path = node.schema, node.path
+    cardinality = node.cardinality.child(schema)
     for name, inner in sorted((schema.get("properties") or {}).items()):
-        yield from _walk_nodes(_child_node(spot, inner, f"{path}.properties[{name}]", below))
+        yield from _walk_nodes(_child_node(node, inner, f"{path}.properties[{name}]", cardinality))
     values = schema.get("additionalProperties")
     if isinstance(values, dict):
-        yield from _walk_nodes(_child_node(spot, values, f"{path}.additionalProperties", below))
+        yield from _walk_nodes(_child_node(node, values, f"{path}.additionalProperties", cardinality))
     items = schema.get("items")
     if isinstance(items, dict):
-        uncorrelated = spot.uncorrelated if schema.get("x-kubernetes-list-type") == "map" else path
-        yield from _walk_nodes(_child_node(spot._replace(uncorrelated=uncorrelated), items, f"{path}.items", below))
+        uncorrelated = node.uncorrelated if schema.get("x-kubernetes-list-type") == "map" else path
+        yield from _walk_nodes(
+            _child_node(node._replace(uncorrelated=uncorrelated), items, f"{path}.items", cardinality)
+        )
     if schema.get(RULES) or schema.get("default") is not None:
-        yield spot
+        yield node
     for index, nested in enumerate(schema.get("allOf") or ()):
         if nested.get(RULES):
             merged = {**schema, RULES: nested[RULES], "default": None}
-            yield spot._replace(schema=merged, path=f"{path}.allOf[{index}]")
+            yield node._replace(schema=merged, path=f"{path}.allOf[{index}]")
 
 
-def _child_node(spot: _SchemaNode, schema: JsonObject, path: str, cardinality: Cardinality) -> _SchemaNode:
-    return _SchemaNode(schema, path, cardinality, spot.uncorrelated, bool(schema.get(EMBEDDED)))
+def _child_node(node: _SchemaNode, schema: JsonObject, path: str, cardinality: Cardinality) -> _SchemaNode:
+    return _SchemaNode(schema, path, cardinality, node.uncorrelated, bool(schema.get(EMBEDDED)))
 
 
-def _check_node(spot: _SchemaNode, budget: CostBudget) -> list[FieldError]:
-    sized = sized_type(spot.schema, resource_root=spot.root)
+def _check_node(node: _SchemaNode, budget: CostBudget) -> list[FieldError]:
+    sized = sized_type(node.schema, resource_root=node.root)
     if sized is None:
-        return [FieldError("InternalError", f"{spot.path}.{RULES}", f"Internal error: internal error: {_NO_TYPE}")]
-    checker = _RuleCompiler(sized)
-    found: list[FieldError] = []
-    for index, rule in enumerate(spot.schema[RULES]):
-        found += _check_rule(spot, checker, rule, f"{spot.path}.{RULES}[{index}]", budget)
-    return found
+        return [FieldError("InternalError", f"{node.path}.{RULES}", f"Internal error: internal error: {_NO_TYPE}")]
+    compiler = _RuleCompiler(sized)
+    errors: list[FieldError] = []
+    for index, rule in enumerate(node.schema[RULES]):
+        errors += _check_rule(node, compiler, rule, f"{node.path}.{RULES}[{index}]", budget)
+    return errors
 
 
 def _check_rule(
-    spot: _SchemaNode, checker: _RuleCompiler, rule: JsonObject, at: str, budget: CostBudget
+    node: _SchemaNode, compiler: _RuleCompiler, rule: JsonObject, path: str, budget: CostBudget
 ) -> list[FieldError]:
     optional = bool(rule.get("optionalOldSelf"))
-    compiled = checker.compile(rule["rule"], BOOL, optional=optional)
-    found = budget.rule(f"{at}.rule", compiled.cost, checker.sized, spot.cardinality)
+    compiled = compiler.compile(rule["rule"], BOOL, optional=optional)
+    errors = budget.rule(f"{path}.rule", compiled.cost, compiler.sized, node.cardinality)
     if compiled.error:
         detail = "cel expression must evaluate to a bool" if compiled.error == _WRONG_TYPE else compiled.error
-        return [*found, invalid_value(f"{at}.rule", format_rule(rule), detail)]
+        return [*errors, invalid_value(f"{path}.rule", format_rule(rule), detail)]
     if rule.get("messageExpression"):
-        found += _check_message(checker, rule, f"{at}.messageExpression", budget, optional=optional)
-    if compiled.uses_old and spot.uncorrelated:
-        reason = f"oldSelf cannot be used on the uncorrelatable portion of the schema within {spot.uncorrelated}"
-        found.append(invalid_value(f"{at}.rule", rule["rule"], reason))
+        errors += _check_message(compiler, rule, f"{path}.messageExpression", budget, optional=optional)
+    if compiled.uses_old and node.uncorrelated:
+        reason = f"oldSelf cannot be used on the uncorrelatable portion of the schema within {node.uncorrelated}"
+        errors.append(invalid_value(f"{path}.rule", rule["rule"], reason))
     if not compiled.uses_old and rule.get("optionalOldSelf") is not None:
         reason = "may not be set if oldSelf is not used in rule"
-        found.append(invalid_value(f"{at}.optionalOldSelf", rule["optionalOldSelf"], reason))
-    return found
+        errors.append(invalid_value(f"{path}.optionalOldSelf", rule["optionalOldSelf"], reason))
+    return errors
 
 
 def _check_message(
-    checker: _RuleCompiler, rule: JsonObject, at: str, budget: CostBudget, *, optional: bool
+    compiler: _RuleCompiler, rule: JsonObject, path: str, budget: CostBudget, *, optional: bool
 ) -> list[FieldError]:
-    compiled = checker.compile(rule["messageExpression"], STRING, optional=optional)
+    compiled = compiler.compile(rule["messageExpression"], STRING, optional=optional)
     if not compiled.error:
-        return budget.message_expression(at, compiled.cost)
+        return budget.message_expression(path, compiled.cost)
     if compiled.error == _WRONG_TYPE:
-        return [invalid_value(at, format_rule(rule), "messageExpression must evaluate to a string")]
-    return [invalid_value(at, format_rule(rule), f"messageExpression {compiled.error}")]
+        return [invalid_value(path, format_rule(rule), "messageExpression must evaluate to a string")]
+    return [invalid_value(path, format_rule(rule), f"messageExpression {compiled.error}")]
 
 
 _WRONG_TYPE = "wrong type"
 
 
 class _RuleCompiler:
-    """The environments of one schema's rules."""
+    """Type checker and cost estimator for the rules of one subschema."""
 
     def __init__(self, sized: SizedType) -> None:
         self.sized = sized

@@ -1,4 +1,4 @@
-"""Values as Go prints them in messages: upstream's internal types, all fields by their Go names."""
+"""Convert parts of a CRD to upstream's internal Go structs, as they appear in error messages."""
 
 from __future__ import annotations
 
@@ -53,13 +53,13 @@ _SCHEMA_FIELDS: tuple[tuple[str, str, Any], ...] = (
     ("XMapType", "x-kubernetes-map-type", None),
     ("XValidations", "x-kubernetes-validations", None),
 )
-"""Go name, name in JSON, what the field is where it is missing; in the order of the struct."""
+"""(Go name, JSON name, zero value), in struct order."""
 
 GO_NAMES = tuple((go, name) for go, name, _ in _SCHEMA_FIELDS)
 
 
 def format_version(version: JsonObject) -> JsonObject:
-    """One of `InternalSpec.versions`."""
+    """Convert an entry of `InternalSpec.versions` to its Go struct form."""
     schema = version.get("schema")
     return {
         "Name": version.get("name", ""),
@@ -70,7 +70,7 @@ def format_version(version: JsonObject) -> JsonObject:
         "Schema": None if schema is None else {"OpenAPIV3Schema": _format_optional(schema.get("openAPIV3Schema"))},
         "Subresources": _format_subresources(version.get("subresources")),
         "AdditionalPrinterColumns": _format_columns(version.get("additionalPrinterColumns")),
-        "SelectableFields": [{"JSONPath": each.get("jsonPath", "")} for each in version.get("selectableFields") or ()]
+        "SelectableFields": [{"JSONPath": item.get("jsonPath", "")} for item in version.get("selectableFields") or ()]
         or None,
     }
 
@@ -94,20 +94,20 @@ def _format_subresources(subresources: JsonObject | None) -> JsonObject | None:
 def _format_columns(columns: list[JsonObject] | None) -> list[JsonObject] | None:
     return [
         {
-            "Name": each.get("name", ""),
-            "Type": each.get("type", ""),
-            "Format": each.get("format", ""),
-            "Description": each.get("description", ""),
-            "Priority": each.get("priority", 0),
-            "JSONPath": each.get("jsonPath", ""),
+            "Name": item.get("name", ""),
+            "Type": item.get("type", ""),
+            "Format": item.get("format", ""),
+            "Description": item.get("description", ""),
+            "Priority": item.get("priority", 0),
+            "JSONPath": item.get("jsonPath", ""),
         }
-        for each in columns or ()
+        for item in columns or ()
     ] or None
 
 
 def format_schema(schema: JsonObject) -> JsonObject:
-    """A whole openAPIV3Schema."""
-    return {go: _format_field(name, schema.get(name, missing)) for go, name, missing in _SCHEMA_FIELDS}
+    """Convert a schema to its Go struct form, recursively."""
+    return {go_name: _format_field(name, schema.get(name, zero)) for go_name, name, zero in _SCHEMA_FIELDS}
 
 
 def _format_optional(schema: JsonObject | None) -> JsonObject | None:
@@ -115,18 +115,18 @@ def _format_optional(schema: JsonObject | None) -> JsonObject | None:
 
 
 def _format_field(name: str, value: Any) -> Any:
-    make = _NESTED_FORMATTERS.get(name)
-    if value is None or make is None:
+    formatter = _NESTED_FORMATTERS.get(name)
+    if value is None or formatter is None:
         return int(value) if isinstance(value, float) and value.is_integer() else value
-    return make(value)
+    return formatter(value)
 
 
 def _format_list(schemas: list[JsonObject]) -> list[JsonObject]:
-    return [format_schema(each) for each in schemas]
+    return [format_schema(item) for item in schemas]
 
 
 def _format_map(schemas: JsonObject) -> JsonObject:
-    return {name: format_schema(each) for name, each in sorted(schemas.items())}
+    return {name: format_schema(item) for name, item in sorted(schemas.items())}
 
 
 def _format_schema_or_list(value: JsonObject | list[JsonObject]) -> JsonObject:
@@ -143,10 +143,10 @@ def _format_schema_or_bool(value: JsonObject | bool) -> JsonObject:
 
 def _format_dependencies(value: JsonObject) -> JsonObject:
     return {
-        name: {"Schema": None, "Property": each}
-        if isinstance(each, list)
-        else {"Schema": format_schema(each), "Property": None}
-        for name, each in sorted(value.items())
+        name: {"Schema": None, "Property": item}
+        if isinstance(item, list)
+        else {"Schema": format_schema(item), "Property": None}
+        for name, item in sorted(value.items())
     }
 
 
@@ -161,12 +161,12 @@ _RULE_FIELDS = (
 
 
 def format_rule(rule: JsonObject) -> JsonObject:
-    """One of x-kubernetes-validations."""
-    return {go: rule.get(name, missing) for go, name, missing in _RULE_FIELDS}
+    """Convert an x-kubernetes-validations rule to its Go struct form."""
+    return {go_name: rule.get(name, zero) for go_name, name, zero in _RULE_FIELDS}
 
 
 def _format_rules(rules: list[JsonObject]) -> list[JsonObject]:
-    return [format_rule(each) for each in rules]
+    return [format_rule(item) for item in rules]
 
 
 def _format_docs(value: JsonObject) -> JsonObject:

@@ -1,4 +1,4 @@
-"""Going through schemas: which have nothing to look at, and all that are nested in one."""
+"""Schema keywords and traversal helpers for CRD validation."""
 
 from __future__ import annotations
 
@@ -14,8 +14,7 @@ MAP_TYPE = "x-kubernetes-map-type"
 MAP_KEYS = "x-kubernetes-list-map-keys"
 RULES = "x-kubernetes-validations"
 
-MAX_DEPTH = 100
-"""Levels that a schema may be nested: as deep as the simulator's own recursion goes."""
+MAX_DEPTH = 100  # keeps schema traversal within Python's recursion limit
 
 COMBINATORS = ("allOf", "oneOf", "anyOf")
 _MAPS = ("properties", "patternProperties", "definitions")
@@ -28,27 +27,27 @@ _PLAIN = frozenset(_PLAIN_NAMES.split())
 
 
 def is_trivial(schema: JsonObject) -> bool:
-    """Whether no rule about the schema of a field or an item can find anything; most schemas are so."""
+    """Return whether a subschema is too simple to violate any rule, so that validation can skip it."""
     return schema.get("type") in _PLAIN_TYPES and schema.keys() <= _PLAIN
 
 
 def walk_schema(schema: JsonObject) -> Iterator[JsonObject]:
-    """The schema and all that are nested in it, wherever."""
-    waiting = [schema]
-    while waiting:
-        node = waiting.pop()
+    """Yield a schema and all of its subschemas."""
+    stack = [schema]
+    while stack:
+        node = stack.pop()
         yield node
         for key, value in node.items():
             if key in _MAPS:
-                waiting += value.values()
+                stack += value.values()
             elif key in ("items", "additionalProperties", "additionalItems", "not") or key in COMBINATORS:
-                waiting += (each for each in (value if isinstance(value, list) else [value]) if isinstance(each, dict))
+                stack += (child for child in (value if isinstance(value, list) else [value]) if isinstance(child, dict))
             elif key == "dependencies":
-                waiting += (each for each in value.values() if isinstance(each, dict))
+                stack += (child for child in value.values() if isinstance(child, dict))
 
 
 def iter_schemas(spec: JsonObject) -> Iterator[JsonObject]:
-    """The openAPIV3Schema of every version of a definition that has one."""
+    """Yield the openAPIV3Schema of each CRD version that has one."""
     for version in spec.get("versions") or ():
         schema = (version.get("schema") or {}).get("openAPIV3Schema")
         if schema is not None:

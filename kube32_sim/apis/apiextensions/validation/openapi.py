@@ -1,7 +1,4 @@
-"""Validate the constraints on every openAPIV3Schema, including list types and the fields of CEL rules.
-
-Most fields are plain and passed over (`is_trivial`), so that a large schema costs little.
-"""
+"""Validate the constraints on every openAPIV3Schema, including list types and the fields of CEL rules."""
 
 from __future__ import annotations
 
@@ -24,22 +21,22 @@ from kube32_sim.apis.apiextensions.validation.nodes import (
 from kube32_sim.apis.apiextensions.validation.selectable import is_field_path
 
 _ATOMIC_MSG = "must be atomic as item of a list with x-kubernetes-list-type=set"
-_KEY = "this property is in x-kubernetes-list-map-keys, so it"
+_MAP_KEY_MSG = "this property is in x-kubernetes-list-map-keys, so it"
 
 
 def validate_map_type(schema: JsonObject, path: str) -> list[FieldError]:
-    """Of `x-kubernetes-map-type`."""
+    """Validate `x-kubernetes-map-type`."""
     value = schema.get(MAP_TYPE)
     if value is None:
         return []
-    found = _require_type(schema, path, "object", "x-kubernetes-map-type")
+    errors = _require_type(schema, path, "object", "x-kubernetes-map-type")
     if value not in ("atomic", "granular"):
-        found.append(not_supported(f"{path}.{MAP_TYPE}", value, ("atomic", "granular")))
-    return found
+        errors.append(not_supported(f"{path}.{MAP_TYPE}", value, ("atomic", "granular")))
+    return errors
 
 
 def _require_type(schema: JsonObject, path: str, kind: str, key: str) -> list[FieldError]:
-    """The schema's type has to be `kind`, for it has `key`."""
+    """Require the type `kind` for a schema that uses the extension `key`."""
     actual, reason = schema.get("type", ""), f"must be {kind} if {key} is specified"
     if not actual:
         return [required(f"{path}.type", reason)]
@@ -47,28 +44,28 @@ def _require_type(schema: JsonObject, path: str, kind: str, key: str) -> list[Fi
 
 
 def validate_list_type(schema: JsonObject, path: str, *, atomic_sets: bool, map_keys: bool) -> list[FieldError]:
-    """Of `x-kubernetes-list-type` and `x-kubernetes-list-map-keys`; the flags are `ValidationOptions`'."""
+    """Validate `x-kubernetes-list-type` and its map keys. See `ValidationOptions` for the flags."""
     value = schema.get(LIST_TYPE)
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if value is not None:
-        found = _require_type(schema, path, "array", LIST_TYPE)
-        if not found and atomic_sets and is_non_atomic_set(schema):
-            found = _validate_atomic_items(schema["items"], f"{path}.items")
+        errors = _require_type(schema, path, "array", LIST_TYPE)
+        if not errors and atomic_sets and is_non_atomic_set(schema):
+            errors = _validate_atomic_items(schema["items"], f"{path}.items")
         if value not in ("atomic", "set", "map"):
-            found.append(not_supported(f"{path}.{LIST_TYPE}", value, ("atomic", "set", "map")))
+            errors.append(not_supported(f"{path}.{LIST_TYPE}", value, ("atomic", "set", "map")))
     keys = schema.get(MAP_KEYS)
     reason = "must be map if x-kubernetes-list-map-keys is non-empty"
     if keys and value is None:
-        found.append(required(f"{path}.{LIST_TYPE}", reason))
+        errors.append(required(f"{path}.{LIST_TYPE}", reason))
     elif keys and value != "map":
-        found.append(invalid_value(f"{path}.{LIST_TYPE}", value, reason))
+        errors.append(invalid_value(f"{path}.{LIST_TYPE}", value, reason))
     if value == "map":
-        found += _validate_map_list(schema, path, keys or [])
-    return found + (validate_list_keys(schema, path) if map_keys else [])
+        errors += _validate_map_list(schema, path, keys or [])
+    return errors + (validate_list_keys(schema, path) if map_keys else [])
 
 
 def is_non_atomic_set(schema: JsonObject) -> bool:
-    """Whether the schema is of a set whose items are merged, and so not the same or different as a whole."""
+    """Return whether a schema is a set whose items are non-atomic lists or objects."""
     items = schema.get("items")
     if schema.get(LIST_TYPE) != "set" or not isinstance(items, dict):
         return False
@@ -78,64 +75,66 @@ def is_non_atomic_set(schema: JsonObject) -> bool:
 
 
 def _validate_atomic_items(items: JsonObject, path: str) -> list[FieldError]:
-    """Upstream shows the list type of the items where it is about their map type; Go prints a missing one as "null"."""
+    """Report non-atomic set items. As upstream, the error quotes the list type even for the map type field."""
     key = LIST_TYPE if items["type"] == "array" else MAP_TYPE
     return [invalid_value(f"{path}.{key}", items.get(LIST_TYPE, "null"), _ATOMIC_MSG)]
 
 
 def _validate_map_list(schema: JsonObject, path: str, keys: list[str]) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     items = schema.get("items")
     if not keys:
-        found.append(required(f"{path}.{MAP_KEYS}", "must not be empty if x-kubernetes-list-type is map"))
+        errors.append(required(f"{path}.{MAP_KEYS}", "must not be empty if x-kubernetes-list-type is map"))
     if items is None:
-        found.append(required(f"{path}.items", "must have a schema if x-kubernetes-list-type is map"))
+        errors.append(required(f"{path}.items", "must have a schema if x-kubernetes-list-type is map"))
     elif isinstance(items, list):
         reason = "must only have a single schema if x-kubernetes-list-type is map"
-        found.append(invalid_value(f"{path}.items", items, reason))
+        errors.append(invalid_value(f"{path}.items", items, reason))
     elif items.get("type") != "object":
         reason = "must be object if parent array's x-kubernetes-list-type is map"
-        found.append(invalid_value(f"{path}.items.type", items.get("type", ""), reason))
+        errors.append(invalid_value(f"{path}.items.type", items.get("type", ""), reason))
     else:
-        found += _validate_keys(items, path, keys)
-    return found
+        errors += _validate_keys(items, path, keys)
+    return errors
 
 
 def _validate_keys(items: JsonObject, path: str, keys: list[str]) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     properties = items.get("properties") or {}
     for index, key in enumerate(keys):
         field = properties.get(key)
         if field is None:
-            found.append(invalid_value(f"{path}.{MAP_KEYS}", keys, "entries must all be names of item properties"))
+            errors.append(invalid_value(f"{path}.{MAP_KEYS}", keys, "entries must all be names of item properties"))
         elif field.get("type") in ("array", "object"):
             reason = "must be a scalar type if parent array's x-kubernetes-list-type is map"
-            found.append(invalid_value(f"{path}.items.properties[{key}].type", items["type"], reason))
+            errors.append(invalid_value(f"{path}.items.properties[{key}].type", items["type"], reason))
         if key in keys[:index]:
-            found.append(invalid_value(f"{path}.{MAP_KEYS}", keys, "must not contain duplicate entries"))
-    return found
+            errors.append(invalid_value(f"{path}.{MAP_KEYS}", keys, "must not contain duplicate entries"))
+    return errors
 
 
 def validate_list_keys(schema: JsonObject, path: str) -> list[FieldError]:
-    """Items of sets and maps are never null, and those of maps never without a key."""
+    """Check that set and map items are not nullable, and that map keys always have a value."""
     items, kind = schema.get("items"), schema.get(LIST_TYPE)
     if not isinstance(items, dict) or kind not in ("set", "map"):
         return []
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if items.get("nullable"):
         reason = f"cannot be nullable when x-kubernetes-list-type is {kind}"
-        found.append(forbidden_field(f"{path}.items.nullable", reason))
-    properties, always = items.get("properties") or {}, items.get("required") or ()
+        errors.append(forbidden_field(f"{path}.items.nullable", reason))
+    properties, required_fields = items.get("properties") or {}, items.get("required") or ()
     for key in (schema.get(MAP_KEYS) or ()) if kind == "map" else ():
         field = properties.get(key)
         if field is None:
             continue
-        if key not in always and field.get("default") is None:
-            reason = f"{_KEY} must have a default or be a required property"
-            found.append(required(f"{path}.items.properties[{key}].default", reason))
+        if key not in required_fields and field.get("default") is None:
+            reason = f"{_MAP_KEY_MSG} must have a default or be a required property"
+            errors.append(required(f"{path}.items.properties[{key}].default", reason))
         if field.get("nullable"):
-            found.append(forbidden_field(f"{path}.items.properties[{key}].nullable", f"{_KEY} cannot be nullable"))
-    return found
+            errors.append(
+                forbidden_field(f"{path}.items.properties[{key}].nullable", f"{_MAP_KEY_MSG} cannot be nullable")
+            )
+    return errors
 
 
 _REASONS = ("FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired")
@@ -143,37 +142,37 @@ _has_newline = re.compile("[\n\r]").search
 
 
 def validate_rules(schema: JsonObject, path: str) -> list[FieldError]:
-    """Of all rules of one schema."""
-    found: list[FieldError] = []
+    """Validate the fields of a schema's x-kubernetes-validations, without compiling them."""
+    errors: list[FieldError] = []
     for index, rule in enumerate(schema.get(RULES) or ()):
-        at = f"{path}.{RULES}[{index}]"
-        found += _validate_rule_strings(rule, at)
+        rule_path = f"{path}.{RULES}[{index}]"
+        errors += _validate_rule_strings(rule, rule_path)
         expression = rule.get("messageExpression", "")
         if expression and not expression.strip():
-            why = "messageExpression must be non-empty if specified"
-            found.append(required(f"{at}.messageExpression", why))
+            detail = "messageExpression must be non-empty if specified"
+            errors.append(required(f"{rule_path}.messageExpression", detail))
         reason = rule.get("reason")
         if reason is not None and reason not in _REASONS:
-            found.append(not_supported(f"{at}.reason", reason, _REASONS))
-        found += _validate_field_path(schema, rule.get("fieldPath", ""), f"{at}.fieldPath")
-    return found
+            errors.append(not_supported(f"{rule_path}.reason", reason, _REASONS))
+        errors += _validate_field_path(schema, rule.get("fieldPath", ""), f"{rule_path}.fieldPath")
+    return errors
 
 
-def _validate_rule_strings(rule: JsonObject, at: str) -> list[FieldError]:
+def _validate_rule_strings(rule: JsonObject, path: str) -> list[FieldError]:
     text, message = rule.get("rule", "").strip(), rule.get("message", "")
-    shown = message.strip()
+    stripped = message.strip()
     if not text:
-        return [required(f"{at}.rule", "rule is not specified")]
-    if message and not shown:
-        return [invalid_value(f"{at}.message", message, "message must be non-empty if specified")]
-    if _has_newline(shown):
-        return [invalid_value(f"{at}.message", message, "message must not contain line breaks")]
-    if _has_newline(text) and not shown:
-        return [required(f"{at}.message", "message must be specified if rule contains line breaks")]
+        return [required(f"{path}.rule", "rule is not specified")]
+    if message and not stripped:
+        return [invalid_value(f"{path}.message", message, "message must be non-empty if specified")]
+    if _has_newline(stripped):
+        return [invalid_value(f"{path}.message", message, "message must not contain line breaks")]
+    if _has_newline(text) and not stripped:
+        return [required(f"{path}.message", "message must be specified if rule contains line breaks")]
     return []
 
 
-def _validate_field_path(schema: JsonObject, text: str, at: str) -> list[FieldError]:
+def _validate_field_path(schema: JsonObject, text: str, path: str) -> list[FieldError]:
     if not text:
         return []
     reasons = []
@@ -183,7 +182,7 @@ def _validate_field_path(schema: JsonObject, text: str, at: str) -> list[FieldEr
         reasons.append("fieldPath must not contain line breaks")
     if not is_field_path(text, schema):
         reasons.append("fieldPath must be a valid path")
-    return [invalid_value(at, text, reason) for reason in reasons]
+    return [invalid_value(path, text, reason) for reason in reasons]
 
 
 TYPES = ("array", "boolean", "integer", "number", "object", "string")
@@ -192,14 +191,19 @@ _EXTENSIONS = frozenset(
     (PRESERVE_UNKNOWN_FIELDS, RULES, *(f"x-kubernetes-{each}" for each in ("list-type", "list-map-keys", "map-type")))
 )
 _UNSUPPORTED = ("id", "additionalItems", "patternProperties", "definitions", "dependencies", "$ref")
-_CONVERTIBLE = ("id", "$schema", "$ref", "patternProperties", "dependencies", "additionalItems", "definitions")
-_UNCOMMON = frozenset((*_CONVERTIBLE, "items", PRESERVE_UNKNOWN_FIELDS))
+_UNCONVERTIBLE = ("id", "$schema", "$ref", "patternProperties", "dependencies", "additionalItems", "definitions")
+_UNCOMMON = frozenset((*_UNCONVERTIBLE, "items", PRESERVE_UNKNOWN_FIELDS))
 _UNIQUE_MSG = "uniqueItems cannot be set to true since the runtime complexity becomes quadratic"
 
 
 class ValidationOptions(NamedTuple):
-    """Rules that a change of what breaks them already need not keep: types are known, sets have atomic items, and items
-    of maps have keys."""
+    """Rules that an update skips if the old schema already violates them.
+
+    Attributes:
+        types: Every `type` must be a known type.
+        atomic_sets: Set items must be atomic.
+        map_keys: Set and map items must not be nullable, and map keys must be required or have defaults.
+    """
 
     types: bool = True
     atomic_sets: bool = True
@@ -207,7 +211,7 @@ class ValidationOptions(NamedTuple):
 
 
 class _SchemaPosition(NamedTuple):
-    """Where a schema stands.  no_default: why it may have no default.  in_meta: within a resource's metadata."""
+    """The context of a subschema. `no_default` gives the reason if defaults are forbidden there."""
 
     no_default: str = ""
     in_meta: bool = False
@@ -219,8 +223,12 @@ ROOT = _SchemaPosition(is_root=True)
 
 
 class OpenApiValidator:
-    """One walk.  found: the failures.  unconvertible: why upstream could make no structural schema of it.  Then whether
-    there are defaults and rules, and where it is deeper than `MAX_DEPTH`."""
+    """Single-use visitor that collects the field errors of a schema.
+
+    Attributes:
+        unconvertible: The error that upstream reports when converting to a structural schema, or "".
+        too_deep: Path of the first subschema nested beyond `MAX_DEPTH`, or "".
+    """
 
     def __init__(self, options: ValidationOptions) -> None:
         self._options = options
@@ -230,43 +238,42 @@ class OpenApiValidator:
         self.has_rules = False
         self.too_deep = ""
 
-    def visit(self, schema: JsonObject, path: str, place: _SchemaPosition = ROOT, depth: int = 0) -> None:
+    def visit(self, schema: JsonObject, path: str, position: _SchemaPosition = ROOT, depth: int = 0) -> None:
         if depth > MAX_DEPTH:
             self.too_deep = self.too_deep or path
             return
-        self._check_forbidden_fields(schema, path, place)
-        self._children(schema, path, place, depth + 1)
+        self._check_forbidden_fields(schema, path, position)
+        self._visit_children(schema, path, position, depth + 1)
         if not schema.keys().isdisjoint(_EXTENSIONS):
-            self._extensions(schema, path)
+            self._check_extensions(schema, path)
 
-    def _check_forbidden_fields(self, schema: JsonObject, path: str, place: _SchemaPosition) -> None:
-        """Fields that are forbidden wherever they stand."""
-        kind, found = schema.get("type", ""), self.errors
+    def _check_forbidden_fields(self, schema: JsonObject, path: str, position: _SchemaPosition) -> None:
+        kind, errors = schema.get("type", ""), self.errors
         if kind and self._options.types and kind not in TYPES:
-            found.append(not_supported(f"{path}.type", kind, TYPES))
+            errors.append(not_supported(f"{path}.type", kind, TYPES))
         if schema.get("default") is not None:
             self.has_defaults = True
-            if place.no_default:
-                found.append(forbidden_field(f"{path}.default", f"must not be set {place.no_default}"))
+            if position.no_default:
+                errors.append(forbidden_field(f"{path}.default", f"must not be set {position.no_default}"))
         if not schema.keys().isdisjoint(_UNCOMMON):
-            found += [
+            errors += [
                 forbidden_field(f"{path}.{key}", f"{key} is not supported") for key in _UNSUPPORTED if key in schema
             ]
             self.unconvertible = self.unconvertible or _conversion_error(schema)
         if kind == "null":
-            found.append(forbidden_field(f"{path}.type", "type cannot be set to null, use nullable as an alternative"))
+            errors.append(forbidden_field(f"{path}.type", "type cannot be set to null, use nullable as an alternative"))
         if isinstance(schema.get("items"), list):
-            found.append(forbidden_field(f"{path}.items", "items must be a schema object and not an array"))
-        if place.in_meta and schema.get(EMBEDDED):
-            found.append(forbidden_field(f"{path}.{EMBEDDED}", "must not be used inside of resource meta"))
+            errors.append(forbidden_field(f"{path}.items", "items must be a schema object and not an array"))
+        if position.in_meta and schema.get(EMBEDDED):
+            errors.append(forbidden_field(f"{path}.{EMBEDDED}", "must not be used inside of resource meta"))
         if schema.get("uniqueItems"):
-            found.append(forbidden_field(f"{path}.uniqueItems", _UNIQUE_MSG))
+            errors.append(forbidden_field(f"{path}.uniqueItems", _UNIQUE_MSG))
 
-    def _children(self, schema: JsonObject, path: str, place: _SchemaPosition, depth: int) -> None:
-        inner = place._replace(is_root=False) if place.is_root else place
-        self._additional(schema, path, inner, depth)
+    def _visit_children(self, schema: JsonObject, path: str, position: _SchemaPosition, depth: int) -> None:
+        inner = position._replace(is_root=False) if position.is_root else position
+        self._visit_additional(schema, path, inner, depth)
         if properties := schema.get("properties"):
-            self._properties(properties, schema, path, place, depth)
+            self._visit_properties(properties, schema, path, position, depth)
         if schema.get("not") is not None:
             self.visit(schema["not"], f"{path}.not", inner, depth)
         for key in COMBINATORS:
@@ -284,7 +291,7 @@ class OpenApiValidator:
             if isinstance(child, dict):
                 self.visit(child, f"{path}.dependencies[{name}]", inner, depth)
 
-    def _additional(self, schema: JsonObject, path: str, inner: _SchemaPosition, depth: int) -> None:
+    def _visit_additional(self, schema: JsonObject, path: str, inner: _SchemaPosition, depth: int) -> None:
         values = schema.get("additionalProperties")
         if values is None:
             return
@@ -296,33 +303,33 @@ class OpenApiValidator:
                 inner = inner._replace(no_default="inside additionalProperties applying to object metadata")
             self.visit(values, f"{path}.additionalProperties", inner, depth)
 
-    def _properties(
-        self, properties: JsonObject, schema: JsonObject, path: str, place: _SchemaPosition, depth: int
+    def _visit_properties(
+        self, properties: JsonObject, schema: JsonObject, path: str, position: _SchemaPosition, depth: int
     ) -> None:
-        has_meta = place.is_root or schema.get(EMBEDDED)
-        inner = place._replace(is_root=False) if place.is_root else place
+        has_meta = position.is_root or schema.get(EMBEDDED)
+        inner = position._replace(is_root=False) if position.is_root else position
         for name, child in sorted(properties.items()):
             if is_trivial(child):
                 continue
-            where = inner
+            child_position = inner
             if has_meta and name in _META_FIELDS:
-                forbidden = f"in top-level {name}" if place.is_root else inner.no_default
-                where = _SchemaPosition(forbidden, in_meta=True)
-            self.visit(child, f"{path}.properties[{name}]", where, depth)
+                forbidden = f"in top-level {name}" if position.is_root else inner.no_default
+                child_position = _SchemaPosition(forbidden, in_meta=True)
+            self.visit(child, f"{path}.properties[{name}]", child_position, depth)
 
-    def _extensions(self, schema: JsonObject, path: str) -> None:
-        found, options = self.errors, self._options
+    def _check_extensions(self, schema: JsonObject, path: str) -> None:
+        errors, options = self.errors, self._options
         if schema.get(PRESERVE_UNKNOWN_FIELDS) is False:
-            found.append(invalid_value(f"{path}.{PRESERVE_UNKNOWN_FIELDS}", False, "must be true or undefined"))
-        found += validate_map_type(schema, path)
-        found += validate_list_type(schema, path, atomic_sets=options.atomic_sets, map_keys=options.map_keys)
+            errors.append(invalid_value(f"{path}.{PRESERVE_UNKNOWN_FIELDS}", False, "must be true or undefined"))
+        errors += validate_map_type(schema, path)
+        errors += validate_list_type(schema, path, atomic_sets=options.atomic_sets, map_keys=options.map_keys)
         if schema.get(RULES):
             self.has_rules = True
-            found += validate_rules(schema, path)
+            errors += validate_rules(schema, path)
 
 
 def _conversion_error(schema: JsonObject) -> str:
-    for key in _CONVERTIBLE:
+    for key in _UNCONVERTIBLE:
         if schema.get(key) not in (None, "", {}) or (key == "additionalItems" and key in schema):
             return f"OpenAPIV3Schema '{key.removeprefix('$') if key == '$schema' else key}' is not supported"
     if isinstance(schema.get("items"), list):

@@ -24,77 +24,75 @@ _ONLY_OBJECT_MSG = 'only "object" is allowed as the type at the root of the sche
 _ONLY_FIELDS_MSG = (
     f"only [{_ROOT_FIELD_NAMES}] fields are allowed at the root of the schema if the status subresource is enabled"
 )
-_MAX_CACHED_SIZE = 32768
-"""Bytes of a schema whose rules are not remembered."""
+_MAX_CACHED_SIZE = 32768  # bytes; results for larger schemas are not cached
 _TOO_DEEP_MSG = f"must not be nested deeper than {MAX_DEPTH} levels"
 
 
 def validate_schema(
     schema: JsonObject, path: str, *, status: bool, options: ValidationOptions, old: JsonObject | None
 ) -> list[FieldError]:
-    """status: the status subresource is there.  old: the schema that this version had before."""
-    walk = OpenApiValidator(options)
-    walk.visit(schema, path)
-    if walk.too_deep:
-        return [forbidden_field(walk.too_deep, _TOO_DEEP_MSG)]
-    found = _validate_root(schema, path) if status else []
+    """Validate a schema. `status` says whether that subresource is enabled; `old` is the previous schema."""
+    validator = OpenApiValidator(options)
+    validator.visit(schema, path)
+    if validator.too_deep:
+        return [forbidden_field(validator.too_deep, _TOO_DEEP_MSG)]
+    errors = _validate_root(schema, path) if status else []
     if schema.get("nullable"):
-        found.append(forbidden_field(f"{path}.nullable", "nullable cannot be true at the root"))
+        errors.append(forbidden_field(f"{path}.nullable", "nullable cannot be true at the root"))
     defaults: list[FieldError] = []
-    if not walk.unconvertible:
+    if not validator.unconvertible:
         structural = validate_structural(schema, path)
-        if not structural and walk.has_defaults:
+        if not structural and validator.has_defaults:
             defaults = validate_defaults(schema, path)
-        found += structural + defaults
-    found += walk.errors
-    if walk.unconvertible and not found:
-        found.append(invalid_value(path, "", walk.unconvertible))
-    if walk.has_rules and len(found) == len(defaults):
-        found += _validate_rules(schema, path, old)
-    return found
+        errors += structural + defaults
+    errors += validator.errors
+    if validator.unconvertible and not errors:
+        errors.append(invalid_value(path, "", validator.unconvertible))
+    if validator.has_rules and len(errors) == len(defaults):
+        errors += _validate_rules(schema, path, old)
+    return errors
 
 
 def _validate_root(schema: JsonObject, path: str) -> list[FieldError]:
-    """Where status is apart, a schema says nothing about the whole that would be lost for the status alone."""
-    for go, name in GO_NAMES:
+    """Reject root-level constraints that could not be enforced on the status subresource alone."""
+    for go_name, name in GO_NAMES:
         if schema.get(name) in (None, "", False, [], {}):
             continue
         if name == "type":
             if schema["type"] != "object":
                 return [invalid_value(f"{path}.type", schema["type"], _ONLY_OBJECT_MSG)]
-        elif go not in _ALLOWED_AT_ROOT:
+        elif go_name not in _ALLOWED_AT_ROOT:
             return [invalid_value(path, format_schema(schema), _ONLY_FIELDS_MSG)]
     return []
 
 
 def _validate_rules(schema: JsonObject, path: str, old: JsonObject | None) -> list[FieldError]:
-    """What is wrong with the rules.  It takes long to find out, and tests store the same definition again and again."""
-    before = None if old is None else orjson.dumps(old)
-    given = orjson.dumps(schema)
-    checked = _check_encoded_rules if len(given) < _MAX_CACHED_SIZE else _check_encoded_rules.__wrapped__
-    return list(checked(given, path, before))
+    """Validate the CEL rules. Results are cached, because this is slow and tests often recreate the same CRD."""
+    encoded_old = None if old is None else orjson.dumps(old)
+    encoded = orjson.dumps(schema)
+    check = _check_encoded_rules if len(encoded) < _MAX_CACHED_SIZE else _check_encoded_rules.__wrapped__
+    return list(check(encoded, path, encoded_old))
 
 
 @lru_cache(maxsize=64)
 def _check_encoded_rules(schema: bytes, path: str, old: bytes | None) -> tuple[FieldError, ...]:
-    """Of schemas in JSON.  Imported late: most definitions have no rules, and CEL takes its time to load."""
+    """Validate the rules of a JSON-encoded schema, importing the slow-loading CEL runtime only now."""
     from kube32_sim.apis.apiextensions.validation.expressions import check_schema_rules
 
     return tuple(check_schema_rules(orjson.loads(schema), path, None if old is None else orjson.loads(old)))
 
 
-_NAMES = (
+_FORMAT_NAMES = (
     "bsonobjectid uri email hostname ipv4 ipv6 cidr mac uuid uuid3 uuid4 uuid5 isbn isbn10 isbn13 creditcard ssn"
     " hexcolor rgbcolor byte password date duration datetime quantity k8sshortname k8slongname"
 )
-_KNOWN = frozenset(_NAMES.split())
-"""Without dashes, as they are compared."""
+_KNOWN_FORMATS = frozenset(_FORMAT_NAMES.split())  # compared with dashes removed
 
 
 def format_warnings(spec: JsonObject, old: JsonObject | None) -> list[str]:
-    """One for each format that is unknown and was not there before."""
-    before = _find_unknown_formats(old) if old else {}
-    return [f'unrecognized format "{each}"' for each in _find_unknown_formats(spec) if each not in before]
+    """Return a warning for each unknown string format that the old spec did not already use."""
+    old_formats = _find_unknown_formats(old) if old else {}
+    return [f'unrecognized format "{name}"' for name in _find_unknown_formats(spec) if name not in old_formats]
 
 
 def _find_unknown_formats(spec: JsonObject) -> dict[str, None]:
@@ -102,5 +100,5 @@ def _find_unknown_formats(spec: JsonObject) -> dict[str, None]:
         node["format"]: None
         for schema in iter_schemas(spec)
         for node in walk_schema(schema)
-        if node.get("format") and node.get("type") == "string" and node["format"].replace("-", "") not in _KNOWN
+        if node.get("format") and node.get("type") == "string" and node["format"].replace("-", "") not in _KNOWN_FORMATS
     }

@@ -1,4 +1,4 @@
-"""Paths into schemas, as `selectableFields` and the `fieldPath` of rules have them: `.spec.size`, `.spec['a.b']`."""
+"""Resolve and validate the paths in `selectableFields` and in the `fieldPath` of CEL rules."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ _WRONG_TYPE_MSG = (
 
 
 class PathError(ValueError):
-    """Why a path is none, in upstream's words."""
+    """An invalid field path. The message matches upstream."""
 
 
 class FieldPath(NamedTuple):
-    """text: the path as messages have it.  root: its first step.  schema: what it leads to; None: anything."""
+    """A resolved path: its display text, its first segment, and its target schema (None if unconstrained)."""
 
     text: str
     root: str
@@ -35,9 +35,9 @@ class FieldPath(NamedTuple):
 
 
 def resolve_field_path(text: str, schema: JsonObject, *, brackets: bool = True) -> FieldPath:
-    """Follow a path through a schema; raises PathError.  brackets: whether `['name']` may be written."""
+    """Resolve a path against a schema, raising `PathError` if it is invalid. `brackets` allows `['name']`."""
     tokens = _tokenize(text)
-    at: JsonObject | None = schema
+    current: JsonObject | None = schema
     steps: list[tuple[str, bool]] = []
     for token in tokens:
         if token == "[":
@@ -48,12 +48,12 @@ def resolve_field_path(text: str, schema: JsonObject, *, brackets: bool = True) 
             name = _next_token(tokens)
         else:
             raise PathError(f"expected [ or . but got: {token}")
-        named, at = _resolve_step(at, name)
-        steps.append((name, named))
+        is_property, current = _resolve_step(current, name)
+        steps.append((name, is_property))
         if token == "[" and (end := _next_token(tokens)) != "]":
             raise PathError(f"expected ] but got {end}")
-    shown = "".join(f".{name}" if named else f"[{name}]" for name, named in steps).removeprefix(".")
-    return FieldPath(shown, steps[0][0] if steps else "", at)
+    formatted = "".join(f".{name}" if is_property else f"[{name}]" for name, is_property in steps).removeprefix(".")
+    return FieldPath(formatted, steps[0][0] if steps else "", current)
 
 
 def is_field_path(text: str, schema: JsonObject) -> bool:
@@ -65,7 +65,7 @@ def is_field_path(text: str, schema: JsonObject) -> bool:
 
 
 def _tokenize(text: str) -> Iterator[str]:
-    """`.`, `[` and `]`, and what stands between them; a text in quotes is one."""
+    """Split a path into `.`, `[`, `]`, names and quoted strings."""
     start = 0
     while start < len(text):
         match = _quoted.match(text, start) or _plain_text.match(text, start)
@@ -96,7 +96,7 @@ def _unescape(match: re.Match[str]) -> str:
 
 
 def _resolve_step(schema: JsonObject | None, name: str) -> tuple[bool, JsonObject | None]:
-    """Whether the step is to a field (or else to a key of a map), and the schema there."""
+    """Return whether `name` is a declared property rather than a map key, and its schema."""
     properties = (schema or {}).get("properties")
     if properties:
         if name not in properties:
@@ -109,26 +109,26 @@ def _resolve_step(schema: JsonObject | None, name: str) -> tuple[bool, JsonObjec
 
 
 def validate_selectable_fields(fields: list[JsonObject], schema: JsonObject, path: str) -> list[FieldError]:
-    """Of the selectableFields of one version, or of all."""
-    found: list[FieldError] = []
+    """Check that each selectable field is a distinct string, boolean or integer field outside metadata."""
+    errors: list[FieldError] = []
     seen: set[str] = set()
     for index, field in enumerate(fields):
-        at, text = f"{path}[{index}].jsonPath", field.get("jsonPath", "")
+        field_path, text = f"{path}[{index}].jsonPath", field.get("jsonPath", "")
         if not text:
-            found.append(required(at))
+            errors.append(required(field_path))
             continue
         try:
             target = resolve_field_path(text, schema, brackets=False)
         except PathError as error:
-            found.append(invalid_value(at, text, f"is an invalid path: {error}"))
+            errors.append(invalid_value(field_path, text, f"is an invalid path: {error}"))
             continue
         if target.root == "metadata":
-            found.append(invalid_value(at, text, "must not point to fields in metadata"))
+            errors.append(invalid_value(field_path, text, "must not point to fields in metadata"))
         if (target.schema or {}).get("type") not in _TYPES:
-            found.append(invalid_value(at, text, _WRONG_TYPE_MSG))
+            errors.append(invalid_value(field_path, text, _WRONG_TYPE_MSG))
         if target.text in seen:
-            found.append(duplicate(at, text))
+            errors.append(duplicate(field_path, text))
         seen.add(target.text)
     if len(seen) > _MAX_SELECTABLE_FIELDS:
-        found.append(too_many(path, len(seen), _MAX_SELECTABLE_FIELDS))
-    return found
+        errors.append(too_many(path, len(seen), _MAX_SELECTABLE_FIELDS))
+    return errors

@@ -1,4 +1,4 @@
-"""Kubernetes' own functions in CEL: what they are called, which types they take, and what they do."""
+"""Declarations and implementations of the functions that Kubernetes adds to CEL."""
 
 from __future__ import annotations
 
@@ -30,7 +30,6 @@ OVERLOADS: list[Overload] = [
     )
     for overload in module.OVERLOADS
 ]
-"""All that Kubernetes 1.36 adds, but for what the library has as extensions of its own (sets, optional values)."""
+"""All functions that Kubernetes 1.36 adds, except sets and optionals, which the CEL library provides."""
 
-RUNTIME_OVERLOADS = [*OVERLOADS, *lists.RUNTIME_OVERLOADS]
-"""These, and what is only called by expressions that macros have become."""
+RUNTIME_OVERLOADS = [*OVERLOADS, *lists.RUNTIME_OVERLOADS]  # includes functions that only macros call

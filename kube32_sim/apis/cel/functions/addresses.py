@@ -1,4 +1,4 @@
-"""`kubernetes.net.ip` and `net.cidr`: IP addresses and networks, read as Go's net/netip reads them."""
+"""The IP and CIDR libraries for CEL, which parse addresses like Go's net/netip."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ def _quote(text: str) -> str:
 
 
 def _ipv4_error(text: str) -> str:
-    """What netip says about a text with dots that is no IPv4 address."""
+    """Return netip's error message for an invalid IPv4 address."""
     fields = text.split(".")
     for index, digits in enumerate(fields):
-        strange = re.search(r"[^0-9]", digits)
-        if strange:
-            rest = ".".join([digits[strange.start() :], *fields[index + 1 :]])
+        invalid_char = re.search(r"[^0-9]", digits)
+        if invalid_char:
+            rest = ".".join([digits[invalid_char.start() :], *fields[index + 1 :]])
             return f"unexpected character (at {_quote(rest)})"
         if not digits:
             rest = ".".join(fields[index:]) if index == 0 else "." + ".".join(fields[index:])
@@ -47,13 +47,13 @@ def _address_error(text: str) -> str:
 
 
 def _ipv6_error(text: str) -> str:
-    """The commonest of what netip says about a text with colons that is no IPv6 address."""
+    """Return netip's error message for an invalid IPv6 address. Only the common cases are distinguished."""
     groups = text.split(":")
     for index, digits in enumerate(groups):
-        strange = re.search(r"[^0-9a-fA-F.]", digits)
-        if strange:
-            rest = ":".join([digits[strange.start() :], *groups[index + 1 :]])
-            if strange.start() == 0:
+        invalid_char = re.search(r"[^0-9a-fA-F.]", digits)
+        if invalid_char:
+            rest = ":".join([digits[invalid_char.start() :], *groups[index + 1 :]])
+            if invalid_char.start() == 0:
                 return f"each colon-separated field must have at least one digit (at {_quote(rest)})"
             return f"unexpected character, want colon (at {_quote(rest)})"
         if len(digits) > 4:
@@ -69,40 +69,40 @@ def _ipv6_error(text: str) -> str:
 
 def _parse_address(text: str) -> Address:
     try:
-        found = ipaddress.ip_address(text)
+        address = ipaddress.ip_address(text)
     except ValueError:
         reason = f"ParseAddr({_quote(text)}): {_address_error(text)}"
         raise ValueError(f"IP Address {_quote(text)} parse error during conversion from string: {reason}") from None
-    if isinstance(found, ipaddress.IPv6Address):
-        if found.scope_id is not None:
+    if isinstance(address, ipaddress.IPv6Address):
+        if address.scope_id is not None:
             raise ValueError(f"IP address {_quote(text)} with zone value is not allowed")
-        if found.ipv4_mapped is not None:
+        if address.ipv4_mapped is not None:
             raise ValueError(f"IPv4-mapped IPv6 address {_quote(text)} is not allowed")
-    return found
+    return address
 
 
 def _parse_cidr(text: str) -> tuple[Address, int]:
-    """The address and the length of a CIDR."""
-    start, slash, length = text.rpartition("/")
+    """Parse a CIDR into its address and prefix length."""
+    host, slash, length = text.rpartition("/")
     reason = ""
     if not slash:
         reason = "no '/'"
-    elif "%" in start:
+    elif "%" in host:
         reason = "IPv6 zones cannot be present in a prefix"
     elif not _PREFIX_LENGTH_RE.fullmatch(length):
         reason = f"bad bits after slash: {_quote(length)}"
     if reason:
         raise ValueError(_INVALID_CIDR_MSG + f"netip.ParsePrefix({_quote(text)}): {reason}")
     try:
-        found = ipaddress.ip_address(start)
+        address = ipaddress.ip_address(host)
     except ValueError:
-        inner = f"ParseAddr({_quote(start)}): {_address_error(start)}"
+        inner = f"ParseAddr({_quote(host)}): {_address_error(host)}"
         raise ValueError(_INVALID_CIDR_MSG + f"netip.ParsePrefix({_quote(text)}): {inner}") from None
-    if isinstance(found, ipaddress.IPv6Address) and found.ipv4_mapped is not None:
+    if isinstance(address, ipaddress.IPv6Address) and address.ipv4_mapped is not None:
         raise ValueError(f"IPv4-mapped IPv6 address {_quote(text)} is not allowed")
-    if int(length) > found.max_prefixlen:
+    if int(length) > address.max_prefixlen:
         raise ValueError(_INVALID_CIDR_MSG + f"netip.ParsePrefix({_quote(text)}): prefix length out of range")
-    return found, int(length)
+    return address, int(length)
 
 
 _INVALID_CIDR_MSG = "network address parse error during conversion from string: "
@@ -120,17 +120,17 @@ def _new_cidr(text: str) -> OpaqueValue:
     return OpaqueValue(CIDR, f"{address}/{length}")
 
 
-def _can_parse(read: Callable[[str], object], text: str) -> bool:
+def _can_parse(parse: Callable[[str], object], text: str) -> bool:
     try:
-        read(text)
+        parse(text)
     except ValueError:
         return False
     return True
 
 
 def _split(value: OpaqueValue) -> tuple[Address, int]:
-    start, _, length = value.text.partition("/")
-    return ipaddress.ip_address(start), int(length)
+    host, _, length = value.text.partition("/")
+    return ipaddress.ip_address(host), int(length)
 
 
 def _network(address: Address, length: int) -> ipaddress.IPv4Network | ipaddress.IPv6Network:
@@ -138,12 +138,12 @@ def _network(address: Address, length: int) -> ipaddress.IPv4Network | ipaddress
 
 
 def _contains_ip(value: OpaqueValue, other: OpaqueValue | str) -> bool:
-    wanted = ipaddress.ip_address(_new_ip(other).text if isinstance(other, str) else other.text)
-    return wanted in _network(*_split(value))
+    address = ipaddress.ip_address(_new_ip(other).text if isinstance(other, str) else other.text)
+    return address in _network(*_split(value))
 
 
 def _contains_cidr(value: OpaqueValue, other: OpaqueValue | str) -> bool:
-    """Whether the other, which may not be larger, lies within the network."""
+    """Return whether the network `other` lies entirely within the network `value`."""
     address, length = _split(value)
     inner, inner_length = _split(_new_cidr(other) if isinstance(other, str) else other)
     if address.version != inner.version:
@@ -163,13 +163,13 @@ def _is_link_local_multicast(address: Address) -> bool:
 
 
 def _is_global_unicast(address: Address) -> bool:
-    """Go's: neither unspecified nor loopback nor multicast nor link-local nor the broadcast address."""
+    """Return whether an address is global unicast, as defined by Go's `Addr.IsGlobalUnicast`."""
     special = address.is_unspecified or address.is_loopback or address.is_multicast or address.is_link_local
     return not special and str(address) != "255.255.255.255"
 
 
-def _ip_predicate(name: str, id: str, ask: Callable[[Address], bool]) -> Overload:
-    return method(name, id, (IP,), "bool", lambda value: ask(ipaddress.ip_address(value.text)))
+def _ip_predicate(name: str, id: str, predicate: Callable[[Address], bool]) -> Overload:
+    return method(name, id, (IP,), "bool", lambda value: predicate(ipaddress.ip_address(value.text)))
 
 
 OVERLOADS: list[Overload] = [

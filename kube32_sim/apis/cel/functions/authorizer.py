@@ -1,9 +1,7 @@
-"""`kubernetes.authz`: `authorizer.group('apps').resource('deployments').namespace('x').check('create').allowed()`.
+"""The `kubernetes.authz` CEL library, as in `authorizer.path('/healthz').check('get').allowed()`.
 
-An authorizer is given to an expression as an `AuthorizerValue`, as the variable `authorizer` (type `AUTHORIZER`); what
-`authorizer.requestResource` is given is its `request_resource(...)` (type `RESOURCE_CHECK`).  The values in between are
-texts, so that they can be in an expression; which authorizer they ask is kept beside them for as long as the
-`AuthorizerValue` lives.
+Intermediate values are JSON strings so that they can pass through the CEL runtime. They refer to their
+`AuthorizerValue` by an ID, which is valid for as long as that object is alive.
 """
 
 from __future__ import annotations
@@ -27,22 +25,22 @@ _id_counter = count(1)
 
 
 class AuthorizerValue:
-    """Who asks, and who decides.  It must live as long as the evaluations that it is a value for."""
+    """A user and the authorizer that checks their access. It must outlive the evaluations that use it."""
 
     def __init__(self, user: User, authorizer: Authorizer) -> None:
         self.user = user
         self.authorizer = authorizer
-        self._number = next(_id_counter)
-        _authorizers_by_id[self._number] = self
+        self._id = next(_id_counter)
+        _authorizers_by_id[self._id] = self
 
     def as_opaque(self) -> OpaqueValue:
-        """As the variable `authorizer`."""
-        return _new(AUTHORIZER, {"authorizer": self._number})
+        """Return the value of the `authorizer` variable."""
+        return _new(AUTHORIZER, {"authorizer": self._id})
 
     def request_resource(self, attributes: Attributes) -> OpaqueValue:
-        """As the variable `authorizer.requestResource`: what the request itself is about, but for its verb."""
+        """Return the value of `authorizer.requestResource`, a check for the resource of the current request."""
         fields = {name: getattr(attributes, name) for name in ("group", "resource", "subresource", "namespace", "name")}
-        return _new(RESOURCE_CHECK, {"authorizer": self._number, **fields})
+        return _new(RESOURCE_CHECK, {"authorizer": self._id, **fields})
 
 
 def _new(kind: str, fields: dict[str, Any]) -> OpaqueValue:
@@ -75,19 +73,19 @@ def _service_account(value: OpaqueValue, namespace: str, name: str) -> OpaqueVal
 
 def _check(value: OpaqueValue, verb: str) -> OpaqueValue:
     fields = json.loads(value.text)
-    asked = _authorizers_by_id[fields.pop("authorizer")]
+    source = _authorizers_by_id[fields.pop("authorizer")]
     account = fields.pop("account", None)
-    user = asked.user if account is None else service_account_user(*account)
-    asking = {name: text for name, text in fields.items() if name not in ("field_selector", "label_selector")}
-    if "path" not in asking:
-        asking["version"] = "*"
-    decision = asked.authorizer.decide(user, Attributes(verb, **asking))
+    user = source.user if account is None else service_account_user(*account)
+    attributes = {name: text for name, text in fields.items() if name not in ("field_selector", "label_selector")}
+    if "path" not in attributes:
+        attributes["version"] = "*"
+    decision = source.authorizer.decide(user, Attributes(verb, **attributes))
     return _new(DECISION, {"allowed": decision.allowed, "reason": decision.reason})
 
 
 def _decision(value: OpaqueValue) -> dict[str, Any]:
-    found: dict[str, Any] = json.loads(value.text)
-    return found
+    decision: dict[str, Any] = json.loads(value.text)
+    return decision
 
 
 _CHECK_SETTERS = {
@@ -100,10 +98,10 @@ _CHECK_SETTERS = {
 
 
 def _setter_overload(name: str, id: str, field: str) -> Overload:
-    def act(value: OpaqueValue, text: str) -> OpaqueValue:
+    def set_field(value: OpaqueValue, text: str) -> OpaqueValue:
         return _with_fields(RESOURCE_CHECK, value, **{field: text})
 
-    return method(name, id, (RESOURCE_CHECK, "string"), RESOURCE_CHECK, act)
+    return method(name, id, (RESOURCE_CHECK, "string"), RESOURCE_CHECK, set_field)
 
 
 OVERLOADS: list[Overload] = [

@@ -1,7 +1,7 @@
-"""Functions of the standard library that Kubernetes has in more forms than the library's checker knows.
+"""Redeclare the standard CEL functions for which Kubernetes has additional overloads.
 
-Numbers of different types can be compared since 1.28 (`1 < 1.5`), and addresses turned into strings.  The checker's
-own declarations are left out of the environment, and these take their place; what they do is the library's still.
+Kubernetes can compare numbers of different types (`1 < 1.5`) and convert addresses to strings. Only the type checker's
+declarations are replaced; the CEL library still provides the implementations.
 """
 
 from __future__ import annotations
@@ -20,23 +20,24 @@ _NON_NUMERIC_TYPES = (
 _OPERATORS = {"_<_": "less", "_<=_": "less_equals", "_>_": "greater", "_>=_": "greater_equals"}
 _TO_STRING = (*_NUMBERS, *_NON_NUMERIC_TYPES)
 
-REPLACED_FUNCTIONS = (*_OPERATORS, "string")
-"""The functions whose own declarations are left out."""
+REPLACED_FUNCTIONS = (*_OPERATORS, "string")  # excluded from the checker's standard library
 
 
-def _comparison(operator: str, word: str) -> list[Overload]:
-    made = [
-        function(operator, f"{word}_{name}", (kind, kind), "bool", None)
+def _comparison_overloads(operator: str, id_prefix: str) -> list[Overload]:
+    overloads = [
+        function(operator, f"{id_prefix}_{name}", (kind, kind), "bool", None)
         for name, kind in (*_NUMBERS, *_NON_NUMERIC_TYPES)
     ]
     for left, left_kind in _NUMBERS:
         for right, right_kind in _NUMBERS:
             if left != right:
-                made.append(function(operator, f"{word}_{left}_{right}", (left_kind, right_kind), "bool", None))
-    return made
+                overloads.append(
+                    function(operator, f"{id_prefix}_{left}_{right}", (left_kind, right_kind), "bool", None)
+                )
+    return overloads
 
 
 OVERLOADS = [
-    *(overload for operator, word in _OPERATORS.items() for overload in _comparison(operator, word)),
+    *(overload for operator, word in _OPERATORS.items() for overload in _comparison_overloads(operator, word)),
     *(function("string", f"{name}_to_string", (kind,), "string", None) for name, kind in _TO_STRING),
 ]

@@ -1,4 +1,4 @@
-"""How a function of CEL is declared here, and the values that only Kubernetes' functions make."""
+"""Types for declaring CEL functions and representing opaque Kubernetes values."""
 
 from __future__ import annotations
 
@@ -14,13 +14,14 @@ FORMAT = "kubernetes.NamedFormat"
 
 
 class Overload(NamedTuple):
-    """One signature of a function.
+    """One signature of a CEL function.
 
-    name: as expressions call it; an operator as `_<_`.  id: upstream's, which cost estimation goes by.
-    arg_types: types of the arguments, of a method's target first; `~A` stands for any type, the same everywhere.
-    return_type: the type of its result.  method: whether it is called on its first argument.
-    implementation: what it does with Python values (see `environment`); raises ValueError in cel-go's words.  None
-    where the library does it itself.
+    Attributes:
+        name: The function name, or an operator such as `_<_`.
+        id: Upstream's overload ID, which cost estimation uses.
+        arg_types: The argument types, starting with the receiver of a method. `~A` is a type parameter.
+        implementation: Raises `ValueError` with cel-go's message on failure. None if the library implements it.
+        method: Whether the function is called on its first argument.
     """
 
     name: str
@@ -32,18 +33,15 @@ class Overload(NamedTuple):
 
 
 class OpaqueValue(NamedTuple):
-    """A value of one of Kubernetes' own types.
-
-    text: what it stands for, such that two values are equal where their texts are.
-    """
+    """A value of a Kubernetes CEL type such as Quantity or URL. Values are equal if their `text` is equal."""
 
     type: str
     text: str
 
 
-def function(name: str, id: str, takes: tuple[str, ...], returns: str, act: Callable[..., Any] | None) -> Overload:
-    return Overload(name, id, takes, returns, act)
+def function(name: str, id: str, args: tuple[str, ...], returns: str, impl: Callable[..., Any] | None) -> Overload:
+    return Overload(name, id, args, returns, impl)
 
 
-def method(name: str, id: str, takes: tuple[str, ...], returns: str, act: Callable[..., Any] | None) -> Overload:
-    return Overload(name, id, takes, returns, act, method=True)
+def method(name: str, id: str, args: tuple[str, ...], returns: str, impl: Callable[..., Any] | None) -> Overload:
+    return Overload(name, id, args, returns, impl, method=True)

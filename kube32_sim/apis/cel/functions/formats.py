@@ -1,7 +1,7 @@
-"""Kubernetes' `format` library: `!format.dns1123Label().validate(self.name).hasValue()`.
+"""The Kubernetes `format` CEL library, as in `!format.dns1123Label().validate(self.name).hasValue()`.
 
-`validate` gives an optional list of what is wrong.  A function of ours cannot make an optional value: it gives a list
-of at most one element, which the running expression reads as one (`cli/process.py`).
+Python functions cannot return CEL optionals. They return a list of at most one element instead, which
+`apis.cel.rewrite` converts.
 """
 
 from __future__ import annotations
@@ -55,11 +55,11 @@ def _validate_date(text: str) -> list[str]:
 
 
 def _validate_datetime(text: str) -> list[str]:
-    found = _DATETIME.fullmatch(text)
-    if found is None or not is_date(found[1]):
+    match = _DATETIME.fullmatch(text)
+    if match is None or not is_date(match[1]):
         return ["invalid datetime"]
     try:
-        datetime(2000, 1, 1, int(found[2]), int(found[3]), int(found[4]))
+        datetime(2000, 1, 1, int(match[2]), int(match[3]), int(match[4]))
     except ValueError:
         return ["invalid datetime"]
     return []
@@ -82,9 +82,9 @@ VALIDATORS: dict[str, Callable[[str], list[str]]] = {
 }
 
 
-def _validate(form: OpaqueValue, text: str) -> list[list[str]]:
-    faults = VALIDATORS[form.text](text)
-    return [faults] if faults else []
+def _validate(named_format: OpaqueValue, text: str) -> list[list[str]]:
+    errors = VALIDATORS[named_format.text](text)
+    return [errors] if errors else []
 
 
 def _named(name: str) -> list[OpaqueValue]:

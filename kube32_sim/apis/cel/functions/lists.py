@@ -1,4 +1,4 @@
-"""`kubernetes.lists`: isSorted, sum, min, max, indexOf, lastIndexOf; and what comprehensions that make maps need."""
+"""The `kubernetes.lists` CEL library, and runtime support for comprehensions that build maps."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _MAX_INT = 2**63 - 1
 
 
 def _comparison_class(value: Any) -> str:
-    """Values of the same family can be compared: all numbers are one."""
+    """Return the class of mutually comparable values that `value` belongs to, or "" if it has no ordering."""
     if isinstance(value, bool):
         return "bool"
     if isinstance(value, int | float):
@@ -29,7 +29,7 @@ def _comparison_class(value: Any) -> str:
 
 
 def equal(left: Any, right: Any) -> bool:
-    """As CEL compares: 1 is 1.0, but true is not 1."""
+    """Compare two values with CEL semantics: 1 equals 1.0, but true does not equal 1."""
     if isinstance(left, dict) and isinstance(right, dict):
         return left.keys() == right.keys() and all(equal(item, right[key]) for key, item in left.items())
     if isinstance(left, list) and isinstance(right, list):
@@ -38,8 +38,8 @@ def equal(left: Any, right: Any) -> bool:
 
 
 def _check_comparable(values: Sequence[Any]) -> None:
-    families = {_comparison_class(value) for value in values}
-    if len(families) > 1 or "" in families:
+    classes = {_comparison_class(value) for value in values}
+    if len(classes) > 1 or "" in classes:
         raise ValueError(NO_OVERLOAD)
 
 
@@ -72,12 +72,12 @@ def _max(values: list[Any]) -> Any:
     return max(values)
 
 
-def _index_of(values: list[Any], wanted: Any) -> int:
-    return next((index for index, value in enumerate(values) if equal(value, wanted)), -1)
+def _index_of(values: list[Any], target: Any) -> int:
+    return next((index for index, value in enumerate(values) if equal(value, target)), -1)
 
 
-def _last_index_of(values: list[Any], wanted: Any) -> int:
-    return next((index for index in range(len(values) - 1, -1, -1) if equal(values[index], wanted)), -1)
+def _last_index_of(values: list[Any], target: Any) -> int:
+    return next((index for index in range(len(values) - 1, -1, -1) if equal(values[index], target)), -1)
 
 
 OVERLOADS: list[Overload] = [
@@ -94,7 +94,7 @@ RUNTIME_OVERLOADS = [
     function("cel.@mapInsert", f"map_insert_{key}", ("map<dyn, dyn>", key, "~A"), "dyn", lambda m, k, v: {**m, k: v})
     for key in ("string", "int", "uint", "bool")
 ]
-"""What `transformMap` and `transformMapEntry` come to: the library declares it, but cannot run it."""
+"""`transformMap` and `transformMapEntry` expand to this function, which the CEL library does not implement."""
 RUNTIME_OVERLOADS.append(
     function("cel.@mapInsert", "map_insert_map", ("map<dyn, dyn>", "map<dyn, dyn>"), "dyn", lambda m, n: {**m, **n})
 )

@@ -1,4 +1,4 @@
-"""`kubernetes.quantity`: amounts such as `1.5Gi`, compared and added."""
+"""The `kubernetes.quantity` CEL library for comparing and adding quantities such as `1.5Gi`."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def _new(nanos: int) -> OpaqueValue:
 
 
 def _nanos(value: Any) -> int:
-    """Of a quantity, or of a whole number."""
+    """Return a quantity or an integer in nano units."""
     return value * quantity.NANO if isinstance(value, int) else int(value.text)
 
 

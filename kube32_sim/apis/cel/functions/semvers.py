@@ -1,4 +1,4 @@
-"""`kubernetes.Semver`: versions by semver.org, as github.com/blang/semver reads them."""
+"""The `kubernetes.Semver` CEL library, which parses versions like github.com/blang/semver."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def _check_build(text: str) -> None:
 
 
 def _parse(text: str) -> OpaqueValue:
-    """The version without its build metadata, which equality and order leave out."""
+    """Parse a version and drop its build metadata, which affects neither equality nor ordering."""
     if not text:
         raise ValueError("Version string empty")
     parts = text.split(".", 2)
@@ -52,21 +52,21 @@ def _parse(text: str) -> OpaqueValue:
         raise ValueError("No Major.Minor.Patch elements found")
     major, minor = _parse_number(parts[0], "major"), _parse_number(parts[1], "minor")
     rest, plus, build = parts[2].partition("+")
-    patch, dash, before = rest.partition("-")
+    patch, dash, prerelease = rest.partition("-")
     number = _parse_number(patch, "patch")
-    words = [_parse_prerelease(word) for word in before.split(".")] if dash else []
+    words = [_parse_prerelease(word) for word in prerelease.split(".")] if dash else []
     for word in build.split(".") if plus else ():
         _check_build(word)
     return OpaqueValue(SEMVER, f"{major}.{minor}.{number}" + ("-" + ".".join(words) if words else ""))
 
 
 def _normalize(text: str) -> str:
-    """Without a leading `v` and leading zeros, and with all three numbers."""
+    """Strip a leading `v` and leading zeros, and pad the version to three components."""
     parts = text.removeprefix("v").split(".", 2)
     for index, part in enumerate(parts):
         if len(part) > 1:
-            short = part.lstrip("0")
-            parts[index] = short if short[:1].isdigit() else f"0{short}"
+            stripped = part.lstrip("0")
+            parts[index] = stripped if stripped[:1].isdigit() else f"0{stripped}"
     if len(parts) < 3:
         if re.search(r"[+-]", parts[-1]):
             raise ValueError("short version cannot contain PreRelease/Build meta data")
@@ -91,10 +91,12 @@ def _get_component(value: OpaqueValue, index: int) -> int:
 
 
 def _sort_key(value: OpaqueValue) -> tuple[tuple[int, ...], bool, list[tuple[bool, int, str]]]:
-    """Sorts as versions do: one with a prerelease before the one without, numbers before words."""
-    numbers, dash, before = value.text.partition("-")
+    """Return a key for semver precedence: prereleases before releases, and numeric identifiers first."""
+    numbers, dash, prerelease = value.text.partition("-")
     words = (
-        [(False, int(word), "") if word.isdigit() else (True, 0, word) for word in before.split(".")] if dash else []
+        [(False, int(word), "") if word.isdigit() else (True, 0, word) for word in prerelease.split(".")]
+        if dash
+        else []
     )
     return tuple(map(int, numbers.split("."))), not dash, words
 

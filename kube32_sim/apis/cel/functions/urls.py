@@ -11,14 +11,14 @@ from kube32_sim.apis.cel.functions.declarations import URL, OpaqueValue, Overloa
 
 _SCHEME = re.compile(r"[a-zA-Z][a-zA-Z0-9+.-]*")
 _CONTROL = re.compile(r"[\x00-\x1f\x7f]")
-_ESCAPE = re.compile(r"%(?![0-9a-fA-F]{2})(.{0,2})", re.DOTALL)
+_INVALID_ESCAPE = re.compile(r"%(?![0-9a-fA-F]{2})(.{0,2})", re.DOTALL)
 _USER = re.compile(r"[A-Za-z0-9\-._:~!$&'()*+,;=%@]*")
 _INVALID_HOST_CHAR = re.compile(r"[ \"<>\\^`{|}]")
 _PATH_SAFE_CHARS = "$&+,/:;=@!'()*~%[]-._"
 
 
 class GoUrl(NamedTuple):
-    """host: with brackets and port.  path: escaped, as Go's EscapedPath."""
+    """A parsed URL. `host` includes brackets and port, and `path` is escaped like Go's `EscapedPath`."""
 
     scheme: str
     host: str
@@ -37,17 +37,17 @@ class GoUrl(NamedTuple):
         return rest.partition(":")[2]
 
     def values(self) -> dict[str, list[str]]:
-        """The parameters of the query, unescaped; what is no valid escape is left out, as Go does."""
-        found: dict[str, list[str]] = {}
+        """Return the decoded query parameters. As in Go, malformed parameters are skipped."""
+        parameters: dict[str, list[str]] = {}
         for part in self.query.split("&"):
-            if part and ";" not in part and not _ESCAPE.search(part):
+            if part and ";" not in part and not _INVALID_ESCAPE.search(part):
                 for key, value in parse_qsl(part, keep_blank_values=True):
-                    found.setdefault(key, []).append(value)
-        return found
+                    parameters.setdefault(key, []).append(value)
+        return parameters
 
 
 def parse_request_uri(text: str) -> GoUrl:
-    """Raises ValueError: `parse "x": invalid URI for request`."""
+    """Parse a URL like Go's `url.ParseRequestURI`, or raise `ValueError` with Go's message."""
     try:
         return _parse(text)
     except ValueError as error:
@@ -63,7 +63,7 @@ def _parse(text: str) -> GoUrl:
     rest, _, _fragment = rest.partition("#")
     rest, _, query = rest.partition("?")
     if not rest.startswith("/"):
-        if scheme:  # an opaque one, such as mailto:x
+        if scheme:  # an opaque URL, such as mailto:x
             return GoUrl(scheme, "", "", query)
         raise ValueError("invalid URI for request")
     host = ""
@@ -75,14 +75,14 @@ def _parse(text: str) -> GoUrl:
 
 
 def _split_scheme(text: str) -> tuple[str, str]:
-    before, colon, rest = text.partition(":")
-    if not colon or re.search(r"[^a-zA-Z0-9+.-]", before):
+    scheme, colon, rest = text.partition(":")
+    if not colon or re.search(r"[^a-zA-Z0-9+.-]", scheme):
         return "", text
-    if not before:
+    if not scheme:
         raise ValueError("missing protocol scheme")
-    if not _SCHEME.fullmatch(before):
+    if not _SCHEME.fullmatch(scheme):
         return "", text
-    return before.lower(), rest
+    return scheme.lower(), rest
 
 
 def _parse_host(authority: str) -> str:
@@ -97,23 +97,23 @@ def _parse_host(authority: str) -> str:
         _check_escapes(inside)
     else:
         _check_port(host[host.rindex(":") :] if ":" in host else "", host)
-    wrong = _INVALID_HOST_CHAR.search(host)
-    if wrong:
-        raise ValueError(f"invalid character {json.dumps(wrong[0])} in host name")
+    invalid = _INVALID_HOST_CHAR.search(host)
+    if invalid:
+        raise ValueError(f"invalid character {json.dumps(invalid[0])} in host name")
     _check_escapes(host)
     return unquote(host)
 
 
 def _check_port(port: str, host: str) -> None:
     if host.count(":") > 1 or (port and not re.fullmatch(r":[0-9]*", port)):
-        shown = host[host.index(":") :] if host.count(":") > 1 else port
-        raise ValueError(f"invalid port {json.dumps(shown)} after host")
+        invalid_port = host[host.index(":") :] if host.count(":") > 1 else port
+        raise ValueError(f"invalid port {json.dumps(invalid_port)} after host")
 
 
 def _check_escapes(text: str) -> None:
-    wrong = _ESCAPE.search(text)
-    if wrong:
-        raise ValueError(f"invalid URL escape {json.dumps('%' + wrong[1], ensure_ascii=False)}")
+    invalid = _INVALID_ESCAPE.search(text)
+    if invalid:
+        raise ValueError(f"invalid URL escape {json.dumps('%' + invalid[1], ensure_ascii=False)}")
 
 
 def _url(text: str) -> OpaqueValue:
@@ -132,17 +132,17 @@ def _is_url(text: str) -> bool:
     return True
 
 
-def _read(value: OpaqueValue) -> GoUrl:
+def _unwrap(value: OpaqueValue) -> GoUrl:
     return parse_request_uri(value.text)
 
 
 OVERLOADS: list[Overload] = [
     function("url", "string_to_url", ("string",), URL, _url),
     function("isURL", "is_url_string", ("string",), "bool", _is_url),
-    method("getScheme", "url_get_scheme", (URL,), "string", lambda value: _read(value).scheme),
-    method("getHost", "url_get_host", (URL,), "string", lambda value: _read(value).host),
-    method("getHostname", "url_get_hostname", (URL,), "string", lambda value: _read(value).hostname),
-    method("getPort", "url_get_port", (URL,), "string", lambda value: _read(value).port),
-    method("getEscapedPath", "url_get_escaped_path", (URL,), "string", lambda value: _read(value).path),
-    method("getQuery", "url_get_query", (URL,), "map<string, list<string>>", lambda value: _read(value).values()),
+    method("getScheme", "url_get_scheme", (URL,), "string", lambda value: _unwrap(value).scheme),
+    method("getHost", "url_get_host", (URL,), "string", lambda value: _unwrap(value).host),
+    method("getHostname", "url_get_hostname", (URL,), "string", lambda value: _unwrap(value).hostname),
+    method("getPort", "url_get_port", (URL,), "string", lambda value: _unwrap(value).port),
+    method("getEscapedPath", "url_get_escaped_path", (URL,), "string", lambda value: _unwrap(value).path),
+    method("getQuery", "url_get_query", (URL,), "map<string, list<string>>", lambda value: _unwrap(value).values()),
 ]

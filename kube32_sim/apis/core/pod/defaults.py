@@ -1,8 +1,4 @@
-"""Defaults of pods and pod templates: what core/v1 fills in where a manifest is silent.
-
-`default_pod_spec` is what pods and templates share; `default_pod_template` and `default_pod` add what only they have.
-Everything changes its argument in place and may run again without effect.
-"""
+"""Apply the core/v1 defaults to pods and pod templates. Defaulting is in place and idempotent."""
 
 from __future__ import annotations
 
@@ -18,12 +14,12 @@ _IMAGE_REFERENCE_RE = re.compile(
 ).fullmatch
 _DEFAULT_FILE_MODE = 0o644
 _DISABLED_PROJECTIONS = ("clusterTrustBundle", "podCertificate")
-"""They wait for the feature gates ClusterTrustBundleProjection and PodCertificateRequest, off in Kubernetes 1.36."""
-_VOLUME_MODES = ("configMap", "secret", "downwardAPI", "projected")
+"""Their feature gates, ClusterTrustBundleProjection and PodCertificateRequest, are off in Kubernetes 1.36."""
+_SOURCES_WITH_FILE_MODE = ("configMap", "secret", "downwardAPI", "projected")
 
 
 def default_pod(pod: JsonObject) -> None:
-    """Defaults of a Pod object: its spec's, requests taken from limits, service links, host ports."""
+    """Apply the pod spec defaults and those that apply only to Pods, such as requests copied from limits."""
     spec = pod.setdefault("spec", {})
     default_pod_spec(spec)
     if spec["terminationGracePeriodSeconds"] < 0:
@@ -43,7 +39,7 @@ def default_pod(pod: JsonObject) -> None:
 
 
 def _default_host_ports(spec: JsonObject) -> None:
-    """In the host's network a container port is a port of the host."""
+    """Default `hostPort` to `containerPort` for a pod on the host network."""
     for field in ("containers", "initContainers"):
         for container in spec.get(field) or ():
             for port in container.get("ports") or ():
@@ -52,7 +48,7 @@ def _default_host_ports(spec: JsonObject) -> None:
 
 
 def _default_pod_resources(spec: JsonObject) -> None:
-    """Pod-level huge pages and requests from what the containers ask for, else requests from the limits."""
+    """Default pod-level huge page limits and requests from the container totals, or requests from the limits."""
     resources = spec["resources"]
     if not resources.get("limits") and not resources.get("requests"):
         return
@@ -73,13 +69,13 @@ def _default_pod_resources(spec: JsonObject) -> None:
 
 
 def default_pod_template(template: JsonObject) -> None:
-    """Defaults of a PodTemplateSpec, as workloads carry it."""
+    """Apply the defaults of a PodTemplateSpec."""
     template.setdefault("metadata", {})
     default_pod_spec(template.setdefault("spec", {}))
 
 
 def default_pod_spec(spec: JsonObject) -> None:
-    """Defaults that pods and templates share."""
+    """Apply the defaults that pods and pod templates share."""
     spec.setdefault("restartPolicy", "Always")
     spec.setdefault("terminationGracePeriodSeconds", 30)
     spec.setdefault("dnsPolicy", "ClusterFirst")
@@ -95,20 +91,20 @@ def default_pod_spec(spec: JsonObject) -> None:
             default_container(container)
     for volume in spec.get("volumes") or ():
         default_volume(volume)
-    spec.pop("schedulingGroup", None)  # waits for the feature gate GenericWorkload
+    spec.pop("schedulingGroup", None)  # The GenericWorkload feature gate is off.
     if "serviceAccount" in spec or "serviceAccountName" in spec:
         _default_service_account(spec)
 
 
 def _default_service_account(spec: JsonObject) -> None:
-    """`serviceAccount` is the old name of `serviceAccountName`; both are always shown, the new one rules."""
+    """Sync `serviceAccountName`, which takes precedence, with its deprecated alias `serviceAccount`."""
     name = spec.get("serviceAccountName") or spec.get("serviceAccount")
     if name:
         spec["serviceAccountName"] = spec["serviceAccount"] = name
 
 
-def _drop_disabled(container: JsonObject) -> None:
-    """A stop signal waits for the feature gate ContainerStopSignals, which is off in Kubernetes 1.36."""
+def _drop_stop_signal(container: JsonObject) -> None:
+    """Drop `stopSignal`, because the ContainerStopSignals feature gate is off in Kubernetes 1.36."""
     lifecycle = {key: value for key, value in container.pop("lifecycle").items() if key != "stopSignal"}
     if lifecycle:
         container["lifecycle"] = lifecycle
@@ -129,14 +125,14 @@ def default_container(container: JsonObject) -> None:
         if kind in container:
             _default_probe(container[kind])
     if container.get("lifecycle") and "stopSignal" in container["lifecycle"]:
-        _drop_disabled(container)
+        _drop_stop_signal(container)
     for handler in (container.get("lifecycle") or {}).values():
         if isinstance(handler, dict) and "httpGet" in handler:
             _default_http_get(handler["httpGet"])
 
 
 def default_pull_policy(image: str) -> str:
-    """Always for the tag `latest` or none at all (without a digest), IfNotPresent otherwise and for bad references."""
+    """Return `Always` for a valid image with the tag `latest` or no tag or digest, otherwise `IfNotPresent`."""
     match = _IMAGE_REFERENCE_RE(image)
     if match is None or (image != image.lower() and _has_upper_name(image)):
         return "IfNotPresent"
@@ -147,7 +143,7 @@ def default_pull_policy(image: str) -> str:
 
 
 def _has_upper_name(image: str) -> bool:
-    """Whether capitals stand where references have none: after the registry, before tag and digest."""
+    """Return whether the repository part of an image reference contains uppercase letters, which is invalid."""
     name = image.partition("@")[0]
     head, slash, path = name.partition("/")
     path = path if slash else head
@@ -177,11 +173,11 @@ def _default_http_get(action: JsonObject) -> None:
 
 
 def default_volume(volume: JsonObject) -> None:
-    """The source of a volume: an empty directory where none is named, file modes, and the rest of core/v1's."""
+    """Apply the defaults of a volume source. A volume without a source becomes an `emptyDir`."""
     if not (volume.keys() - {"name"}):
         volume["emptyDir"] = {}
         return
-    for field in _VOLUME_MODES:
+    for field in _SOURCES_WITH_FILE_MODE:
         if field in volume:
             volume[field].setdefault("defaultMode", _DEFAULT_FILE_MODE)
     if "downwardAPI" in volume:

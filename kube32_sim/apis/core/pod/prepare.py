@@ -1,4 +1,4 @@
-"""What becomes of a new pod's spec before it is checked: requirements made of label keys, profiles of annotations."""
+"""Prepare a new pod for validation by expanding label keys and converting AppArmor annotations."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
 def merge_label_keys(pod: JsonObject) -> None:
-    """Write what `matchLabelKeys` and `mismatchLabelKeys` mean for this pod's labels into its selectors."""
+    """Add the requirements implied by `matchLabelKeys` and `mismatchLabelKeys` to the pod's label selectors."""
     for term, added in _label_key_requirements(pod):
         selector = term["labelSelector"]
         term["labelSelector"] = {**selector, "matchExpressions": [*(selector.get("matchExpressions") or ()), *added]}
@@ -25,7 +25,7 @@ def unmerge_label_keys(pod: JsonObject) -> None:
         for requirement in added:
             # Ignore the values, because the pod may have been relabeled since it was created.
             matches = [
-                i for i, one in enumerate(expressions) if {**one, "values": requirement["values"]} == requirement
+                i for i, expr in enumerate(expressions) if {**expr, "values": requirement["values"]} == requirement
             ]
             if matches:
                 del expressions[matches[-1]]
@@ -52,7 +52,7 @@ def _requirements(keys: Sequence[str], operator: str, labels: JsonObject) -> lis
 
 
 def apply_app_armor_annotations(pod: JsonObject) -> None:
-    """Give containers the AppArmor profile that only an annotation names."""
+    """Copy AppArmor profiles from annotations to containers that do not set `appArmorProfile`."""
     annotations = pod["metadata"].get("annotations") or {}
     for container, profile in annotated_profiles(annotations, pod["spec"]):
         security = container.get("securityContext") or {}

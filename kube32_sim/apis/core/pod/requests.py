@@ -1,4 +1,4 @@
-"""What a pod asks for: the one rule that scheduler and boards count by."""
+"""Compute a pod's effective resource requests, as used by both the scheduler and the simulated nodes."""
 
 from __future__ import annotations
 
@@ -9,12 +9,11 @@ from kube32_sim.apimachinery.types import JsonObject
 
 Amounts = dict[str, int]
 
-DEFAULT_MEMORY = 16 * 1024
-"""Bytes, of a pod in which no container says how much memory it wants: what a board sets aside for it."""
+DEFAULT_MEMORY = 16 * 1024  # bytes that a board reserves for a pod that declares no memory
 
 
 def container_requests_or_limits(container: JsonObject) -> Mapping[str, Any]:
-    """Quantities by resource: the container's request, or its limit where it has no request."""
+    """Return a container's request for each resource, falling back to its limit."""
     resources = container.get("resources")
     if not resources:
         return {}

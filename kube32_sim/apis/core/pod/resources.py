@@ -9,15 +9,11 @@ from kube32_sim.apis.core.pod.validation.resources import aggregate_resources
 ResourceList = dict[str, Quantity]
 
 
-_POD_LEVEL = ("cpu", "memory")
-"""What a pod may say of itself as a whole, besides huge pages; that stands in the place of the containers' sums."""
+_POD_LEVEL = ("cpu", "memory")  # Pod-level values of these and of huge pages override container totals.
 
 
 def pod_requests_and_limits(spec: JsonObject) -> tuple[ResourceList, ResourceList]:
-    """(requests, limits) of a pod: its containers together, or its largest init container where that is more.
-
-    Sidecars (init containers that restart always) run beside the containers and beside later init containers.
-    """
+    """Return the total `(requests, limits)` of a pod, including init containers, sidecars and overhead."""
     return _total(spec, "requests"), _total(spec, "limits")
 
 
@@ -36,16 +32,13 @@ QOS_RESOURCES = ("cpu", "memory")
 
 
 def qos_class(spec: JsonObject) -> str:
-    """BestEffort: nothing asked for.  Guaranteed: cpu and memory limited everywhere, and all of it asked for.
+    """Return the QoS class of a pod: BestEffort, Burstable or Guaranteed.
 
-    Everything between is Burstable.
-
-    Only cpu and memory count, and a quantity of zero counts as not given.  Resources of the pod as a whole, where
-    given, stand for those of its containers.
+    Only nonzero CPU and memory amounts count. Pod-level resources take precedence over container resources.
     """
-    whole = spec.get("resources") or {}
-    if whole.get("requests") or whole.get("limits"):
-        parts = [whole]
+    pod_level = spec.get("resources") or {}
+    if pod_level.get("requests") or pod_level.get("limits"):
+        parts = [pod_level]
     else:
         containers = [*(spec.get("containers") or ()), *(spec.get("initContainers") or ())]
         parts = [container.get("resources") or {} for container in containers]

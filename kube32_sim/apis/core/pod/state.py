@@ -1,11 +1,11 @@
-"""What state a pod is in, by its own account.  Pure questions about plain objects, shared by loops and Endpoints."""
+"""Predicates for the lifecycle state and readiness of pods."""
 
 from __future__ import annotations
 
 from kube32_sim.apimachinery.types import JsonObject
 
 SCHEDULER_NAMES = frozenset(("", "default-scheduler"))
-"""Values of spec.schedulerName that mean the simulator's scheduler; other pods are left to others, as upstream does."""
+"""Values of `spec.schedulerName` that the built-in scheduler handles."""
 
 
 def is_terminating(pod: JsonObject) -> bool:
@@ -17,7 +17,7 @@ def is_finished(pod: JsonObject) -> bool:
 
 
 def is_unsettled(status: JsonObject) -> bool:
-    """Whether a pod is Pending, or has a container that waits: no report of its node can include it."""
+    """Return whether a pod is Pending or has a waiting container, so its node's reported usage excludes it."""
     if status.get("phase", "Pending") == "Pending":
         return True
     statuses: list[JsonObject] = [
@@ -32,7 +32,7 @@ def is_active(pod: JsonObject) -> bool:
 
 
 def ready_condition(pod: JsonObject) -> JsonObject | None:
-    """Condition Ready, if it is True."""
+    """Return the pod's Ready condition if its status is True, otherwise None."""
     for condition in pod.get("status", {}).get("conditions", ()):
         if condition["type"] == "Ready":
             return condition if condition.get("status") == "True" else None

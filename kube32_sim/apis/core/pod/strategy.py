@@ -1,7 +1,4 @@
-"""Pods: what becomes of one when it is created, changed, reported on and deleted.
-
-Defaults are in `defaults`, the rules on fields in `validation.pod*`; here they are put into the order of a write.
-"""
+"""Write strategy for Pods and their subresources."""
 
 from __future__ import annotations
 
@@ -35,7 +32,7 @@ class PodStrategy(Strategy):
             sync_pod_ips(status)
 
     def grace_period(self, obj: JsonObject, requested: int | None) -> int | None:
-        """As asked, or the pod's own; none where no board runs it or it has ended."""
+        """Return the requested grace period or the pod's default, or 0 if the pod is unscheduled or finished."""
         if not obj["spec"].get("nodeName") or obj.get("status", {}).get("phase") in TERMINAL_PHASES:
             return 0
         period = obj["spec"].get("terminationGracePeriodSeconds", 0) if requested is None else requested
@@ -71,13 +68,13 @@ class PodStrategy(Strategy):
         obj["metadata"]["generation"] = generation + 1 if changed else generation
 
     def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
-        """Status and metadata change, but for owners; what a report leaves out of what was observed stays."""
+        """Restore the spec and owner references, and preserve `qosClass` and observed generations if omitted."""
         reset_non_status_fields(obj, old, "ownerReferences", "deletionTimestamp")
-        status, before = obj["status"], old.get("status", {})
+        status, old_status = obj["status"], old.get("status", {})
         for field in ("qosClass", "observedGeneration"):
-            if field in before and not status.get(field):
-                status[field] = before[field]
-        _preserve_observed_generation(status.get("conditions") or (), before.get("conditions") or ())
+            if field in old_status and not status.get(field):
+                status[field] = old_status[field]
+        _preserve_observed_generation(status.get("conditions") or (), old_status.get("conditions") or ())
 
     def validate_name(self, name: str, *, prefix: bool) -> list[str]:
         return validate_dns1123_subdomain(name, prefix=prefix)
@@ -96,14 +93,14 @@ class PodStrategy(Strategy):
         return validate_pod_status(obj, old)
 
     def warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
-        """About new pods, and about addresses in reports: what changes a pod is hardly ever a person."""
+        """Return warnings for creates and status updates. Other updates rarely come from a user."""
         if context.subresource == "status":
             return pod_status_warnings(obj)
         return pod_warnings(obj) if old is None else []
 
 
 def sync_pod_ips(status: JsonObject) -> None:
-    """podIP rules over podIPs: a list that does not start with it becomes that one address."""
+    """Reset `podIPs` to `[podIP]` unless it already starts with that address."""
     address = status["podIP"]
     if address:
         addresses = status.get("podIPs")
@@ -112,7 +109,7 @@ def sync_pod_ips(status: JsonObject) -> None:
 
 
 def _preserve_observed_generation(conditions: Sequence[JsonObject], old: Sequence[JsonObject]) -> None:
-    """A condition that does not say which generation it is about is about the one it was about."""
+    """Copy `observedGeneration` from the old conditions to new conditions of the same type that omit it."""
     observed: dict[str, list[int]] = {}
     for condition in old:
         observed.setdefault(condition.get("type", ""), []).append(condition.get("observedGeneration", 0))
@@ -131,34 +128,37 @@ def _with_ephemeral(obj: JsonObject, old: JsonObject) -> JsonObject:
 
 
 def _with_resources(obj: JsonObject, old: JsonObject) -> JsonObject:
-    """The old spec with the resources of the new one, of the pod and of containers where those are the same."""
+    """Return the old spec with the new resources. A changed container list is kept so that validation rejects it."""
     spec = {key: value for key, value in old["spec"].items() if key != "resources"}
     if "resources" in obj["spec"]:
         spec["resources"] = obj["spec"]["resources"]
     for field in ("containers", "initContainers"):
-        new, before = obj["spec"].get(field) or [], old["spec"].get(field) or []
-        if [each.get("name") for each in new] != [each.get("name") for each in before]:
+        new, previous = obj["spec"].get(field) or [], old["spec"].get(field) or []
+        if [item.get("name") for item in new] != [item.get("name") for item in previous]:
             spec[field] = new
-        elif before:
-            spec[field] = [_resize_container(now, then) for now, then in zip(new, before, strict=True)]
+        elif previous:
+            spec[field] = [
+                _resize_container(container, old_container)
+                for container, old_container in zip(new, previous, strict=True)
+            ]
     return spec
 
 
 def _resize_container(new: JsonObject, old: JsonObject) -> JsonObject:
-    kept = {key: value for key, value in old.items() if key not in _RESIZE_FIELDS}
-    return kept | {key: new[key] for key in _RESIZE_FIELDS if key in new}
+    unchanged = {key: value for key, value in old.items() if key not in _RESIZE_FIELDS}
+    return unchanged | {key: new[key] for key in _RESIZE_FIELDS if key in new}
 
 
 _RESIZE_FIELDS = ("resources", "resizePolicy")
 
 
 def _preserve_metadata(obj: JsonObject, old: JsonObject) -> JsonObject:
-    """A subresource that changes the spec leaves metadata alone, apart from what the write itself brings."""
-    kept = dict(old["metadata"])
+    """Return the old metadata with the server-managed fields of the new object."""
+    metadata = dict(old["metadata"])
     for key in ("resourceVersion", "managedFields", "uid", "deletionGracePeriodSeconds"):
         if key in obj["metadata"]:
-            kept[key] = obj["metadata"][key]
-    return kept
+            metadata[key] = obj["metadata"][key]
+    return metadata
 
 
 STRATEGIES: dict[tuple[str, str], Strategy] = {("", "Pod"): PodStrategy()}

@@ -54,11 +54,11 @@ class ServiceStrategy(SpecStrategy):
 
     def prepare_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_update(obj, old, context)
-        spec, before = obj["spec"], old["spec"]
-        _preserve_allocated(spec, before)
-        _normalize_cluster_ips(spec, before)
-        _infer_families(spec, before)
-        _drop_type_dependent_fields(spec, before)
+        spec, old_spec = obj["spec"], old["spec"]
+        _preserve_allocated(spec, old_spec)
+        _normalize_cluster_ips(spec, old_spec)
+        _infer_families(spec, old_spec)
+        _drop_type_dependent_fields(spec, old_spec)
         if spec.get("type") != "LoadBalancer" and (obj.get("status") or {}).get("loadBalancer"):
             obj["status"] = {**obj["status"], "loadBalancer": {}}
 
@@ -67,8 +67,8 @@ class ServiceStrategy(SpecStrategy):
         balancer = obj["status"].get("loadBalancer") or {}
         if obj["spec"].get("type") == "LoadBalancer" and balancer.get("ingress"):
             entries = [
-                {**each, "ipMode": each.get("ipMode", "VIP")} if each.get("ip") else each
-                for each in balancer["ingress"]
+                {**entry, "ipMode": entry.get("ipMode", "VIP")} if entry.get("ip") else entry
+                for entry in balancer["ingress"]
             ]
             obj["status"] = {**obj["status"], "loadBalancer": {**balancer, "ingress": entries}}
 
@@ -77,8 +77,8 @@ class ServiceStrategy(SpecStrategy):
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         spec = obj["spec"]
-        refused_later = has_duplicate_node_port(spec) and not validate_cluster_ips(spec)
-        return [] if refused_later else validate_service(obj)
+        fails_allocation = has_duplicate_node_port(spec) and not validate_cluster_ips(spec)
+        return [] if fails_allocation else validate_service(obj)
 
     def validate_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_service_update(obj, old) + validate_service(obj)
@@ -108,73 +108,73 @@ def _node_ports(spec: JsonObject) -> set[int]:
     return {port["nodePort"] for port in spec.get("ports") or () if port.get("nodePort")}
 
 
-def _preserve_allocated(spec: JsonObject, before: JsonObject) -> None:
-    """What was given out stays where the client leaves it out: a PUT need not know addresses and node ports."""
-    if _needs_cluster_ip(spec) and _needs_cluster_ip(before):
+def _preserve_allocated(spec: JsonObject, old_spec: JsonObject) -> None:
+    """Keep the allocated cluster IPs and node ports if an update omits them."""
+    if _needs_cluster_ip(spec) and _needs_cluster_ip(old_spec):
         for field in ("clusterIP", "clusterIPs"):
-            if not spec.get(field) and before.get(field):
-                spec[field] = before[field]
-    if _has_node_ports(spec) and _has_node_ports(before):
-        _preserve_node_ports(spec, before)
-    if needs_health_check(spec) and needs_health_check(before) and not spec.get("healthCheckNodePort"):
-        spec["healthCheckNodePort"] = before.get("healthCheckNodePort", 0)
+            if not spec.get(field) and old_spec.get(field):
+                spec[field] = old_spec[field]
+    if _has_node_ports(spec) and _has_node_ports(old_spec):
+        _preserve_node_ports(spec, old_spec)
+    if needs_health_check(spec) and needs_health_check(old_spec) and not spec.get("healthCheckNodePort"):
+        spec["healthCheckNodePort"] = old_spec.get("healthCheckNodePort", 0)
 
 
-def _preserve_node_ports(spec: JsonObject, before: JsonObject) -> None:
-    """Ports are known again by their names, whatever else of them changed."""
-    used = _node_ports(spec) & _node_ports(before)
-    given = {port.get("name", ""): port.get("nodePort", 0) for port in before.get("ports") or ()}
+def _preserve_node_ports(spec: JsonObject, old_spec: JsonObject) -> None:
+    """Restore omitted node ports, matching old and new ports by name."""
+    used = _node_ports(spec) & _node_ports(old_spec)
+    old_ports = {port.get("name", ""): port.get("nodePort", 0) for port in old_spec.get("ports") or ()}
     for port in spec.get("ports") or ():
-        number = given.get(port.get("name", ""), 0)
+        number = old_ports.get(port.get("name", ""), 0)
         if number and not port.get("nodePort") and number not in used:
             port["nodePort"] = number
 
 
-def _normalize_cluster_ips(spec: JsonObject, before: JsonObject) -> None:
-    """A client that changes `clusterIP` alone means the first of `clusterIPs` too."""
-    first, last = spec.get("clusterIP", ""), before.get("clusterIP", "")
-    addresses, had = spec.get("clusterIPs") or [], before.get("clusterIPs") or []
-    if had and not addresses and first == last:
-        spec["clusterIPs"] = had
-    elif first != last and addresses == had:
-        if first:
-            spec["clusterIPs"] = [first]
+def _normalize_cluster_ips(spec: JsonObject, old_spec: JsonObject) -> None:
+    """Keep `clusterIPs` in sync for clients that only set `clusterIP`."""
+    primary, old_primary = spec.get("clusterIP", ""), old_spec.get("clusterIP", "")
+    addresses, old_addresses = spec.get("clusterIPs") or [], old_spec.get("clusterIPs") or []
+    if old_addresses and not addresses and primary == old_primary:
+        spec["clusterIPs"] = old_addresses
+    elif primary != old_primary and addresses == old_addresses:
+        if primary:
+            spec["clusterIPs"] = [primary]
         else:
             spec.pop("clusterIPs", None)
 
 
-def _infer_families(spec: JsonObject, before: JsonObject) -> None:
-    """Families that are left out follow from the addresses; a policy that is left out stays."""
+def _infer_families(spec: JsonObject, old_spec: JsonObject) -> None:
+    """Infer omitted `ipFamilies` from the cluster IPs, and keep the old `ipFamilyPolicy` if it is omitted."""
     if not _needs_cluster_ip(spec):
         return
-    if not spec.get("ipFamilyPolicy") and before.get("ipFamilyPolicy"):
-        spec["ipFamilyPolicy"] = before["ipFamilyPolicy"]
+    if not spec.get("ipFamilyPolicy") and old_spec.get("ipFamilyPolicy"):
+        spec["ipFamilyPolicy"] = old_spec["ipFamilyPolicy"]
     addresses = [text for text in spec.get("clusterIPs") or () if parse_ip(text) is not None]
     if addresses and not spec.get("ipFamilies"):
         spec["ipFamilies"] = ["IPv6" if is_ipv6(text) else "IPv4" for text in addresses]
 
 
-def _drop_type_dependent_fields(spec: JsonObject, before: JsonObject) -> None:
-    """Another type does without some fields: those that the client only handed back go silently."""
-    if _needs_cluster_ip(before) and not _needs_cluster_ip(spec):
+def _drop_type_dependent_fields(spec: JsonObject, old_spec: JsonObject) -> None:
+    """Drop fields that no longer apply after a type change, unless the client modified them."""
+    if _needs_cluster_ip(old_spec) and not _needs_cluster_ip(spec):
         for fields in (("clusterIP", "clusterIPs"), ("ipFamilies",), ("ipFamilyPolicy",)):
-            if all(spec.get(field) == before.get(field) for field in fields):
+            if all(spec.get(field) == old_spec.get(field) for field in fields):
                 for field in fields:
                     spec.pop(field, None)
-    if _has_node_ports(before) and not _has_node_ports(spec) and _node_ports(spec) <= _node_ports(before):
+    if _has_node_ports(old_spec) and not _has_node_ports(spec) and _node_ports(spec) <= _node_ports(old_spec):
         for port in spec.get("ports") or ():
             port.pop("nodePort", None)
-    if needs_health_check(before) and not needs_health_check(spec):
-        _drop_if_unchanged("healthCheckNodePort", spec, before)
-    if is_externally_accessible(before) and not is_externally_accessible(spec):
-        _drop_if_unchanged("externalTrafficPolicy", spec, before)
-    if before.get("type") == "LoadBalancer" and spec.get("type") != "LoadBalancer":
-        _drop_if_unchanged("loadBalancerClass", spec, before)
-        _drop_if_unchanged("allocateLoadBalancerNodePorts", spec, before)
+    if needs_health_check(old_spec) and not needs_health_check(spec):
+        _drop_if_unchanged("healthCheckNodePort", spec, old_spec)
+    if is_externally_accessible(old_spec) and not is_externally_accessible(spec):
+        _drop_if_unchanged("externalTrafficPolicy", spec, old_spec)
+    if old_spec.get("type") == "LoadBalancer" and spec.get("type") != "LoadBalancer":
+        _drop_if_unchanged("loadBalancerClass", spec, old_spec)
+        _drop_if_unchanged("allocateLoadBalancerNodePorts", spec, old_spec)
 
 
-def _drop_if_unchanged(field: str, spec: JsonObject, before: JsonObject) -> None:
-    if spec.get(field) == before.get(field):
+def _drop_if_unchanged(field: str, spec: JsonObject, old_spec: JsonObject) -> None:
+    if spec.get(field) == old_spec.get(field):
         spec.pop(field, None)
 
 

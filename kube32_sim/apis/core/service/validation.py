@@ -19,15 +19,10 @@ from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG, validate_labe
 from kube32_sim.apis.ip_validation import is_ipv6, parse_ip, validate_cidr, validate_ip, validate_non_special_ip
 from kube32_sim.apis.validation import PROTOCOLS, validate_one_of
 
-# Validation of what a Service says about its addresses: `clusterIP`, `clusterIPs`, `ipFamilies`, `ipFamilyPolicy`.
-# Rules, order and words are upstream's `ValidateServiceClusterIPsRelatedFields`, and those of its
-# `ValidateServiceUpdate` about them. A client may give the singular field, the plural one, or both; then they have to
-# agree.
-
 CLUSTER_IP_NONE = "None"
 FAMILIES = ("IPv4", "IPv6")
 POLICIES = ("PreferDualStack", "RequireDualStack", "SingleStack")
-_IPS, _FAMILIES = "spec.clusterIPs", "spec.ipFamilies"
+_IPS_PATH, _FAMILIES_PATH = "spec.clusterIPs", "spec.ipFamilies"
 _IMMUTABLE_MSG = "may not change once set"
 
 
@@ -37,100 +32,111 @@ def is_headless(spec: JsonObject) -> bool:
 
 
 def validate_cluster_ips(spec: JsonObject) -> list[FieldError]:
+    """Validate cluster IPs and IP families, like upstream's `ValidateServiceClusterIPsRelatedFields`."""
     if spec.get("type") == "ExternalName":
         return []
     addresses, families = spec.get("clusterIPs") or [], spec.get("ipFamilies") or []
-    found = _validate_primary_ip(spec.get("clusterIP", ""), addresses)
+    errors = _validate_primary_ip(spec.get("clusterIP", ""), addresses)
     for index, family in enumerate(families):
         if family not in FAMILIES:
-            found.append(not_supported(f"{_FAMILIES}[{index}]", family, FAMILIES))
+            errors.append(not_supported(f"{_FAMILIES_PATH}[{index}]", family, FAMILIES))
         if family in families[:index]:
-            found.append(duplicate(f"{_FAMILIES}[{index}]", family))
+            errors.append(duplicate(f"{_FAMILIES_PATH}[{index}]", family))
     policy = spec.get("ipFamilyPolicy")
     if policy is not None and policy not in POLICIES:
-        found.append(not_supported("spec.ipFamilyPolicy", policy, POLICIES))
-    broken = _validate_ips(addresses)
-    found += broken
+        errors.append(not_supported("spec.ipFamilyPolicy", policy, POLICIES))
+    ip_errors = _validate_ips(addresses)
+    errors += ip_errors
     if len(addresses) > 2:
-        found.append(invalid_value(_IPS, addresses, "may only hold up to 2 values"))
-    return found if broken else found + _validate_families_match(addresses, families)
+        errors.append(invalid_value(_IPS_PATH, addresses, "may only hold up to 2 values"))
+    return errors if ip_errors else errors + _validate_families_match(addresses, families)
 
 
-def _validate_primary_ip(first: str, addresses: list[str]) -> list[FieldError]:
-    if not first:
+def _validate_primary_ip(primary: str, addresses: list[str]) -> list[FieldError]:
+    if not primary:
         reason = "must be empty when `clusterIP` is not specified"
-        return [invalid_value(_IPS, addresses, reason)] if addresses else []
+        return [invalid_value(_IPS_PATH, addresses, reason)] if addresses else []
     if not addresses:
-        return [required(_IPS)]
-    return [] if addresses[0] == first else [invalid_value(_IPS, addresses, "first value must match `clusterIP`")]
+        return [required(_IPS_PATH)]
+    return (
+        [] if addresses[0] == primary else [invalid_value(_IPS_PATH, addresses, "first value must match `clusterIP`")]
+    )
 
 
 def _validate_ips(addresses: list[str]) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for index, text in enumerate(addresses):
         if index == 0 and text == CLUSTER_IP_NONE:
             if len(addresses) > 1:
-                found.append(invalid_value(_IPS, addresses, "'None' must be the first and only value"))
+                errors.append(invalid_value(_IPS_PATH, addresses, "'None' must be the first and only value"))
         else:
-            found += validate_ip(text, f"{_IPS}[{index}]")
-    return found
+            errors += validate_ip(text, f"{_IPS_PATH}[{index}]")
+    return errors
 
 
 def _validate_families_match(addresses: list[str], families: list[str]) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if len(addresses) > 1 and not (len(addresses) == 2 and is_ipv6(addresses[0]) != is_ipv6(addresses[1])):
-        found.append(invalid_value(_IPS, addresses, "may specify no more than one IP for each IP family"))
+        errors.append(invalid_value(_IPS_PATH, addresses, "may specify no more than one IP for each IP family"))
     if addresses == [CLUSTER_IP_NONE]:
-        return found
+        return errors
     for index, (address, family) in enumerate(zip(addresses, families, strict=False)):
         if family in FAMILIES and (family == "IPv6") != is_ipv6(address):
             reason = f"expected an {family} value as indicated by `ipFamilies[{index}]`"
-            found.append(invalid_value(f"{_IPS}[{index}]", address, reason))
-    return found
+            errors.append(invalid_value(f"{_IPS_PATH}[{index}]", address, reason))
+    return errors
 
 
-def validate_cluster_ips_update(spec: JsonObject, before: JsonObject) -> list[FieldError]:
-    """Failures of a change: the primary address and family stay, unless the Service is or was an external name."""
-    if "ExternalName" in (spec.get("type"), before.get("type")):
+def validate_cluster_ips_update(spec: JsonObject, old_spec: JsonObject) -> list[FieldError]:
+    """Reject changes to the primary cluster IP and family, unless the Service is or was an ExternalName."""
+    if "ExternalName" in (spec.get("type"), old_spec.get("type")):
         return []
-    headless, was = is_headless(spec), is_headless(before)
-    if headless and was:
+    headless, was_headless = is_headless(spec), is_headless(old_spec)
+    if headless and was_headless:
         return []
-    found = _validate_ips_update(spec, before)
-    return found if headless != was else found + _validate_families_update(spec, before)
+    errors = _validate_ips_update(spec, old_spec)
+    return errors if headless != was_headless else errors + _validate_families_update(spec, old_spec)
 
 
-def _validate_ips_update(spec: JsonObject, before: JsonObject) -> list[FieldError]:
-    new, old, path = spec.get("clusterIPs") or [], before.get("clusterIPs") or [], _IPS
+def _validate_ips_update(spec: JsonObject, old_spec: JsonObject) -> list[FieldError]:
+    new, old, path = spec.get("clusterIPs") or [], old_spec.get("clusterIPs") or [], _IPS_PATH
     if len(new) == len(old):
         pairs = enumerate(zip(new, old, strict=True))
-        return [invalid_value(f"{path}[{index}]", new, _IMMUTABLE_MSG) for index, (now, was) in pairs if now != was]
-    found: list[FieldError] = []
+        return [
+            invalid_value(f"{path}[{index}]", new, _IMMUTABLE_MSG)
+            for index, (current, prior) in pairs
+            if current != prior
+        ]
+    errors: list[FieldError] = []
     if not new:
-        found.append(invalid_value(f"{path}[0]", None, "primary clusterIP can not be unset"))
+        errors.append(invalid_value(f"{path}[0]", None, "primary clusterIP can not be unset"))
     elif old and new[0] != old[0]:
-        found.append(invalid_value(f"{path}[0]", new, _IMMUTABLE_MSG))
-    return found + _validate_downgrade(spec, new, old, "clusterIP")
+        errors.append(invalid_value(f"{path}[0]", new, _IMMUTABLE_MSG))
+    return errors + _validate_downgrade(spec, new, old, "clusterIP")
 
 
-def _validate_families_update(spec: JsonObject, before: JsonObject) -> list[FieldError]:
-    new, old, path = spec.get("ipFamilies") or [], before.get("ipFamilies") or [], f"{_FAMILIES}[0]"
+def _validate_families_update(spec: JsonObject, old_spec: JsonObject) -> list[FieldError]:
+    new, old, path = spec.get("ipFamilies") or [], old_spec.get("ipFamilies") or [], f"{_FAMILIES_PATH}[0]"
     if len(new) == len(old):
-        return [invalid_value(path, new, _IMMUTABLE_MSG) for now, was in zip(new, old, strict=True) if now != was]
-    found: list[FieldError] = []
+        return [
+            invalid_value(path, new, _IMMUTABLE_MSG)
+            for current, prior in zip(new, old, strict=True)
+            if current != prior
+        ]
+    errors: list[FieldError] = []
     if len(new) < len(old) and not spec.get("clusterIPs"):
-        found.append(invalid_value(path, new or None, "primary ipFamily can not be unset"))
+        errors.append(invalid_value(path, new or None, "primary ipFamily can not be unset"))
     if new and old and new[0] != old[0]:
-        found.append(invalid_value(path, spec.get("clusterIPs"), _IMMUTABLE_MSG))
-    return found + _validate_downgrade(spec, new, old, "ipFamily")
+        errors.append(invalid_value(path, spec.get("clusterIPs"), _IMMUTABLE_MSG))
+    return errors + _validate_downgrade(spec, new, old, "ipFamily")
 
 
-def _validate_downgrade(spec: JsonObject, new: list[str], old: list[str], called: str) -> list[FieldError]:
-    """The second one goes only with the policy that says so."""
+def _validate_downgrade(spec: JsonObject, new: list[str], old: list[str], field_name: str) -> list[FieldError]:
+    """Require `ipFamilyPolicy: SingleStack` when the secondary cluster IP or family is removed."""
     policy = spec.get("ipFamilyPolicy")
     if len(new) != 1 or len(old) < 2 or policy == "SingleStack":
         return []
-    reason = f"must be set to 'SingleStack' when releasing the secondary {called}"
+    reason = f"must be set to 'SingleStack' when releasing the secondary {field_name}"
     return [invalid_value("spec.ipFamilyPolicy", policy, reason)]
 
 
@@ -152,28 +158,28 @@ def needs_health_check(spec: JsonObject) -> bool:
 
 
 def validate_service(service: JsonObject) -> list[FieldError]:
-    """Failures of a Service.  Those of its addresses come alone: upstream gives out addresses before all else."""
+    """Validate a Service. Cluster IP errors hide all others, because upstream allocates IPs first."""
     spec = service["spec"]
     ports, kind = spec.get("ports") or [], spec.get("type", "")
-    if found := validate_cluster_ips(spec):
-        return found
-    found += _validate_topology(service["metadata"].get("annotations") or {})
+    if errors := validate_cluster_ips(spec):
+        return errors
+    errors += _validate_topology(service["metadata"].get("annotations") or {})
     if not ports and not is_headless(spec) and kind != "ExternalName":
-        found.append(required("spec.ports"))
-    found += _validate_type_fields(spec, kind)
+        errors.append(required("spec.ports"))
+    errors += _validate_type_fields(spec, kind)
     seen: set[str] = set()
     for index, port in enumerate(ports):
-        found += _validate_port(port, len(ports) > 1, seen, f"spec.ports[{index}]")
+        errors += _validate_port(port, len(ports) > 1, seen, f"spec.ports[{index}]")
     if spec.get("selector"):
-        found += validate_labels(spec["selector"], "spec.selector")
-    found += _validate_session_affinity(spec)
+        errors += validate_labels(spec["selector"], "spec.selector")
+    errors += _validate_session_affinity(spec)
     for index, address in enumerate(spec.get("externalIPs") or ()):
         path = f"spec.externalIPs[{index}]"
-        found += validate_ip(address, path) or validate_non_special_ip(address, path)
-    found += validate_one_of(spec, "spec", "type", TYPES)
-    found += _validate_port_numbers(ports, kind)
-    found += _validate_load_balancer(service, spec, kind)
-    return found + _validate_traffic(spec, kind)
+        errors += validate_ip(address, path) or validate_non_special_ip(address, path)
+    errors += validate_one_of(spec, "spec", "type", TYPES)
+    errors += _validate_port_numbers(ports, kind)
+    errors += _validate_load_balancer(service, spec, kind)
+    return errors + _validate_traffic(spec, kind)
 
 
 TOPOLOGY_HINTS, TOPOLOGY_MODE = "service.kubernetes.io/topology-aware-hints", "service.kubernetes.io/topology-mode"
@@ -197,49 +203,49 @@ def _validate_type_fields(spec: JsonObject, kind: str) -> list[FieldError]:
 
 def _validate_external_name(spec: JsonObject) -> list[FieldError]:
     reason = "may not be set for ExternalName services"
-    found = [
+    errors = [
         forbidden_field(f"spec.{field}", reason)
         for field in ("clusterIPs", "ipFamilies", "ipFamilyPolicy")
         if spec.get(field)
     ]
     name = spec.get("externalName", "").removesuffix(".")
     if not name:
-        return [*found, required("spec.externalName")]
-    return found + [
+        return [*errors, required("spec.externalName")]
+    return errors + [
         invalid_value("spec.externalName", name, reason) for reason in names.validate_dns1123_subdomain(name)
     ]
 
 
-def _validate_port(port: JsonObject, named: bool, seen: set[str], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_port(port: JsonObject, require_name: bool, seen: set[str], path: str) -> list[FieldError]:
+    errors: list[FieldError] = []
     name, number, target = port.get("name", ""), port.get("port", 0), port.get("targetPort", 0)
     if name:
-        found += [invalid_value(f"{path}.name", name, reason) for reason in names.validate_dns1123_label(name)]
+        errors += [invalid_value(f"{path}.name", name, reason) for reason in names.validate_dns1123_label(name)]
         if name in seen:
-            found.append(duplicate(f"{path}.name", name))
+            errors.append(duplicate(f"{path}.name", name))
         seen.add(name)
-    elif named:
-        found.append(required(f"{path}.name"))
-    found += [invalid_value(f"{path}.port", number, reason) for reason in names.validate_port_number(number)]
-    found += validate_one_of(port, path, "protocol", PROTOCOLS)
-    whys = names.validate_port_name(target) if isinstance(target, str) else names.validate_port_number(target)
-    found += [invalid_value(f"{path}.targetPort", target, reason) for reason in whys]
+    elif require_name:
+        errors.append(required(f"{path}.name"))
+    errors += [invalid_value(f"{path}.port", number, reason) for reason in names.validate_port_number(number)]
+    errors += validate_one_of(port, path, "protocol", PROTOCOLS)
+    reasons = names.validate_port_name(target) if isinstance(target, str) else names.validate_port_number(target)
+    errors += [invalid_value(f"{path}.targetPort", target, reason) for reason in reasons]
     protocol = port.get("appProtocol")
     if protocol is not None:
-        found += [
+        errors += [
             invalid_value(f"{path}.appProtocol", protocol, reason) for reason in names.validate_qualified_name(protocol)
         ]
-    return found
+    return errors
 
 
 def _validate_session_affinity(spec: JsonObject) -> list[FieldError]:
-    found = validate_one_of(spec, "spec", "sessionAffinity", ("ClientIP", "None"))
+    errors = validate_one_of(spec, "spec", "sessionAffinity", ("ClientIP", "None"))
     config, path = spec.get("sessionAffinityConfig"), "spec.sessionAffinityConfig"
     if spec.get("sessionAffinity") == "ClientIP":
-        found += _validate_client_ip(config, path)
+        errors += _validate_client_ip(config, path)
     elif spec.get("sessionAffinity") == "None" and config is not None:
-        found.append(forbidden_field(path, "must not be set when session affinity is None"))
-    return found
+        errors.append(forbidden_field(path, "must not be set when session affinity is None"))
+    return errors
 
 
 def _validate_client_ip(config: JsonObject | None, path: str) -> list[FieldError]:
@@ -257,31 +263,31 @@ def _validate_client_ip(config: JsonObject | None, path: str) -> list[FieldError
 
 
 def _validate_port_numbers(ports: list[JsonObject], kind: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if kind == "ClusterIP":
         reason = "may not be used when `type` is 'ClusterIP'"
-        found += [
+        errors += [
             forbidden_field(f"spec.ports[{i}].nodePort", reason) for i, p in enumerate(ports) if p.get("nodePort")
         ]
     node_ports: set[tuple[Any, Any]] = set()
     for index, port in enumerate(ports):
         number = port.get("nodePort")
         if number and (port.get("protocol"), number) in node_ports:
-            found.append(duplicate(f"spec.ports[{index}].nodePort", number))
+            errors.append(duplicate(f"spec.ports[{index}].nodePort", number))
         node_ports.add((port.get("protocol"), number))
     seen: set[tuple[Any, Any]] = set()
     for index, port in enumerate(ports):
         key = (port.get("protocol", ""), port.get("port", 0))
         if key in seen:
-            found.append(duplicate(f"spec.ports[{index}]", _format_port_key(*key)))
+            errors.append(duplicate(f"spec.ports[{index}]", _format_port_key(*key)))
         seen.add(key)
-    return found
+    return errors
 
 
 def has_duplicate_node_port(spec: JsonObject) -> bool:
-    """Whether a new Service cannot be given its node ports: only ports of one number may share theirs.
+    """Return whether ports with different numbers request the same node port.
 
-    Upstream gives them out before it validates, so this is all such a Service hears of.
+    Upstream allocates node ports before validation, so such a Service gets only the allocation error.
     """
     if spec.get("type") not in ("NodePort", "LoadBalancer"):
         return False
@@ -298,12 +304,12 @@ def _format_port_key(protocol: str, port: int) -> JsonObject:
 
 
 def _validate_load_balancer(service: JsonObject, spec: JsonObject, kind: str) -> list[FieldError]:
-    found = _validate_source_ranges(
+    errors = _validate_source_ranges(
         service["metadata"].get("annotations") or {}, spec.get("loadBalancerSourceRanges"), kind
     )
     if spec.get("allocateLoadBalancerNodePorts") is not None and kind != "LoadBalancer":
-        found.append(forbidden_field("spec.allocateLoadBalancerNodePorts", _ONLY_LOAD_BALANCER_MSG))
-    return found + _validate_balancer_class(spec)
+        errors.append(forbidden_field("spec.allocateLoadBalancerNodePorts", _ONLY_LOAD_BALANCER_MSG))
+    return errors + _validate_balancer_class(spec)
 
 
 def _validate_balancer_class(spec: JsonObject) -> list[FieldError]:
@@ -316,83 +322,83 @@ def _validate_balancer_class(spec: JsonObject) -> list[FieldError]:
 
 
 def _validate_source_ranges(annotations: Mapping[str, str], ranges: list[str] | None, kind: str) -> list[FieldError]:
-    """The field, or the annotation that was there before it."""
+    """Validate `loadBalancerSourceRanges`, or the legacy annotation if the field is empty."""
     if not ranges and _SOURCE_RANGES not in annotations:
         return []
     path = "spec.LoadBalancerSourceRanges" if ranges else f"metadata.annotations[{_SOURCE_RANGES}]"
-    found = [] if kind == "LoadBalancer" else [forbidden_field(path, _ONLY_LOAD_BALANCER_MSG)]
+    errors = [] if kind == "LoadBalancer" else [forbidden_field(path, _ONLY_LOAD_BALANCER_MSG)]
     if ranges:
         for index, text in enumerate(ranges):
-            found += validate_cidr(text.strip(), f"{path}[{index}]")
+            errors += validate_cidr(text.strip(), f"{path}[{index}]")
     elif annotations[_SOURCE_RANGES].strip():
         for text in annotations[_SOURCE_RANGES].split(","):
-            found += validate_cidr(text.strip(), path)
-    return found
+            errors += validate_cidr(text.strip(), path)
+    return errors
 
 
 def _validate_traffic(spec: JsonObject, kind: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     external = spec.get("externalTrafficPolicy", "")
     if is_externally_accessible(spec):
-        found += validate_one_of(spec, "spec", "externalTrafficPolicy", _TRAFFIC_POLICIES)
+        errors += validate_one_of(spec, "spec", "externalTrafficPolicy", _TRAFFIC_POLICIES)
     elif external:
         reason = "may only be set for externally-accessible services"
-        found.append(invalid_value("spec.externalTrafficPolicy", external, reason))
+        errors.append(invalid_value("spec.externalTrafficPolicy", external, reason))
     health, path = spec.get("healthCheckNodePort", 0), "spec.healthCheckNodePort"
     if health and needs_health_check(spec):
-        found += [invalid_value(path, health, reason) for reason in names.validate_port_number(health)]
+        errors += [invalid_value(path, health, reason) for reason in names.validate_port_number(health)]
     elif health:
         reason = "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'"
-        found.append(invalid_value(path, health, reason))
+        errors.append(invalid_value(path, health, reason))
     if kind in ("ClusterIP", "LoadBalancer", "NodePort") or "internalTrafficPolicy" in spec:
-        found += validate_one_of(spec, "spec", "internalTrafficPolicy", _TRAFFIC_POLICIES)
+        errors += validate_one_of(spec, "spec", "internalTrafficPolicy", _TRAFFIC_POLICIES)
     distribution = spec.get("trafficDistribution")
     if distribution is not None and distribution not in _DISTRIBUTIONS:
-        found.append(not_supported("spec.trafficDistribution", distribution, _DISTRIBUTIONS))
-    return found
+        errors.append(not_supported("spec.trafficDistribution", distribution, _DISTRIBUTIONS))
+    return errors
 
 
 def validate_service_update(new: JsonObject, old: JsonObject) -> list[FieldError]:
-    """Failures of the change alone, before those of the new Service; those of its addresses come alone."""
-    spec, before = new["spec"], old["spec"]
+    """Validate changes to a Service. Invalid cluster IPs are left for `validate_service` to report."""
+    spec, old_spec = new["spec"], old["spec"]
     if validate_cluster_ips(spec):
         return []
-    found = validate_cluster_ips_update(spec, before)
+    errors = validate_cluster_ips_update(spec, old_spec)
     balancer = spec.get("loadBalancerClass")
-    if before.get("type") == spec.get("type") == "LoadBalancer" and balancer != before.get("loadBalancerClass"):
-        found.append(invalid_value("spec.loadBalancerClass", balancer, "may not change once set"))
-    found += _validate_balancer_class(spec)
-    checked = needs_health_check(spec) and needs_health_check(before)
-    if checked and spec.get("healthCheckNodePort", 0) != before.get("healthCheckNodePort", 0):
-        found.append(forbidden_field("spec.healthCheckNodePort", IMMUTABLE_MSG))
-    return found
+    if old_spec.get("type") == spec.get("type") == "LoadBalancer" and balancer != old_spec.get("loadBalancerClass"):
+        errors.append(invalid_value("spec.loadBalancerClass", balancer, "may not change once set"))
+    errors += _validate_balancer_class(spec)
+    checked = needs_health_check(spec) and needs_health_check(old_spec)
+    if checked and spec.get("healthCheckNodePort", 0) != old_spec.get("healthCheckNodePort", 0):
+        errors.append(forbidden_field("spec.healthCheckNodePort", IMMUTABLE_MSG))
+    return errors
 
 
 _IP_MODES = ("Proxy", "VIP")
 
 
 def validate_service_status(service: JsonObject) -> list[FieldError]:
-    """Failures of what a load balancer reports about itself."""
-    found: list[FieldError] = []
+    """Validate `status.loadBalancer` of a Service."""
+    errors: list[FieldError] = []
     status = (service.get("status") or {}).get("loadBalancer") or {}
     for index, entry in enumerate(status.get("ingress") or ()):
         path, ip, mode = f"status.loadBalancer.ingress[{index}]", entry.get("ip", ""), entry.get("ipMode")
         if ip:
-            found += validate_ip(ip, f"{path}.ip")
+            errors += validate_ip(ip, f"{path}.ip")
         if mode is None:
-            found += [required(f"{path}.ipMode", "must be specified when `ip` is set")] if ip else []
+            errors += [required(f"{path}.ipMode", "must be specified when `ip` is set")] if ip else []
         elif not ip:
-            found.append(forbidden_field(f"{path}.ipMode", "may not be specified when `ip` is not set"))
+            errors.append(forbidden_field(f"{path}.ipMode", "may not be specified when `ip` is not set"))
         elif mode not in _IP_MODES:
-            found.append(not_supported(f"{path}.ipMode", mode, _IP_MODES))
-        found += validate_balancer_host(entry.get("hostname", ""), f"{path}.hostname")
-    return found
+            errors.append(not_supported(f"{path}.ipMode", mode, _IP_MODES))
+        errors += validate_balancer_host(entry.get("hostname", ""), f"{path}.hostname")
+    return errors
 
 
 def validate_balancer_host(host: str, path: str) -> list[FieldError]:
     if not host:
         return []
-    found = [invalid_value(path, host, reason) for reason in names.validate_dns1123_subdomain(host)]
+    errors = [invalid_value(path, host, reason) for reason in names.validate_dns1123_subdomain(host)]
     if parse_ip(host) is not None:
-        found.append(invalid_value(path, host, "must be a DNS name, not an IP address"))
-    return found
+        errors.append(invalid_value(path, host, "must be a DNS name, not an IP address"))
+    return errors

@@ -1,6 +1,6 @@
-"""Warnings about Services and what leads traffic: fields that are taken, and mean little, nothing, or not for long.
+"""Warn about ignored, deprecated or ambiguous fields in Services and related networking kinds.
 
-Rules and words are upstream's `GetWarningsForService` and those of the status strategies.
+The messages come from upstream's `GetWarningsForService` and the corresponding strategies.
 """
 
 from __future__ import annotations
@@ -12,23 +12,25 @@ from kube32_sim.apis.ip_validation import cidr_warnings, ip_warnings
 
 def service_warnings(service: JsonObject) -> list[str]:
     spec = service["spec"]
-    found: list[str] = []
+    warnings: list[str] = []
     if TOPOLOGY_HINTS in (service["metadata"].get("annotations") or {}):
-        found.append(f"annotation {TOPOLOGY_HINTS} is deprecated, please use {TOPOLOGY_MODE} instead")
+        warnings.append(f"annotation {TOPOLOGY_HINTS} is deprecated, please use {TOPOLOGY_MODE} instead")
     if spec.get("type") == "ClusterIP" and spec.get("clusterIP") == "None":
-        found += _headless_warnings(spec)
+        warnings += _headless_warnings(spec)
     else:
-        found += _address_warnings(spec, "clusterIPs")
-    found += _address_warnings(spec, "externalIPs")
-    found += ip_warnings(spec.get("loadBalancerIP", ""), "spec.loadBalancerIP")
+        warnings += _address_warnings(spec, "clusterIPs")
+    warnings += _address_warnings(spec, "externalIPs")
+    warnings += ip_warnings(spec.get("loadBalancerIP", ""), "spec.loadBalancerIP")
     for index, text in enumerate(spec.get("loadBalancerSourceRanges") or ()):
-        found += cidr_warnings(text.strip(), f"spec.loadBalancerSourceRanges[{index}]")
-    return found + _type_warnings(spec)
+        warnings += cidr_warnings(text.strip(), f"spec.loadBalancerSourceRanges[{index}]")
+    return warnings + _type_warnings(spec)
 
 
 def _address_warnings(spec: JsonObject, field: str) -> list[str]:
     return [
-        each for index, text in enumerate(spec.get(field) or ()) for each in ip_warnings(text, f"spec.{field}[{index}]")
+        warning
+        for index, text in enumerate(spec.get(field) or ())
+        for warning in ip_warnings(text, f"spec.{field}[{index}]")
     ]
 
 
@@ -40,57 +42,57 @@ def _headless_warnings(spec: JsonObject) -> list[str]:
 
 
 def _type_warnings(spec: JsonObject) -> list[str]:
-    found: list[str] = []
+    warnings: list[str] = []
     external = spec.get("type") == "ExternalName"
     if external and spec.get("externalIPs"):
-        found.append('spec.externalIPs is ignored when spec.type is "ExternalName"')
+        warnings.append('spec.externalIPs is ignored when spec.type is "ExternalName"')
     if not external and spec.get("externalName"):
-        found.append('spec.externalName is ignored when spec.type is not "ExternalName"')
+        warnings.append('spec.externalName is ignored when spec.type is not "ExternalName"')
     if spec.get("trafficDistribution") == "PreferClose":
-        found.append('spec.trafficDistribution: "PreferClose" is deprecated; use "PreferSameZone"')
+        warnings.append('spec.trafficDistribution: "PreferClose" is deprecated; use "PreferSameZone"')
     if spec.get("externalIPs"):
-        found.append("spec.externalIPs is deprecated")
-    return found
+        warnings.append("spec.externalIPs is deprecated")
+    return warnings
 
 
 def load_balancer_warnings(obj: JsonObject) -> list[str]:
-    """About the status of a Service or an Ingress."""
+    """Return warnings for non-canonical load balancer IPs in the status of a Service or Ingress."""
     balancer = (obj.get("status") or {}).get("loadBalancer") or {}
     return [
-        each
+        warning
         for index, entry in enumerate(balancer.get("ingress") or ())
-        for each in ip_warnings(entry.get("ip", ""), f"status.loadBalancer.ingress[{index}]")
+        for warning in ip_warnings(entry.get("ip", ""), f"status.loadBalancer.ingress[{index}]")
     ]
 
 
 def network_policy_warnings(policy: JsonObject) -> list[str]:
-    found: list[str] = []
+    warnings: list[str] = []
     for field, peers in (("ingress", "from"), ("egress", "to")):
         for index, rule in enumerate(policy["spec"].get(field) or ()):
-            for place, peer in enumerate(rule.get(peers) or ()):
-                block, path = peer.get("ipBlock") or {}, f"spec.{field}[{index}].{peers}[{place}].ipBlock"
-                found += cidr_warnings(block.get("cidr", ""), f"{path}.cidr")
-                for at, text in enumerate(block.get("except") or ()):
-                    found += cidr_warnings(text, f"{path}.except[{at}]")
-    return found
+            for position, peer in enumerate(rule.get(peers) or ()):
+                block, path = peer.get("ipBlock") or {}, f"spec.{field}[{index}].{peers}[{position}].ipBlock"
+                warnings += cidr_warnings(block.get("cidr", ""), f"{path}.cidr")
+                for except_index, text in enumerate(block.get("except") or ()):
+                    warnings += cidr_warnings(text, f"{path}.except[{except_index}]")
+    return warnings
 
 
 def endpoints_warnings(endpoints: JsonObject) -> list[str]:
     return [
-        each
+        warning
         for index, subset in enumerate(endpoints.get("subsets") or ())
         for field in ("addresses", "notReadyAddresses")
-        for place, address in enumerate(subset.get(field) or ())
-        for each in ip_warnings(address.get("ip", ""), f"subsets[{index}].{field}[{place}].ip")
+        for position, address in enumerate(subset.get(field) or ())
+        for warning in ip_warnings(address.get("ip", ""), f"subsets[{index}].{field}[{position}].ip")
     ]
 
 
-def endpoint_slice_warnings(obj: JsonObject, *, new: bool) -> list[str]:
+def endpoint_slice_warnings(obj: JsonObject, *, is_create: bool) -> list[str]:
     if obj.get("addressType") == "FQDN":
-        return ["spec.addressType: FQDN endpoints are deprecated"] if new else []
+        return ["spec.addressType: FQDN endpoints are deprecated"] if is_create else []
     return [
-        each
+        warning
         for index, endpoint in enumerate(obj.get("endpoints") or ())
-        for place, text in enumerate(endpoint.get("addresses") or ())
-        for each in ip_warnings(text, f"endpoints[{index}].addresses[{place}]")
+        for position, text in enumerate(endpoint.get("addresses") or ())
+        for warning in ip_warnings(text, f"endpoints[{index}].addresses[{position}]")
     ]

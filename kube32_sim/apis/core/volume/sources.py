@@ -1,8 +1,4 @@
-"""What a PersistentVolume is made of: one source, and what each kind of source needs.
-
-Rules and words are upstream's.  What pods and PersistentVolumes have alike is in
-`apis.core.pod.validation.volume_sources`.
-"""
+"""Validate PersistentVolume sources. Rules shared with pods are in `pod.validation.volume_sources`."""
 
 from __future__ import annotations
 
@@ -29,35 +25,35 @@ _CSI_SECRETS = (
 
 
 def validate_driver_name(name: str, path: str) -> list[FieldError]:
-    """Why a CSI driver's name is none."""
+    """Validate the name of a CSI driver."""
     if not name:
         return [required(path)]
-    found = [too_long(path, 63)] if names.byte_length(name) > 63 else []
-    return found + [invalid_value(path, name, reason) for reason in names.validate_dns1123_subdomain(name.lower())]
+    errors = [too_long(path, 63)] if names.byte_length(name) > 63 else []
+    return errors + [invalid_value(path, name, reason) for reason in names.validate_dns1123_subdomain(name.lower())]
 
 
 def _validate_secret_location(source: JsonObject, path: str) -> list[FieldError]:
-    """Of a secret that belongs to no namespace: what it must say."""
+    """Validate that `secretRef`, if set, has both a name and a namespace."""
     secret = source.get("secretRef")
     return [] if secret is None else require_fields("name", "namespace")(secret, f"{path}.secretRef")
 
 
 def _validate_glusterfs(source: JsonObject, path: str) -> list[FieldError]:
-    found, namespace = SOURCE_VALIDATORS["glusterfs"](source, path), source.get("endpointsNamespace")
+    errors, namespace = SOURCE_VALIDATORS["glusterfs"](source, path), source.get("endpointsNamespace")
     if namespace is None:
-        return found
+        return errors
     empty = "if the endpointnamespace is set, it must be a valid namespace name"
     reasons = names.validate_dns1123_label(namespace) if namespace else [empty]
-    return found + [invalid_value(f"{path}.endpointsNamespace", namespace, reason) for reason in reasons]
+    return errors + [invalid_value(f"{path}.endpointsNamespace", namespace, reason) for reason in reasons]
 
 
-def _validate_iscsi(source: JsonObject, volume: str, path: str) -> list[FieldError]:
-    found = require_fields("targetPortal")(source, path)
-    found += validate_portal_length(source, volume, f"{path}.targetportal", source.get("targetPortal", ""))
-    found += validate_iscsi_target(source, path, BAD_INITIATOR_MSG)
+def _validate_iscsi(source: JsonObject, volume_name: str, path: str) -> list[FieldError]:
+    errors = require_fields("targetPortal")(source, path)
+    errors += validate_portal_length(source, volume_name, f"{path}.targetportal", source.get("targetPortal", ""))
+    errors += validate_iscsi_target(source, path, BAD_INITIATOR_MSG)
     if source.get("secretRef") is not None:
-        found += require_fields("name")(source["secretRef"], f"{path}.secretRef")
-    return found + validate_iscsi_initiator(source, path, BAD_INITIATOR_MSG)
+        errors += require_fields("name")(source["secretRef"], f"{path}.secretRef")
+    return errors + validate_iscsi_initiator(source, path, BAD_INITIATOR_MSG)
 
 
 def _validate_cinder(source: JsonObject, path: str) -> list[FieldError]:
@@ -65,45 +61,44 @@ def _validate_cinder(source: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_azure_file(source: JsonObject, path: str) -> list[FieldError]:
-    wanted = ("secretNamespace",) if source.get("secretNamespace") is not None else ()
-    return require_fields("secretName", "shareName", *wanted)(source, path)
+    extra_fields = ("secretNamespace",) if source.get("secretNamespace") is not None else ()
+    return require_fields("secretName", "shareName", *extra_fields)(source, path)
 
 
 def _validate_storage_os(source: JsonObject, path: str) -> list[FieldError]:
-    without = {field: value for field, value in source.items() if field != "secretRef"}
-    return SOURCE_VALIDATORS["storageos"](without, path) + _validate_secret_location(source, path)
+    without_secret = {field: value for field, value in source.items() if field != "secretRef"}
+    return SOURCE_VALIDATORS["storageos"](without_secret, path) + _validate_secret_location(source, path)
 
 
 def _validate_local(source: JsonObject, path: str) -> list[FieldError]:
-    text, at = source.get("path", ""), f"{path}.path"
-    return validate_no_backsteps(text, at) if text else [required(at)]
+    text, subpath = source.get("path", ""), f"{path}.path"
+    return validate_no_backsteps(text, subpath) if text else [required(subpath)]
 
 
 def _validate_csi(source: JsonObject, path: str) -> list[FieldError]:
-    found = validate_driver_name(source.get("driver", ""), f"{path}.driver") + require_fields("volumeHandle")(
+    errors = validate_driver_name(source.get("driver", ""), f"{path}.driver") + require_fields("volumeHandle")(
         source, path
     )
     for field in _CSI_SECRETS:
         if source.get(field) is not None:
-            found += _validate_secret(source[field], f"{path}.{field}")
-    return found
+            errors += _validate_secret(source[field], f"{path}.{field}")
+    return errors
 
 
 def _validate_secret(reference: JsonObject, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for field, check in (("name", names.validate_dns1123_subdomain), ("namespace", names.validate_dns1123_label)):
-        value, at = reference.get(field, ""), f"{path}.{field}"
-        found += [invalid_value(at, value, reason) for reason in check(value)] if value else [required(at)]
-    return found
+        value, subpath = reference.get(field, ""), f"{path}.{field}"
+        errors += [invalid_value(subpath, value, reason) for reason in check(value)] if value else [required(subpath)]
+    return errors
 
 
 _SOURCES = (
     "hostPath gcePersistentDisk awsElasticBlockStore glusterfs flocker nfs rbd quobyte cephfs iscsi cinder fc "
     "flexVolume azureFile vsphereVolume photonPersistentDisk portworxVolume azureDisk scaleIO local storageos csi"
 )
-SOURCES = tuple(_SOURCES.split())
-"""The order in which upstream looks for sources."""
-_CHECKS: dict[str, Validator] = {
+SOURCES = tuple(_SOURCES.split())  # in upstream's validation order
+_VALIDATORS: dict[str, Validator] = {
     **SOURCE_VALIDATORS,
     "glusterfs": _validate_glusterfs,
     "cinder": _validate_cinder,
@@ -112,26 +107,27 @@ _CHECKS: dict[str, Validator] = {
     "storageos": _validate_storage_os,
     "csi": _validate_csi,
 }
-_PATH_OVERRIDES = {"gcePersistentDisk": "persistentDisk"}
-"""Under which names upstream tells of what is wrong in a source, where it is not its own."""
+_PATH_OVERRIDES = {"gcePersistentDisk": "persistentDisk"}  # upstream's error paths
 
 
 def get_sources(spec: JsonObject) -> JsonObject:
-    """The sources that a volume names; there should be one."""
+    """Return the sources that are set in a volume spec. A valid spec has exactly one."""
     return {kind: spec[kind] for kind in SOURCES if spec.get(kind) is not None}
 
 
-def validate_sources(spec: JsonObject, volume: str, path: str) -> list[FieldError]:
-    """volume: the name of the PersistentVolume; "" for one that has none."""
-    found: list[FieldError] = []
+def validate_sources(spec: JsonObject, volume_name: str, path: str) -> list[FieldError]:
+    """Validate that a volume spec has exactly one valid source. `volume_name` is "" for inline volumes."""
+    errors: list[FieldError] = []
     sources = get_sources(spec)
     for index, (kind, source) in enumerate(sources.items()):
         if index and kind != "flexVolume":
-            at = f"{path}.{'cephFS' if kind == 'cephfs' else kind}"
-            found.append(forbidden_field(at, "may not specify more than 1 volume type"))
+            subpath = f"{path}.{'cephFS' if kind == 'cephfs' else kind}"
+            errors.append(forbidden_field(subpath, "may not specify more than 1 volume type"))
             continue
-        at = f"{path}.{_PATH_OVERRIDES.get(kind, kind)}"
-        found += _validate_iscsi(source, volume, at) if kind == "iscsi" else _CHECKS[kind](source, at)
+        subpath = f"{path}.{_PATH_OVERRIDES.get(kind, kind)}"
+        errors += (
+            _validate_iscsi(source, volume_name, subpath) if kind == "iscsi" else _VALIDATORS[kind](source, subpath)
+        )
         if kind == "local" and spec.get("nodeAffinity") is None:
-            found.append(required(f"{path}.nodeAffinity", "Local volume requires node affinity"))
-    return found if sources else [required(path, "must specify a volume type")]
+            errors.append(required(f"{path}.nodeAffinity", "Local volume requires node affinity"))
+    return errors if sources else [required(path, "must specify a volume type")]

@@ -27,12 +27,12 @@ class PersistentVolumeStrategy(SpecStrategy):
 
     def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
         super().prepare_status_update(obj, old, context)
-        before = old.get("status") or {}
+        old_status = old.get("status") or {}
         status = obj["status"] = _with_default_phase(obj["status"])
-        if status["phase"] != before.get("phase"):
+        if status["phase"] != old_status.get("phase"):
             status["lastPhaseTransitionTime"] = context.now
-        elif "lastPhaseTransitionTime" in before:
-            status.setdefault("lastPhaseTransitionTime", before["lastPhaseTransitionTime"])
+        elif "lastPhaseTransitionTime" in old_status:
+            status.setdefault("lastPhaseTransitionTime", old_status["lastPhaseTransitionTime"])
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validation.validate_persistent_volume(obj)
@@ -45,7 +45,6 @@ class PersistentVolumeStrategy(SpecStrategy):
 
 
 def _with_default_phase(status: JsonObject) -> JsonObject:
-    """A status as it is read: a phase that is not told is the first."""
     return {**status, "phase": status.get("phase") or "Pending"}
 
 

@@ -1,4 +1,4 @@
-"""Validation of the annotations that mean something to pods, alone and beside the fields that took their place."""
+"""Validate well-known pod annotations and their consistency with the fields that replaced them."""
 
 from __future__ import annotations
 
@@ -24,32 +24,32 @@ _MAX_NUMBER_LENGTH = 12
 
 
 def is_deletion_cost(text: str) -> bool:
-    """A 32-bit number without a plus sign or leading zeros."""
+    """Return whether `text` is a 32-bit integer without a plus sign or leading zeros."""
     if not _is_integer(text) or len(text) > _MAX_NUMBER_LENGTH or (text[0] == "0" and text != "0"):
         return False
     return -(2**31) <= int(text) < 2**31
 
 
 def validate_pod_annotations(
-    annotations: JsonObject, spec: JsonObject, path: str, excused: Collection[str] = ()
+    annotations: JsonObject, spec: JsonObject, path: str, exempt: Collection[str] = ()
 ) -> list[FieldError]:
-    """Failures of the annotations of a pod or a template at `path`.  excused: those that were wrong before."""
-    found: list[FieldError] = []
+    """Validate the annotations of a pod or template. An invalid deletion cost is allowed if its key is in `exempt`."""
+    errors: list[FieldError] = []
     if MIRROR_POD_ANNOTATION in annotations and not spec.get("nodeName"):
         reason = "must set spec.nodeName if mirror pod annotation is set"
-        found.append(invalid_value(f"{path}[{MIRROR_POD_ANNOTATION}]", annotations[MIRROR_POD_ANNOTATION], reason))
+        errors.append(invalid_value(f"{path}[{MIRROR_POD_ANNOTATION}]", annotations[MIRROR_POD_ANNOTATION], reason))
     cost = annotations.get(DELETION_COST)
-    if cost is not None and DELETION_COST not in excused and not is_deletion_cost(cost):
-        found.append(invalid_value(f"{path}[{DELETION_COST}]", cost, "must be a 32bit integer"))
+    if cost is not None and DELETION_COST not in exempt and not is_deletion_cost(cost):
+        errors.append(invalid_value(f"{path}[{DELETION_COST}]", cost, "must be a 32bit integer"))
     if SECCOMP_POD in annotations:
-        found += _validate_seccomp(annotations[SECCOMP_POD], f"{path}.{SECCOMP_POD}")
+        errors += _validate_seccomp(annotations[SECCOMP_POD], f"{path}.{SECCOMP_POD}")
     for key in sorted(annotations):
         if key.startswith(SECCOMP_CONTAINER):
-            found += _validate_seccomp(annotations[key], f"{path}.{key}")
+            errors += _validate_seccomp(annotations[key], f"{path}.{key}")
     for key in sorted(annotations):
         if key.startswith(APP_ARMOR):
-            found += _validate_app_armor(key, annotations[key], spec, f"{path}[{key}]")
-    return found
+            errors += _validate_app_armor(key, annotations[key], spec, f"{path}[{key}]")
+    return errors
 
 
 def _validate_seccomp(profile: str, path: str) -> list[FieldError]:
@@ -62,16 +62,16 @@ def _validate_seccomp(profile: str, path: str) -> list[FieldError]:
 
 def _validate_app_armor(key: str, profile: str, spec: JsonObject, path: str) -> list[FieldError]:
     name = key.removeprefix(APP_ARMOR)
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if all(container.get("name", "") != name for container, _ in all_containers(spec, "")):
-        found.append(invalid_value(path, name, "container not found"))
+        errors.append(invalid_value(path, name, "container not found"))
     if profile not in _APP_ARMOR_PROFILES and not profile.startswith(_LOCALHOST_PREFIX):
-        found.append(invalid_value(path, profile, f'invalid AppArmor profile name: "{profile}"'))
-    return found
+        errors.append(invalid_value(path, profile, f'invalid AppArmor profile name: "{profile}"'))
+    return errors
 
 
 def _app_armor_profile(annotation: str) -> JsonObject | None:
-    """The profile that an annotation's text names; None where it names none."""
+    """Convert an annotation value to an AppArmor profile, or return None if it is invalid."""
     if annotation == "unconfined":
         return {"type": "Unconfined"}
     if annotation == "runtime/default":
@@ -83,51 +83,55 @@ def _app_armor_profile(annotation: str) -> JsonObject | None:
 
 
 def annotated_profiles(annotations: JsonObject, spec: JsonObject) -> Iterator[tuple[JsonObject, JsonObject | None]]:
-    """(container, AppArmor profile of its annotation or None) where the pod does not say the same."""
+    """Yield `(container, profile)` for AppArmor annotations that differ from the pod's profile (None if invalid)."""
     if not any(key.startswith(APP_ARMOR) for key in annotations) or (spec.get("os") or {}).get("name") == "windows":
         return
-    of_pod = _get_profile(spec, "appArmorProfile")
+    pod_profile = _get_profile(spec, "appArmorProfile")
     for container, _ in all_containers(spec, ""):
         text = annotations.get(APP_ARMOR + container.get("name", ""))
-        if text is not None and (_app_armor_profile(text) is None or _app_armor_profile(text) != of_pod):
+        if text is not None and (_app_armor_profile(text) is None or _app_armor_profile(text) != pod_profile):
             yield container, _app_armor_profile(text)
 
 
 def validate_profiles_match(annotations: JsonObject, spec: JsonObject, path: str) -> list[FieldError]:
-    """Failures of profiles that an annotation and a field tell differently; `path` is the spec's."""
+    """Validate that seccomp and AppArmor annotations agree with the fields of the pod spec at `path`."""
     if not any("security." in key for key in annotations):
         return []
-    found = _validate_profile_match(annotations.get(SECCOMP_POD), _get_profile(spec, "seccompProfile"), "seccomp", path)
+    errors = _validate_profile_match(
+        annotations.get(SECCOMP_POD), _get_profile(spec, "seccompProfile"), "seccomp", path
+    )
     containers = list(all_containers(spec, path))
-    for container, at in containers:
-        told = annotations.get(SECCOMP_CONTAINER + container.get("name", ""))
-        found += _validate_profile_match(told, _get_profile(container, "seccompProfile"), "seccomp", at)
+    for container, subpath in containers:
+        annotation = annotations.get(SECCOMP_CONTAINER + container.get("name", ""))
+        errors += _validate_profile_match(annotation, _get_profile(container, "seccompProfile"), "seccomp", subpath)
     if (spec.get("os") or {}).get("name") == "windows":
-        return found
-    for container, at in containers:
-        told = annotations.get(APP_ARMOR + container.get("name", ""))
+        return errors
+    for container, subpath in containers:
+        annotation = annotations.get(APP_ARMOR + container.get("name", ""))
         profile = _get_profile(container, "appArmorProfile") or _get_profile(spec, "appArmorProfile")
-        found += _validate_profile_match(told, profile, "apparmor", at)
-    return found
+        errors += _validate_profile_match(annotation, profile, "apparmor", subpath)
+    return errors
 
 
-def _get_profile(owner: JsonObject, field: str) -> JsonObject | None:
-    profile: JsonObject | None = (owner.get("securityContext") or {}).get(field)
+def _get_profile(parent: JsonObject, field: str) -> JsonObject | None:
+    profile: JsonObject | None = (parent.get("securityContext") or {}).get(field)
     return profile
 
 
-def _validate_profile_match(told: str | None, profile: JsonObject | None, kind: str, path: str) -> list[FieldError]:
-    if told is None or profile is None:
+def _validate_profile_match(
+    annotation: str | None, profile: JsonObject | None, kind: str, path: str
+) -> list[FieldError]:
+    if annotation is None or profile is None:
         return []
-    at = f"{path}.securityContext.{'seccompProfile' if kind == 'seccomp' else 'appArmorProfile'}"
-    means: dict[str, Callable[[str], bool]] = {
+    subpath = f"{path}.securityContext.{'seccompProfile' if kind == 'seccomp' else 'appArmorProfile'}"
+    matchers: dict[str, Callable[[str], bool]] = {
         "Unconfined": lambda text: text == "unconfined",
         "RuntimeDefault": lambda text: text in (_SECCOMP_DEFAULTS if kind == "seccomp" else _SECCOMP_DEFAULTS[:1]),
         "Localhost": lambda text: text.startswith(_LOCALHOST_PREFIX),
     }
-    wanted = profile.get("type", "")
-    if wanted in means and not means[wanted](told):
-        return [forbidden_field(f"{at}.type", f"{kind} type in annotation and field must match")]
-    if wanted == "Localhost" and told.removeprefix(_LOCALHOST_PREFIX) != profile.get("localhostProfile"):
-        return [forbidden_field(f"{at}.localhostProfile", f"{kind} profile in annotation and field must match")]
+    profile_type = profile.get("type", "")
+    if profile_type in matchers and not matchers[profile_type](annotation):
+        return [forbidden_field(f"{subpath}.type", f"{kind} type in annotation and field must match")]
+    if profile_type == "Localhost" and annotation.removeprefix(_LOCALHOST_PREFIX) != profile.get("localhostProfile"):
+        return [forbidden_field(f"{subpath}.localhostProfile", f"{kind} profile in annotation and field must match")]
     return []

@@ -1,4 +1,4 @@
-"""Validation of environment variables: names, and the one source each may have."""
+"""Validate the `env` and `envFrom` fields of containers."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ ENV_FIELDS = (
     "status.podIP",
     "status.podIPs",
 )
-_LABELS = (
+_OTHER_FIELD_LABELS = (
     "spec.restartPolicy",
     "spec.schedulerName",
     "status.phase",
@@ -37,101 +37,100 @@ _LABELS = (
     "metadata.annotations",
     "spec.host",
 )
-"""Fields that the API knows as labels of a pod, beyond those a variable may show."""
+"""Valid pod field labels in addition to `ENV_FIELDS`."""
 _RESOURCES = tuple(
     sorted(f"{kind}.{name}" for kind in ("limits", "requests") for name in ("cpu", "memory", "ephemeral-storage"))
 )
-_BYTES = "1, 1k, 1M, 1G, 1T, 1P, 1E, 1Ki, 1Mi, 1Gi, 1Ti, 1Pi, 1Ei"
-_BYTE_DIVISORS = frozenset(_BYTES.split(", "))
+_BYTE_UNITS = "1, 1k, 1M, 1G, 1T, 1P, 1E, 1Ki, 1Mi, 1Gi, 1Ti, 1Pi, 1Ei"
+_BYTE_DIVISORS = frozenset(_BYTE_UNITS.split(", "))
 _DIVISORS = {
     "cpu": (frozenset(("1m", "1")), "1m and 1", "cpu"),
-    "memory": (_BYTE_DIVISORS, _BYTES, "memory"),
-    "ephemeral-storage": (_BYTE_DIVISORS, _BYTES, "local ephemeral storage"),
-    "hugepages": (_BYTE_DIVISORS, _BYTES, "hugepages"),
+    "memory": (_BYTE_DIVISORS, _BYTE_UNITS, "memory"),
+    "ephemeral-storage": (_BYTE_DIVISORS, _BYTE_UNITS, "local ephemeral storage"),
+    "hugepages": (_BYTE_DIVISORS, _BYTE_UNITS, "hugepages"),
 }
 
 
 def validate_env(variables: Sequence[JsonObject], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for index, variable in enumerate(variables):
         name = variable.get("name")
         if not name:
-            found.append(required(f"{path}[{index}].name"))
+            errors.append(required(f"{path}[{index}].name"))
         elif reasons := validate_env_var_name(name):
-            found += [invalid_value(f"{path}[{index}].name", name, reason) for reason in reasons]
+            errors += [invalid_value(f"{path}[{index}].name", name, reason) for reason in reasons]
         if "valueFrom" in variable:
-            found += _validate_source(variable, f"{path}[{index}].valueFrom")
-    return found
+            errors += _validate_source(variable, f"{path}[{index}].valueFrom")
+    return errors
 
 
 def _validate_source(variable: JsonObject, path: str) -> list[FieldError]:
     source = variable["valueFrom"] or {}
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if "fieldRef" in source:
-        found += validate_field_reference(source["fieldRef"], ENV_FIELDS, f"{path}.fieldRef")
+        errors += validate_field_reference(source["fieldRef"], ENV_FIELDS, f"{path}.fieldRef")
     if "resourceFieldRef" in source:
-        found += validate_resource_reference(source["resourceFieldRef"], False, f"{path}.resourceFieldRef")
+        errors += validate_resource_reference(source["resourceFieldRef"], False, f"{path}.resourceFieldRef")
     for kind in ("configMapKeyRef", "secretKeyRef"):
         if kind in source:
-            found += _validate_key_reference(source[kind], f"{path}.{kind}")
+            errors += _validate_key_reference(source[kind], f"{path}.{kind}")
     if "fileKeyRef" in source:
-        found += _validate_file_reference(source["fileKeyRef"], f"{path}.fileKeyRef")
-    given = sum(1 for kind in _SOURCES if kind in source)
-    if given == 0:
+        errors += _validate_file_reference(source["fileKeyRef"], f"{path}.fileKeyRef")
+    source_count = sum(1 for kind in _SOURCES if kind in source)
+    if source_count == 0:
         choices = (
             "must specify one of: `fieldRef`, `resourceFieldRef`, `configMapKeyRef`, `secretKeyRef` or `fileKeyRef`"
         )
-        found.append(invalid_value(path, "", choices))
+        errors.append(invalid_value(path, "", choices))
     elif variable.get("value"):
-        found.append(invalid_value(path, "", "may not be specified when `value` is not empty"))
-    elif given > 1:
-        found.append(invalid_value(path, "", "may not have more than one field specified at a time"))
-    return found
+        errors.append(invalid_value(path, "", "may not be specified when `value` is not empty"))
+    elif source_count > 1:
+        errors.append(invalid_value(path, "", "may not have more than one field specified at a time"))
+    return errors
 
 
 def _validate_key_reference(reference: JsonObject, path: str) -> list[FieldError]:
     name, key = reference.get("name", ""), reference.get("key")
-    found = [invalid_value(f"{path}.name", name, reason) for reason in validate_dns1123_subdomain(name)]
+    errors = [invalid_value(f"{path}.name", name, reason) for reason in validate_dns1123_subdomain(name)]
     if not key:
-        return [*found, required(f"{path}.key")]
-    return found + [invalid_value(f"{path}.key", key, reason) for reason in validate_config_map_key(key)]
+        return [*errors, required(f"{path}.key")]
+    return errors + [invalid_value(f"{path}.key", key, reason) for reason in validate_config_map_key(key)]
 
 
 def _validate_file_reference(reference: JsonObject, path: str) -> list[FieldError]:
-    """A variable in a file of a volume."""
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for field, rule in (("key", validate_env_var_name), ("volumeName", validate_dns1123_label)):
         value = reference.get(field)
         if not value:
-            found.append(required(f"{path}.{field}"))
+            errors.append(required(f"{path}.{field}"))
         else:
-            found += [invalid_value(f"{path}.{field}", value, reason) for reason in rule(value)]
+            errors += [invalid_value(f"{path}.{field}", value, reason) for reason in rule(value)]
     if not reference.get("path"):
-        return [*found, required(f"{path}.path")]
-    return found + validate_no_backsteps(reference["path"], f"{path}.path")
+        return [*errors, required(f"{path}.path")]
+    return errors + validate_no_backsteps(reference["path"], f"{path}.path")
 
 
 def validate_file_volumes(spec: JsonObject, path: str) -> list[FieldError]:
-    """Files that variables come from are in empty directories of the pod."""
-    found: list[FieldError] = []
+    """Validate that every `fileKeyRef` refers to an `emptyDir` volume of the pod."""
+    errors: list[FieldError] = []
     volumes: dict[str, JsonObject] | None = None
-    for container, at in all_containers(spec, path):
+    for container, subpath in all_containers(spec, path):
         for index, variable in enumerate(container.get("env") or ()):
             reference = (variable.get("valueFrom") or {}).get("fileKeyRef")
             if reference is None:
                 continue
             if volumes is None:
                 volumes = {volume.get("name", ""): volume for volume in spec.get("volumes") or ()}
-            name, where = reference.get("volumeName", ""), f"{at}.env[{index}].valueFrom.fileKeyRef.volumeName"
+            name, name_path = reference.get("volumeName", ""), f"{subpath}.env[{index}].valueFrom.fileKeyRef.volumeName"
             if name not in volumes:
-                found.append(not_found_field(where, name))
+                errors.append(not_found_field(name_path, name))
             elif "emptyDir" not in volumes[name]:
-                found.append(invalid_value(where, name, "referenced volume must be of type emptyDir"))
-    return found
+                errors.append(invalid_value(name_path, name, "referenced volume must be of type emptyDir"))
+    return errors
 
 
 def validate_field_reference(reference: JsonObject, fields: Collection[str], path: str) -> list[FieldError]:
-    """A reference to a field of the pod itself; `fields`: those that may be shown, sorted."""
+    """Validate a downward API `fieldRef` against the sorted list of supported `fields`."""
     version, field = reference.get("apiVersion"), reference.get("fieldPath")
     if not version:
         return [required(f"{path}.apiVersion")]
@@ -145,11 +144,11 @@ def validate_field_reference(reference: JsonObject, fields: Collection[str], pat
         return _validate_subscript(subscripted, key, field, path)
     if field in fields:
         return []
-    if field not in ENV_FIELDS and field not in _LABELS:
+    if field not in ENV_FIELDS and field not in _OTHER_FIELD_LABELS:
         reason = f"error converting fieldPath: field label not supported: {field}"
         return [invalid_value(f"{path}.fieldPath", field, reason)]
-    shown = "spec.nodeName" if field == "spec.host" else field
-    return [] if shown in fields else [not_supported(f"{path}.fieldPath", shown, fields)]
+    canonical = "spec.nodeName" if field == "spec.host" else field
+    return [] if canonical in fields else [not_supported(f"{path}.fieldPath", canonical, fields)]
 
 
 def _validate_subscript(field: str, key: str, text: str, path: str) -> list[FieldError]:
@@ -164,40 +163,40 @@ def _validate_subscript(field: str, key: str, text: str, path: str) -> list[Fiel
 
 
 def validate_resource_reference(reference: JsonObject, in_volume: bool, path: str) -> list[FieldError]:
-    """A reference to a container's request or limit; in a volume it names the container."""
+    """Validate a `resourceFieldRef`. In a volume, `containerName` is required."""
     resource = reference.get("resource", "")
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     hugepages = resource.startswith(("limits.hugepages-", "requests.hugepages-"))
     if in_volume and not reference.get("containerName"):
-        found.append(required(f"{path}.containerName"))
+        errors.append(required(f"{path}.containerName"))
     elif not resource:
-        found.append(required(f"{path}.resource"))
+        errors.append(required(f"{path}.resource"))
     elif resource not in _RESOURCES and not hugepages:
-        found.append(not_supported(f"{path}.resource", resource, _RESOURCES))
+        errors.append(not_supported(f"{path}.resource", resource, _RESOURCES))
     divisor = parse(reference.get("divisor", "0"))
     kind = "hugepages" if hugepages else resource.partition(".")[2]
     if divisor.nanos and kind in _DIVISORS:
-        allowed, shown, name = _DIVISORS[kind]
+        allowed, allowed_text, name = _DIVISORS[kind]
         if divisor.text not in allowed:
-            reason = f"only divisor's values {shown} are supported with the {name} resource"
-            found.append(invalid_value(f"{path}.divisor", resource, reason))
-    return found
+            reason = f"only divisor's values {allowed_text} are supported with the {name} resource"
+            errors.append(invalid_value(f"{path}.divisor", resource, reason))
+    return errors
 
 
 def validate_env_from(sources: Sequence[JsonObject], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for index, source in enumerate(sources):
-        at = f"{path}[{index}]"
+        subpath = f"{path}[{index}]"
         if prefix := source.get("prefix"):
-            found += [invalid_value(f"{at}.prefix", prefix, reason) for reason in validate_env_var_name(prefix)]
-        given = [kind for kind in ("configMapRef", "secretRef") if kind in source]
-        for kind in given:
-            found += _validate_object_name((source[kind] or {}).get("name"), f"{at}.{kind}.name")
-        if not given:
-            found.append(invalid_value(path, "", "must specify one of: `configMapRef` or `secretRef`"))
-        elif len(given) > 1:
-            found.append(invalid_value(path, "", "may not have more than one field specified at a time"))
-    return found
+            errors += [invalid_value(f"{subpath}.prefix", prefix, reason) for reason in validate_env_var_name(prefix)]
+        kinds = [kind for kind in ("configMapRef", "secretRef") if kind in source]
+        for kind in kinds:
+            errors += _validate_object_name((source[kind] or {}).get("name"), f"{subpath}.{kind}.name")
+        if not kinds:
+            errors.append(invalid_value(path, "", "must specify one of: `configMapRef` or `secretRef`"))
+        elif len(kinds) > 1:
+            errors.append(invalid_value(path, "", "may not have more than one field specified at a time"))
+    return errors
 
 
 def _validate_object_name(name: str | None, path: str) -> list[FieldError]:

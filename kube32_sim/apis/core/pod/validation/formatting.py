@@ -1,6 +1,6 @@
-"""Parts of a pod as failures show them: upstream prints its internal structures there, with Go's names and order.
+"""Convert parts of a pod to the internal Go structs that upstream prints in field errors.
 
-Every field is shown, the missing ones as Go's zero values: null for pointers, lists and maps, "" for strings.
+Fields have their Go names and order, and unset fields have Go's zero values.
 """
 
 from __future__ import annotations
@@ -11,21 +11,20 @@ from typing import Any
 from kube32_sim.apimachinery.types import JsonObject
 
 
-def _format_struct(value: Mapping[str, Any] | None, texts: str, others: str = "") -> JsonObject | None:
-    """A structure of strings (`texts`) and pointers (`others`), by their Go names, in that order; null for None."""
+def _format_struct(value: Mapping[str, Any] | None, strings: str, nullables: str = "") -> JsonObject | None:
+    """Build a Go struct from the space-separated names of its string fields and nullable fields."""
     if value is None:
         return None
-    shown: JsonObject = {name: value.get(_json_name(name), "") for name in texts.split()}
-    shown.update({name: value.get(_json_name(name)) for name in others.split()})
-    return shown
+    struct: JsonObject = {name: value.get(_json_name(name), "") for name in strings.split()}
+    struct.update({name: value.get(_json_name(name)) for name in nullables.split()})
+    return struct
 
 
 def _json_name(name: str) -> str:
-    """The JSON name of a Go field."""
-    return _KEYS.get(name) or name[:1].lower() + name[1:]
+    return _IRREGULAR_JSON_NAMES.get(name) or name[:1].lower() + name[1:]
 
 
-_KEYS = {"IP": "ip", "SELinuxOptions": "seLinuxOptions"}
+_IRREGULAR_JSON_NAMES = {"IP": "ip", "SELinuxOptions": "seLinuxOptions"}
 
 
 def format_seccomp_profile(profile: Mapping[str, Any] | None) -> JsonObject | None:
@@ -48,7 +47,6 @@ def _format_windows_options(value: Mapping[str, Any] | None) -> JsonObject | Non
 
 
 def format_container_security(security: Mapping[str, Any]) -> JsonObject:
-    """A container's whole security context."""
     return {
         "Capabilities": _format_capabilities(security.get("capabilities")),
         "Privileged": security.get("privileged"),
@@ -78,13 +76,13 @@ def format_node_address(address: Mapping[str, Any]) -> JsonObject | None:
 
 
 def format_addresses(values: Iterable[Mapping[str, Any]]) -> list[JsonObject | None]:
-    """The podIPs or hostIPs of a status."""
+    """Format the `podIPs` or `hostIPs` of a pod status."""
     return [_format_struct(value, "IP") for value in values]
 
 
 def format_node_selector_term(term: Mapping[str, Any]) -> JsonObject:
     return {
-        name: [_format_struct(each, "Key Operator", "Values") for each in term[_json_name(name)]]
+        name: [_format_struct(requirement, "Key Operator", "Values") for requirement in term[_json_name(name)]]
         if term.get(_json_name(name))
         else None
         for name in ("MatchExpressions", "MatchFields")

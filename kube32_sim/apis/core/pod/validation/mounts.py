@@ -1,4 +1,4 @@
-"""Validation of what a container mounts: volumes as directories, and claims as block devices."""
+"""Validate the `volumeMounts` and `volumeDevices` of containers."""
 
 from __future__ import annotations
 
@@ -24,62 +24,62 @@ def validate_mounts(
     devices = container.get("volumeDevices") or ()
     device_names = {device.get("name", "") for device in devices}
     device_paths = {device.get("devicePath", "") for device in devices}
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     seen: set[str] = set()
     for index, mount in enumerate(mounts):
         name, target = mount.get("name", ""), mount.get("mountPath", "")
         if name and target and name in volumes and target not in seen and len(mount) == 2 and not devices:
             seen.add(target)
             continue
-        at = f"{path}[{index}]"
+        item_path = f"{path}[{index}]"
         if not name:
-            found.append(required(f"{at}.name"))
+            errors.append(required(f"{item_path}.name"))
         if name not in volumes:
-            found.append(not_found_field(f"{at}.name", name))
+            errors.append(not_found_field(f"{item_path}.name", name))
         if not target:
-            found.append(required(f"{at}.mountPath"))
+            errors.append(required(f"{item_path}.mountPath"))
         if target in seen:
-            found.append(invalid_value(f"{at}.mountPath", target, "must be unique"))
+            errors.append(invalid_value(f"{item_path}.mountPath", target, "must be unique"))
         seen.add(target)
         if name in device_names:
-            found.append(invalid_value(f"{at}.name", name, "must not already exist in volumeDevices"))
+            errors.append(invalid_value(f"{item_path}.name", name, "must not already exist in volumeDevices"))
         if target in device_paths:
             reason = "must not already exist as a path in volumeDevices"
-            found.append(invalid_value(f"{at}.mountPath", target, reason))
-        found += _validate_options(mount, container, at, path)
-    return found
+            errors.append(invalid_value(f"{item_path}.mountPath", target, reason))
+        errors += _validate_options(mount, container, item_path, path)
+    return errors
 
 
-def _validate_options(mount: JsonObject, container: JsonObject, at: str, path: str) -> list[FieldError]:
-    """Sub-paths, propagation and recursion; upstream names some of these without the mount's index."""
-    found: list[FieldError] = []
+def _validate_options(mount: JsonObject, container: JsonObject, item_path: str, path: str) -> list[FieldError]:
+    """Validate the optional fields of a mount. As upstream, most error paths omit the mount's index."""
+    errors: list[FieldError] = []
     fields = [field for field in ("subPath", "subPathExpr") if mount.get(field)]
     for field in fields:
         if field == "subPathExpr" and len(fields) == 2:
             reason = "subPathExpr and subPath are mutually exclusive"
-            found.append(invalid_value(f"{at}.subPathExpr", mount[field], reason))
-        found += validate_descending_path(mount[field], f"{path}.{field}")
+            errors.append(invalid_value(f"{item_path}.subPathExpr", mount[field], reason))
+        errors += validate_descending_path(mount[field], f"{path}.{field}")
     if "mountPropagation" in mount:
-        found += _validate_propagation(mount["mountPropagation"], container, f"{path}.mountPropagation")
+        errors += _validate_propagation(mount["mountPropagation"], container, f"{path}.mountPropagation")
     if mount.get("recursiveReadOnly") not in (None, "Disabled"):
-        found += _validate_recursive_read_only(mount, f"{path}.recursiveReadOnly")
-    return found
+        errors += _validate_recursive_read_only(mount, f"{path}.recursiveReadOnly")
+    return errors
 
 
 def validate_descending_path(text: str, path: str) -> list[FieldError]:
-    """A path that stays below where it starts."""
-    found: list[FieldError] = []
+    """Validate that a path is relative and has no `..` element."""
+    errors: list[FieldError] = []
     if text.startswith("/"):
-        found.append(invalid_value(path, text, "must be a relative path"))
-    return found + validate_no_backsteps(text, path)
+        errors.append(invalid_value(path, text, "must be a relative path"))
+    return errors + validate_no_backsteps(text, path)
 
 
 def validate_file_path(text: str, path: str) -> list[FieldError]:
-    """A path of a file in a volume: relative, below it, and not one of the `..` names kept for the volume itself."""
-    found = validate_descending_path(text, path)
+    """Validate a descending file path in a volume, where names that start with `..` are reserved."""
+    errors = validate_descending_path(text, path)
     if text.startswith("..") and not text.startswith("../"):
-        found.append(invalid_value(path, text, "must not start with '..'"))
-    return found
+        errors.append(invalid_value(path, text, "must not start with '..'"))
+    return errors
 
 
 def validate_no_backsteps(text: str, path: str) -> list[FieldError]:
@@ -89,27 +89,27 @@ def validate_no_backsteps(text: str, path: str) -> list[FieldError]:
 
 
 def _validate_propagation(mode: str, container: JsonObject, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if mode not in _PROPAGATION_MODES:
-        found.append(not_supported(path, mode, _PROPAGATION_MODES))
+        errors.append(not_supported(path, mode, _PROPAGATION_MODES))
     privileged = (container.get("securityContext") or {}).get("privileged")
     if mode == "Bidirectional" and not privileged:
         reason = "Bidirectional mount propagation is available only to privileged containers"
-        found.append(forbidden_field(path, reason))
-    return found
+        errors.append(forbidden_field(path, reason))
+    return errors
 
 
 def _validate_recursive_read_only(mount: JsonObject, path: str) -> list[FieldError]:
     mode = mount["recursiveReadOnly"]
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if mode not in _RECURSIVE_READ_ONLY_MODES:
         return [not_supported(path, mode, _RECURSIVE_READ_ONLY_MODES)]
     if not mount.get("readOnly"):
-        found.append(forbidden_field(path, "may only be specified when readOnly is true"))
+        errors.append(forbidden_field(path, "may only be specified when readOnly is true"))
     if mount.get("mountPropagation", "None") != "None":
         reason = "may only be specified when mountPropagation is None or not specified"
-        found.append(forbidden_field(path, reason))
-    return found
+        errors.append(forbidden_field(path, reason))
+    return errors
 
 
 def validate_devices(
@@ -118,39 +118,39 @@ def validate_devices(
     mounts = container.get("volumeMounts") or ()
     mount_names = {mount.get("name", "") for mount in mounts}
     mount_paths = {mount.get("mountPath", "") for mount in mounts}
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     names: set[str] = set()
     paths: set[str] = set()
     for index, device in enumerate(devices):
-        at, name, target = f"{path}[{index}]", device.get("name", ""), device.get("devicePath", "")
-        found += _validate_device_name(name, names, volumes, f"{at}.name")
+        item_path, name, target = f"{path}[{index}]", device.get("name", ""), device.get("devicePath", "")
+        errors += _validate_device_name(name, names, volumes, f"{item_path}.name")
         if not target:
-            found.append(required(f"{at}.devicePath"))
+            errors.append(required(f"{item_path}.devicePath"))
         if target in paths:
-            found.append(invalid_value(f"{at}.devicePath", target, "must be unique"))
-        if validate_no_backsteps(target, at):
-            found.append(invalid_value(f"{at}.devicePath", target, "can not contain backsteps ('..')"))
+            errors.append(invalid_value(f"{item_path}.devicePath", target, "must be unique"))
+        if validate_no_backsteps(target, item_path):
+            errors.append(invalid_value(f"{item_path}.devicePath", target, "can not contain backsteps ('..')"))
         else:
             paths.add(target)
         if name in mount_names:
-            found.append(invalid_value(f"{at}.name", name, "must not already exist in volumeMounts"))
+            errors.append(invalid_value(f"{item_path}.name", name, "must not already exist in volumeMounts"))
         if target in mount_paths:
             reason = "must not already exist as a path in volumeMounts"
-            found.append(invalid_value(f"{at}.devicePath", target, reason))
+            errors.append(invalid_value(f"{item_path}.devicePath", target, reason))
         names.add(name)
-    return found
+    return errors
 
 
 def _validate_device_name(name: str, seen: set[str], volumes: Mapping[str, JsonObject], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if not name:
-        found.append(required(path))
+        errors.append(required(path))
     if name and name in seen:
-        found.append(invalid_value(path, name, "must be unique"))
+        errors.append(invalid_value(path, name, "must be unique"))
     volume = volumes.get(name)
     if volume is None:
-        found.append(not_found_field(path, name))
+        errors.append(not_found_field(path, name))
     elif "persistentVolumeClaim" not in volume and "ephemeral" not in volume:
         reason = "can only use volume source type of PersistentVolumeClaim or Ephemeral for block mode"
-        found.append(invalid_value(path, name, reason))
-    return found
+        errors.append(invalid_value(path, name, reason))
+    return errors

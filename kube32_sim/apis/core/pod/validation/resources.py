@@ -1,4 +1,4 @@
-"""Validation of requests and limits: which resources there are, and how request and limit relate."""
+"""Validate the resource requests, limits and claims of pods and containers."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def is_huge_page(name: str) -> bool:
 
 
 def is_native(name: str) -> bool:
-    """One of Kubernetes' own: without a domain, or in one of its domains."""
+    """Return whether a resource name has no domain or is in the `kubernetes.io` domain."""
     return "/" not in name or "kubernetes.io/" in name
 
 
@@ -54,11 +54,11 @@ def is_extended(name: str) -> bool:
 
 
 _BOARD_DOMAINS = ("esp32.io/", "esp.io/", "hardware.kube32.io/")
-"""kube32's own resources: pods may ask for them in requests alone, as its scheduler reads them."""
+"""Unlike other extended resources, kube32 resources may be requested without a limit."""
 
 
 def is_overcommit_allowed(name: str) -> bool:
-    """Whether a container may be limited to more than it asks for, or not at all."""
+    """Return whether the limit of a resource may be omitted or exceed its request."""
     return (is_native(name) and not is_huge_page(name)) or name.startswith(_BOARD_DOMAINS)
 
 
@@ -71,7 +71,7 @@ def _validate_container_resource_name(name: str, path: str) -> list[FieldError]:
 
 @lru_cache(maxsize=1024)
 def _resource_name_errors(name: str) -> tuple[str, ...]:
-    """Why a container cannot ask for a resource of this name."""
+    """Return the reasons why a name is not a valid container resource."""
     reasons = list(validate_qualified_name(name))
     if not reasons and "/" not in name and name not in _STANDARD_RESOURCES and not is_huge_page(name):
         reasons.append("must be a standard resource type or fully qualified")
@@ -84,48 +84,48 @@ def _resource_name_errors(name: str) -> tuple[str, ...]:
 
 
 def validate_quantity(name: str, amount: Quantity, path: str) -> list[FieldError]:
-    """A quantity of a resource: not negative, and whole where the resource is counted."""
-    found: list[FieldError] = []
+    """Validate that a quantity is non-negative, and an integer if the resource is countable."""
+    errors: list[FieldError] = []
     if amount.nanos < 0:
-        found.append(invalid_value(path, amount.text, NON_NEGATIVE_MSG))
+        errors.append(invalid_value(path, amount.text, NON_NEGATIVE_MSG))
     if amount.nanos % _NANOS and (name in _INTEGER_RESOURCES or is_extended(name)):
-        found.append(invalid_value(path, amount.text, "must be an integer"))
-    return found
+        errors.append(invalid_value(path, amount.text, "must be an integer"))
+    return errors
 
 
 def validate_resources(
     resources: JsonObject,
     claims: Collection[str],
     path: str,
-    wrong_name: NameValidator = _validate_container_resource_name,
+    validate_name: NameValidator = _validate_container_resource_name,
 ) -> list[FieldError]:
-    """Failures of a container's `resources`.  wrong_name: why a resource cannot be asked for here."""
+    """Validate a `resources` field. `claims` holds the names of the pod's resource claims."""
     limits = parse_resource_list(resources.get("limits"))
     requests = parse_resource_list(resources.get("requests"))
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for name, amount in limits.items():
-        found += _validate_entry(name, amount, f"{path}.limits", wrong_name)
-        found += _validate_huge_pages(name, amount, f"{path}.limits")
+        errors += _validate_entry(name, amount, f"{path}.limits", validate_name)
+        errors += _validate_huge_pages(name, amount, f"{path}.limits")
     for name, amount in requests.items():
-        found += _validate_entry(name, amount, f"{path}.requests", wrong_name)
-        found += _validate_against_limit(name, amount, limits.get(name), path)
-        found += _validate_huge_pages(name, amount, f"{path}.requests")
-    asked = limits.keys() | requests.keys()
-    if any(is_huge_page(name) for name in asked) and not asked & {"cpu", "memory"}:
-        found.append(forbidden_field(path, "HugePages require cpu or memory"))
-    return found + _validate_claims(resources.get("claims") or (), claims, f"{path}.claims")
+        errors += _validate_entry(name, amount, f"{path}.requests", validate_name)
+        errors += _validate_against_limit(name, amount, limits.get(name), path)
+        errors += _validate_huge_pages(name, amount, f"{path}.requests")
+    names = limits.keys() | requests.keys()
+    if any(is_huge_page(name) for name in names) and not names & {"cpu", "memory"}:
+        errors.append(forbidden_field(path, "HugePages require cpu or memory"))
+    return errors + _validate_claims(resources.get("claims") or (), claims, f"{path}.claims")
 
 
-def _validate_entry(name: str, amount: Quantity, path: str, wrong_name: NameValidator) -> list[FieldError]:
-    at = f"{path}[{name}]"
-    reasons = wrong_name(name, at)
+def _validate_entry(name: str, amount: Quantity, path: str, validate_name: NameValidator) -> list[FieldError]:
+    subpath = f"{path}[{name}]"
+    reasons = validate_name(name, subpath)
     if not reasons and amount.nanos >= 0 and name in _CONTAINER_RESOURCES:
         return []
-    return [*reasons, *validate_quantity(name, amount, at)]
+    return [*reasons, *validate_quantity(name, amount, subpath)]
 
 
 def _validate_huge_pages(name: str, amount: Quantity, path: str) -> list[FieldError]:
-    """Huge pages come whole."""
+    """Validate that a huge page amount is a multiple of the page size."""
     if not is_huge_page(name):
         return []
     try:
@@ -152,89 +152,91 @@ def _validate_against_limit(name: str, request: Quantity, limit: Quantity | None
     return [invalid_value(f"{path}.requests", request.text, reason)]
 
 
-def _validate_claims(claims: Collection[JsonObject], known: Collection[str], path: str) -> list[FieldError]:
-    """Which of the pod's resource claims a container uses, whole or one request of them, and none twice."""
-    found: list[FieldError] = []
+def _validate_claims(claims: Collection[JsonObject], pod_claims: Collection[str], path: str) -> list[FieldError]:
+    """Validate that a container's claims are unique and refer to resource claims of the pod."""
+    errors: list[FieldError] = []
     seen: set[str] = set()
     for index, claim in enumerate(claims):
-        at, name = f"{path}[{index}]", claim.get("name", "")
+        subpath, name = f"{path}[{index}]", claim.get("name", "")
         if not name:
-            found.append(required(at))
+            errors.append(required(subpath))
             continue
-        found += _validate_claim(name, claim.get("request", ""), seen, at)
-        if name not in known:
-            where = f": {', '.join(sorted(known))}" if known else " which is empty"
-            reason = f"must be one of the names in pod.spec.resourceClaims{where}"
-            missing = not_found_field(at, name)
-            found.append(FieldError(missing.reason, at, f"{missing.message}: {reason}"))
-    return found
+        errors += _validate_claim(name, claim.get("request", ""), seen, subpath)
+        if name not in pod_claims:
+            suffix = f": {', '.join(sorted(pod_claims))}" if pod_claims else " which is empty"
+            reason = f"must be one of the names in pod.spec.resourceClaims{suffix}"
+            missing = not_found_field(subpath, name)
+            errors.append(FieldError(missing.reason, subpath, f"{missing.message}: {reason}"))
+    return errors
 
 
 def _validate_claim(name: str, request: str, seen: set[str], path: str) -> list[FieldError]:
     if name in seen:
         return [duplicate(path, name)]
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     key = name
     if request:
-        found += [invalid_value(f"{path}.request", request, reason) for reason in validate_dns1123_label(request)]
+        errors += [invalid_value(f"{path}.request", request, reason) for reason in validate_dns1123_label(request)]
         key = f"{name}/{request}"
-        found += [duplicate(path, key)] if key in seen else []
+        errors += [duplicate(path, key)] if key in seen else []
     else:
-        found += [duplicate(path, name) for other in seen if other.partition("/")[0] == name]
+        errors += [duplicate(path, name) for other in seen if other.partition("/")[0] == name]
     seen.add(key)
-    return found
+    return errors
 
 
 def validate_pod_resource_claims(claims: Collection[JsonObject], path: str) -> list[FieldError]:
-    """Failures of `spec.resourceClaims`: names of their own, and one claim or template each."""
-    found: list[FieldError] = []
+    """Validate that `spec.resourceClaims` have unique names and exactly one source each."""
+    errors: list[FieldError] = []
     seen: set[str] = set()
     for index, claim in enumerate(claims):
-        at, name = f"{path}[{index}]", claim.get("name", "")
+        subpath, name = f"{path}[{index}]", claim.get("name", "")
         sources = [field for field in _CLAIM_SOURCES if claim.get(field) is not None]
         if not name:
-            found.append(required(f"{at}.name"))
+            errors.append(required(f"{subpath}.name"))
         elif name in seen:
-            found.append(duplicate(f"{at}.name", name))
+            errors.append(duplicate(f"{subpath}.name", name))
         else:
-            found += [invalid_value(f"{at}.name", name, reason) for reason in validate_dns1123_label(name)]
+            errors += [invalid_value(f"{subpath}.name", name, reason) for reason in validate_dns1123_label(name)]
             seen.add(name)
         if len(sources) != 1:
-            named = "at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified"
-            unnamed = "must specify one of: `resourceClaimName`, `resourceClaimTemplateName`"
-            found.append(invalid_value(at, formatting.format_resource_claim(claim), named if sources else unnamed))
+            both_set = "at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified"
+            none_set = "must specify one of: `resourceClaimName`, `resourceClaimTemplateName`"
+            errors.append(
+                invalid_value(subpath, formatting.format_resource_claim(claim), both_set if sources else none_set)
+            )
         for field in sources:
-            found += [
-                invalid_value(f"{at}.{field}", claim[field], reason)
+            errors += [
+                invalid_value(f"{subpath}.{field}", claim[field], reason)
                 for reason in validate_dns1123_subdomain(claim[field])
             ]
-    return found
+    return errors
 
 
 def validate_pod_resources(spec: JsonObject, path: str) -> list[FieldError]:
-    """Failures of `spec.resources`, which bounds what all containers together ask for."""
+    """Validate pod-level `spec.resources` and their consistency with the containers' resources."""
     resources = spec["resources"]
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if resources.get("claims") is not None:
-        found.append(forbidden_field(f"{path}.claims", "claims cannot be set for Resources at pod-level"))
-    found += validate_resources(
+        errors.append(forbidden_field(f"{path}.claims", "claims cannot be set for Resources at pod-level"))
+    errors += validate_resources(
         {key: resources[key] for key in ("limits", "requests") if key in resources},
         (),
         path,
         _validate_pod_resource_name,
     )
     requests, limits = parse_resource_list(resources.get("requests")), parse_resource_list(resources.get("limits"))
-    asked = aggregate_resources(spec, "requests")
+    totals = aggregate_resources(spec, "requests")
     for name, amount in requests.items():
-        if name in asked and asked[name].nanos > amount.nanos:
-            reason = f"must be greater than or equal to aggregate container requests of {asked[name].text}"
-            found.append(invalid_value(f"{path}.requests[{name}]", amount.text, reason))
+        if name in totals and totals[name].nanos > amount.nanos:
+            reason = f"must be greater than or equal to aggregate container requests of {totals[name].text}"
+            errors.append(invalid_value(f"{path}.requests[{name}]", amount.text, reason))
     for index, container in enumerate(spec.get("containers") or ()):
         for name, amount in parse_resource_list((container.get("resources") or {}).get("limits")).items():
             if name in limits and amount.nanos > limits[name].nanos:
                 reason = f"must be less than or equal to pod limits of {limits[name].text}"
-                found.append(invalid_value(f"{path}.containers[{index}][{name}].limits", amount.text, reason))
-    return found
+                errors.append(invalid_value(f"{path}.containers[{index}][{name}].limits", amount.text, reason))
+    return errors
 
 
 def _validate_pod_resource_name(name: str, path: str) -> list[FieldError]:
@@ -247,25 +249,25 @@ def _validate_pod_resource_name(name: str, path: str) -> list[FieldError]:
 
 
 def is_pod_level(name: str) -> bool:
-    """Whether the pod as a whole can ask for it."""
+    """Return whether a resource is supported in pod-level `spec.resources`."""
     return name in ("cpu", "memory") or is_huge_page(name)
 
 
 def aggregate_resources(spec: JsonObject, kind: str) -> dict[str, Quantity]:
-    """What the containers ask for together; an init container counts where it needs more than those beside it."""
+    """Return the peak `requests` or `limits` of a pod's containers, including init containers and sidecars."""
     total: dict[str, Quantity] = {}
     for container in spec.get("containers") or ():
         _add_resources(total, _parse_resources(container, kind))
-    beside: dict[str, Quantity] = {}
-    most: dict[str, Quantity] = {}
+    sidecars: dict[str, Quantity] = {}
+    init_peak: dict[str, Quantity] = {}
     for container in spec.get("initContainers") or ():
-        together = dict(beside)
-        _add_resources(together, _parse_resources(container, kind))
-        _max_resources(most, together)
+        combined = dict(sidecars)
+        _add_resources(combined, _parse_resources(container, kind))
+        _max_resources(init_peak, combined)
         if container.get("restartPolicy") == "Always":
-            beside = together
-    _add_resources(total, beside)
-    _max_resources(total, most)
+            sidecars = combined
+    _add_resources(total, sidecars)
+    _max_resources(total, init_peak)
     return total
 
 

@@ -1,8 +1,4 @@
-"""Validation of pods and pod templates as a whole: which part is checked when, in upstream's order.
-
-`validate_pod` is for Pod objects, `validate_pod_template` for the templates that workloads carry; both check the spec
-with `validate_pod_spec`.  Defaults must have been filled in.  Changes of a pod are in `update`.
-"""
+"""Entry points for validating defaulted pods and pod templates. Errors are reported in upstream's order."""
 
 from __future__ import annotations
 
@@ -29,7 +25,7 @@ from kube32_sim.apis.core.pod.validation.containers import (
     validate_containers,
     validate_enum,
     validate_ephemeral_containers,
-    validate_image_text,
+    validate_image_whitespace,
     validate_init_containers,
 )
 from kube32_sim.apis.core.pod.validation.env import validate_file_volumes
@@ -63,51 +59,51 @@ _NO_ACCOUNT_MSG = "must not be specified when serviceAccountName is not set"
 MAX_NAMESERVERS = 3
 MAX_SEARCH_PATHS = 32
 MAX_SEARCH_LIST_CHARS = 2048
-_PART = "_?[a-z0-9]([-_a-z0-9]*[a-z0-9])?"
-_SEARCH = rf"{_PART}(\.{_PART})*"
-_is_search = re.compile(_SEARCH).fullmatch
+_SEARCH_LABEL = "_?[a-z0-9]([-_a-z0-9]*[a-z0-9])?"
+_SEARCH_DOMAIN = rf"{_SEARCH_LABEL}(\.{_SEARCH_LABEL})*"
+_is_search_domain = re.compile(_SEARCH_DOMAIN).fullmatch
 _INVALID_SEARCH_MSG = regex_error(
     "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '_', '-' or '.', and must "
     "start and end with an alphanumeric character",
-    _SEARCH,
+    _SEARCH_DOMAIN,
     "example.com",
 )
 
 
 def validate_pod(pod: JsonObject) -> list[FieldError]:
-    """Failures of a new pod, apart from those of its metadata."""
+    """Validate a new pod, excluding generic metadata rules."""
     spec = pod["spec"]
-    found = validate_pod_object(pod)
+    errors = validate_pod_object(pod)
     if spec.get("ephemeralContainers"):
-        found.append(forbidden_field("spec.ephemeralContainers", "cannot be set on create"))
+        errors.append(forbidden_field("spec.ephemeralContainers", "cannot be set on create"))
     if spec.get("nodeName") and spec.get("schedulingGates"):
         reason = "cannot be set until all schedulingGates have been cleared"
-        found.append(forbidden_field("spec.nodeName", reason))
+        errors.append(forbidden_field("spec.nodeName", reason))
     if annotations := pod["metadata"].get("annotations"):
-        found += validate_profiles_match(annotations, spec, "spec")
-    return found
+        errors += validate_profiles_match(annotations, spec, "spec")
+    return errors
 
 
-def validate_pod_object(pod: JsonObject, excused: Collection[str] = ()) -> list[FieldError]:
-    """What holds for a pod at any time.  excused: annotations that may stay wrong."""
+def validate_pod_object(pod: JsonObject, exempt: Collection[str] = ()) -> list[FieldError]:
+    """Apply the rules for both create and update. `exempt` names annotations that may remain invalid."""
     spec, metadata = pod["spec"], pod["metadata"]
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if annotations := metadata.get("annotations"):
-        found += validate_pod_annotations(annotations, spec, "metadata.annotations", excused)
-    named = any("ephemeral" in volume for volume in spec.get("volumes") or ())  # their claims have the pod's name
+        errors += validate_pod_annotations(annotations, spec, "metadata.annotations", exempt)
+    named = any("ephemeral" in volume for volume in spec.get("volumes") or ())  # Claim names include the pod name.
     if named or not _is_valid(orjson.dumps(spec)):
-        found += validate_pod_spec(spec, "spec", pod_name=metadata.get("name", ""), is_pod=True)
+        errors += validate_pod_spec(spec, "spec", pod_name=metadata.get("name", ""), is_pod=True)
     if not spec.get("serviceAccountName") and "volumes" in spec:
-        found += _validate_token_volumes(spec)
+        errors += _validate_token_volumes(spec)
     for field in ("containers", "initContainers"):
         for index, container in enumerate(spec.get(field) or ()):
-            found += validate_image_text(container, f"spec.{field}[{index}]")
-    return found
+            errors += validate_image_whitespace(container, f"spec.{field}[{index}]")
+    return errors
 
 
 @lru_cache(maxsize=256)
 def _is_valid(spec: bytes) -> bool:
-    """Whether an encoded spec is valid under any name: the pods of a workload are many, and their specs alike."""
+    """Return whether a JSON-encoded pod spec is valid. Cached because the pods of a workload share a spec."""
     return not validate_pod_spec(orjson.loads(spec), "spec", is_pod=True)
 
 
@@ -121,67 +117,67 @@ def _validate_token_volumes(spec: JsonObject) -> list[FieldError]:
 
 
 def validate_pod_template(template: JsonObject, path: str, claims: Collection[str] = ()) -> list[FieldError]:
-    """Failures of a PodTemplateSpec.  claims: names of claims that its pods will have as volumes beside their own."""
+    """Validate a PodTemplateSpec. `claims` names additional volumes from volume claim templates."""
     metadata, spec = template.get("metadata") or {}, template.get("spec") or {}
     annotations = metadata.get("annotations")
-    found = validate_template_metadata(metadata, path)
+    errors = validate_template_metadata(metadata, path)
     if annotations:
-        found += validate_pod_annotations(annotations, spec, f"{path}.annotations")
-    found += validate_pod_spec(spec, f"{path}.spec", claims=claims)
+        errors += validate_pod_annotations(annotations, spec, f"{path}.annotations")
+    errors += validate_pod_spec(spec, f"{path}.spec", claims=claims)
     if annotations:
-        found += validate_profiles_match(annotations, spec, f"{path}.spec")
+        errors += validate_profiles_match(annotations, spec, f"{path}.spec")
     if spec.get("ephemeralContainers"):
         reason = "ephemeral containers not allowed in pod template"
-        found.append(forbidden_field(f"{path}.spec.ephemeralContainers", reason))
-    return found
+        errors.append(forbidden_field(f"{path}.spec.ephemeralContainers", reason))
+    return errors
 
 
 def validate_pod_spec(
     spec: JsonObject, path: str, *, pod_name: str = "", is_pod: bool = False, claims: Collection[str] = ()
 ) -> list[FieldError]:
-    """Failures of a PodSpec at `path`.  claims: as in `validate_pod_template`."""
-    found: list[FieldError] = []
+    """Validate a PodSpec. `claims` names additional volumes from volume claim templates."""
+    errors: list[FieldError] = []
     grace = spec.get("terminationGracePeriodSeconds")
     if grace is None:
-        found.append(required(f"{path}.terminationGracePeriodSeconds"))
+        errors.append(required(f"{path}.terminationGracePeriodSeconds"))
     volumes: dict[str, JsonObject] = {}
     if "volumes" in spec:
-        volumes, wrong = validate_volumes(spec["volumes"] or (), pod_name, f"{path}.volumes", is_pod=is_pod)
-        found += wrong
+        volumes, volume_errors = validate_volumes(spec["volumes"] or (), pod_name, f"{path}.volumes", is_pod=is_pod)
+        errors += volume_errors
     volumes |= {name: {"name": name, "persistentVolumeClaim": {"claimName": name}} for name in claims}
-    devices = frozenset(claim["name"] for claim in spec.get("resourceClaims") or () if claim.get("name"))
+    claim_names = frozenset(claim["name"] for claim in spec.get("resourceClaims") or () if claim.get("name"))
     if "resourceClaims" in spec:
-        found += validate_pod_resource_claims(spec["resourceClaims"] or (), f"{path}.resourceClaims")
-    scope = PodContext(volumes, devices, grace, spec.get("restartPolicy", ""), spec.get("hostUsers") is not False)
-    found += _validate_container_lists(spec, scope, path)
+        errors += validate_pod_resource_claims(spec["resourceClaims"] or (), f"{path}.resourceClaims")
+    context = PodContext(volumes, claim_names, grace, spec.get("restartPolicy", ""), spec.get("hostUsers") is not False)
+    errors += _validate_container_lists(spec, context, path)
     if spec.get("resources"):
-        found += validate_pod_resources(spec, f"{path}.resources")
+        errors += validate_pod_resources(spec, f"{path}.resources")
     if spec.get("hostNetwork"):
-        found += _validate_host_ports(spec, f"{path}.containers", is_pod)
-    found += validate_enum(spec.get("restartPolicy"), RESTART_POLICIES, f"{path}.restartPolicy")
-    found += validate_enum(spec.get("dnsPolicy"), DNS_POLICIES, f"{path}.dnsPolicy")
+        errors += _validate_host_ports(spec, f"{path}.containers", is_pod)
+    errors += validate_enum(spec.get("restartPolicy"), RESTART_POLICIES, f"{path}.restartPolicy")
+    errors += validate_enum(spec.get("dnsPolicy"), DNS_POLICIES, f"{path}.dnsPolicy")
     if selector := spec.get("nodeSelector"):
-        found += validate_labels(selector, f"{path}.nodeSelector")
-    found += validate_pod_security(spec, path)
-    found += _validate_placement(spec, path)
-    found += _validate_names(spec, path)
-    return found + _validate_rest(spec, path) + validate_file_volumes(spec, path)
+        errors += validate_labels(selector, f"{path}.nodeSelector")
+    errors += validate_pod_security(spec, path)
+    errors += _validate_placement(spec, path)
+    errors += _validate_names(spec, path)
+    return errors + _validate_remaining_fields(spec, path) + validate_file_volumes(spec, path)
 
 
-def _validate_container_lists(spec: JsonObject, scope: PodContext, path: str) -> list[FieldError]:
+def _validate_container_lists(spec: JsonObject, context: PodContext, path: str) -> list[FieldError]:
     containers = spec.get("containers") or ()
-    found = validate_containers(containers, scope, f"{path}.containers")
-    initial = spec.get("initContainers") or ()
-    if initial:
-        found += validate_init_containers(initial, containers, scope, f"{path}.initContainers")
+    errors = validate_containers(containers, context, f"{path}.containers")
+    init_containers = spec.get("initContainers") or ()
+    if init_containers:
+        errors += validate_init_containers(init_containers, containers, context, f"{path}.initContainers")
     if ephemeral := spec.get("ephemeralContainers"):
-        others = [*containers, *initial]
-        found += validate_ephemeral_containers(ephemeral, others, scope, f"{path}.ephemeralContainers")
-    return found
+        others = [*containers, *init_containers]
+        errors += validate_ephemeral_containers(ephemeral, others, context, f"{path}.ephemeralContainers")
+    return errors
 
 
 def _validate_host_ports(spec: JsonObject, path: str, is_pod: bool) -> list[FieldError]:
-    """In the host's network a host port is the container's port; a template may leave it open."""
+    """Validate that `hostPort` equals `containerPort` on the host network. Templates may omit `hostPort`."""
     reason = "must match `containerPort` when `hostNetwork` is true"
     return [
         invalid_value(f"{path}[{index}].ports[{number}].hostPort", port.get("hostPort", 0), reason)
@@ -192,75 +188,75 @@ def _validate_host_ports(spec: JsonObject, path: str, is_pod: bool) -> list[Fiel
 
 
 def _validate_placement(spec: JsonObject, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if affinity := spec.get("affinity"):
-        found += validate_affinity(affinity, f"{path}.affinity")
+        errors += validate_affinity(affinity, f"{path}.affinity")
     if "dnsConfig" in spec or spec.get("dnsPolicy") == "None":
-        found += validate_dns_config(spec.get("dnsConfig"), spec.get("dnsPolicy", ""), f"{path}.dnsConfig")
+        errors += validate_dns_config(spec.get("dnsConfig"), spec.get("dnsPolicy", ""), f"{path}.dnsConfig")
     if gates := spec.get("readinessGates"):
-        found += validate_readiness_gates(gates, f"{path}.readinessGates")
+        errors += validate_readiness_gates(gates, f"{path}.readinessGates")
     if gates := spec.get("schedulingGates"):
-        found += validate_scheduling_gates(gates, f"{path}.schedulingGates")
+        errors += validate_scheduling_gates(gates, f"{path}.schedulingGates")
     if constraints := spec.get("topologySpreadConstraints"):
-        found += validate_spread(constraints, f"{path}.topologySpreadConstraints")
-    found += validate_host_process(spec, path) + validate_host_users(spec, path)
+        errors += validate_spread(constraints, f"{path}.topologySpreadConstraints")
+    errors += validate_host_process(spec, path) + validate_host_users(spec, path)
     if spec.get("hostnameOverride") is not None:
-        found += _validate_hostname_override(spec["hostnameOverride"], spec, f"{path}.hostnameOverride")
-    return found
+        errors += _validate_hostname_override(spec["hostnameOverride"], spec, f"{path}.hostnameOverride")
+    return errors
 
 
 def _validate_names(spec: JsonObject, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for field, rule in (("serviceAccountName", validate_dns1123_subdomain), ("nodeName", validate_dns1123_subdomain)):
         if value := spec.get(field):
-            found += [invalid_value(f"{path}.{field}", value, reason) for reason in rule(value)]
+            errors += [invalid_value(f"{path}.{field}", value, reason) for reason in rule(value)]
     deadline = spec.get("activeDeadlineSeconds")
     if deadline is not None and not 1 <= deadline <= MAX_INT32:
-        found.append(invalid_value(f"{path}.activeDeadlineSeconds", deadline, range_error(1, MAX_INT32)))
+        errors.append(invalid_value(f"{path}.activeDeadlineSeconds", deadline, range_error(1, MAX_INT32)))
     for field in ("hostname", "subdomain"):
         if value := spec.get(field):
-            found += [invalid_value(f"{path}.{field}", value, reason) for reason in validate_dns1123_label(value)]
-    return found
+            errors += [invalid_value(f"{path}.{field}", value, reason) for reason in validate_dns1123_label(value)]
+    return errors
 
 
 def _validate_hostname_override(name: str, spec: JsonObject, path: str) -> list[FieldError]:
-    found = [
+    errors = [
         forbidden_field(path, f"may not be specified when {field} is true")
         for field in ("setHostnameAsFQDN", "hostNetwork")
         if spec.get(field)
     ]
     if len(name) > _MAX_HOSTNAME_LENGTH:
-        found.append(too_long(path, _MAX_HOSTNAME_LENGTH))
-    return found + [invalid_value(path, name, reason) for reason in validate_dns1123_subdomain(name)]
+        errors.append(too_long(path, _MAX_HOSTNAME_LENGTH))
+    return errors + [invalid_value(path, name, reason) for reason in validate_dns1123_subdomain(name)]
 
 
-def _validate_rest(spec: JsonObject, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_remaining_fields(spec: JsonObject, path: str) -> list[FieldError]:
+    errors: list[FieldError] = []
     if tolerations := spec.get("tolerations"):
-        found += validate_tolerations(tolerations, f"{path}.tolerations")
+        errors += validate_tolerations(tolerations, f"{path}.tolerations")
     for index, alias in enumerate(spec.get("hostAliases") or ()):
-        found += _validate_host_alias(alias, f"{path}.hostAliases[{index}]")
+        errors += _validate_host_alias(alias, f"{path}.hostAliases[{index}]")
     for field in ("priorityClassName", "runtimeClassName"):
         if value := spec.get(field):
-            found += [invalid_value(f"{path}.{field}", value, reason) for reason in validate_dns1123_subdomain(value)]
+            errors += [invalid_value(f"{path}.{field}", value, reason) for reason in validate_dns1123_subdomain(value)]
     if "preemptionPolicy" in spec:
-        words = ("PreemptLowerPriority", "Never")
-        found += validate_enum(spec["preemptionPolicy"], words, f"{path}.preemptionPolicy")
+        policies = ("PreemptLowerPriority", "Never")
+        errors += validate_enum(spec["preemptionPolicy"], policies, f"{path}.preemptionPolicy")
     if overhead := spec.get("overhead"):
-        found += validate_resources({"limits": overhead}, (), f"{path}.overhead")
+        errors += validate_resources({"limits": overhead}, (), f"{path}.overhead")
     if "os" in spec:
-        found += validate_operating_system(spec, path)
-    return found
+        errors += validate_operating_system(spec, path)
+    return errors
 
 
 def _validate_host_alias(alias: JsonObject, path: str) -> list[FieldError]:
-    found = validate_ip(alias.get("ip", ""), f"{path}.ip")
+    errors = validate_ip(alias.get("ip", ""), f"{path}.ip")
     for index, hostname in enumerate(alias.get("hostnames") or ()):
-        found += [
+        errors += [
             invalid_value(f"{path}.hostnames[{index}]", hostname, reason)
             for reason in validate_dns1123_subdomain(hostname)
         ]
-    return found
+    return errors
 
 
 def validate_dns_config(config: JsonObject | None, policy: str, path: str) -> list[FieldError]:
@@ -272,9 +268,9 @@ def validate_dns_config(config: JsonObject | None, policy: str, path: str) -> li
             return [required(f"{path}.nameservers", reason)]
     if config is None:
         return []
-    found = _validate_nameservers(config.get("nameservers") or [], f"{path}.nameservers")
-    found += _validate_searches(config.get("searches") or [], f"{path}.searches")
-    return found + [
+    errors = _validate_nameservers(config.get("nameservers") or [], f"{path}.nameservers")
+    errors += _validate_searches(config.get("searches") or [], f"{path}.searches")
+    return errors + [
         required(f"{path}.options[{index}]", "must not be empty")
         for index, option in enumerate(config.get("options") or ())
         if not option.get("name")
@@ -282,27 +278,27 @@ def validate_dns_config(config: JsonObject | None, policy: str, path: str) -> li
 
 
 def _validate_nameservers(servers: list[str], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if len(servers) > MAX_NAMESERVERS:
-        found.append(invalid_value(path, servers, f"must not have more than {MAX_NAMESERVERS} nameservers"))
+        errors.append(invalid_value(path, servers, f"must not have more than {MAX_NAMESERVERS} nameservers"))
     for index, server in enumerate(servers):
-        found += validate_ip(server, f"{path}[{index}]")
-    return found
+        errors += validate_ip(server, f"{path}[{index}]")
+    return errors
 
 
 def _validate_searches(searches: list[str], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if len(searches) > MAX_SEARCH_PATHS:
-        found.append(invalid_value(path, searches, f"must not have more than {MAX_SEARCH_PATHS} search paths"))
+        errors.append(invalid_value(path, searches, f"must not have more than {MAX_SEARCH_PATHS} search paths"))
     if len(" ".join(searches)) > MAX_SEARCH_LIST_CHARS:
         reason = f"must not have more than {MAX_SEARCH_LIST_CHARS} characters (including spaces) in the search list"
-        found.append(invalid_value(path, searches, reason))
+        errors.append(invalid_value(path, searches, reason))
     for index, search in enumerate(searches):
         name = search.removesuffix(".")
         if search == ".":
             continue
         if len(name) > 253:
-            found.append(invalid_value(f"{path}[{index}]", name, max_len_error(253)))
-        if not _is_search(name):
-            found.append(invalid_value(f"{path}[{index}]", name, _INVALID_SEARCH_MSG))
-    return found
+            errors.append(invalid_value(f"{path}[{index}]", name, max_len_error(253)))
+        if not _is_search_domain(name):
+            errors.append(invalid_value(f"{path}[{index}]", name, _INVALID_SEARCH_MSG))
+    return errors

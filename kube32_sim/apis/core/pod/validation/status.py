@@ -1,4 +1,4 @@
-"""Validation of what is reported about a pod."""
+"""Validate pod status updates."""
 
 from __future__ import annotations
 
@@ -27,46 +27,46 @@ from kube32_sim.apis.validation import validate_immutable
 _SYSTEM_CONDITIONS = ("PodScheduled", "Ready", "Initialized")
 _STATUS_FIELDS = ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses")
 _CONTAINER_FIELDS = ("containers", "initContainers")
-_HEALTH = ("Healthy", "Unhealthy", "Unknown")
+_HEALTH_STATES = ("Healthy", "Unhealthy", "Unknown")
 
 
 def validate_pod_status(new: JsonObject, old: JsonObject) -> list[FieldError]:
-    """Failures of a reported status."""
-    found = validate_annotation_changes(new, old)
-    status, before, spec = new.get("status", {}), old.get("status", {}), old["spec"]
+    """Validate a write to a pod's status subresource."""
+    errors = validate_annotation_changes(new, old)
+    status, old_status, spec = new.get("status", {}), old.get("status", {}), old["spec"]
     for index, condition in enumerate(status.get("conditions") or ()):
-        kind, at = condition.get("type", ""), f"status.conditions[{index}]"
-        found += _validate_generation(condition, at)
+        kind, subpath = condition.get("type", ""), f"status.conditions[{index}]"
+        errors += _validate_generation(condition, subpath)
         if kind not in _SYSTEM_CONDITIONS:
-            found += [invalid_value(f"{at}.Type", kind, reason) for reason in validate_qualified_name(kind)]
+            errors += [invalid_value(f"{subpath}.Type", kind, reason) for reason in validate_qualified_name(kind)]
     nominated = status.get("nominatedNodeName")
-    if nominated and nominated != before.get("nominatedNodeName"):
-        found += [
+    if nominated and nominated != old_status.get("nominatedNodeName"):
+        errors += [
             invalid_value("status.nominatedNodeName", nominated, reason)
             for reason in validate_dns1123_subdomain(nominated)
         ]
         if spec.get("nodeName"):
             reason = "may not be set on pods that are already bound to a node"
-            found.append(forbidden_field("status.nominatedNodeName", reason))
-    found += _validate_generation(status, "status")
-    found += validate_immutable(status.get("qosClass", ""), before.get("qosClass", ""), "status.qosClass")
-    for field, owners in zip(_STATUS_FIELDS[:2], _CONTAINER_FIELDS, strict=True):
+            errors.append(forbidden_field("status.nominatedNodeName", reason))
+    errors += _validate_generation(status, "status")
+    errors += validate_immutable(status.get("qosClass", ""), old_status.get("qosClass", ""), "status.qosClass")
+    for field, spec_field in zip(_STATUS_FIELDS[:2], _CONTAINER_FIELDS, strict=True):
         if not can_restart_all(spec):
-            found += _validate_transitions(status, before, field, spec, owners)
-    found += _validate_transitions(status, before, _STATUS_FIELDS[2], spec, "")
-    found += _validate_claims(status.get("resourceClaimStatuses") or (), spec)
+            errors += _validate_transitions(status, old_status, field, spec, spec_field)
+    errors += _validate_transitions(status, old_status, _STATUS_FIELDS[2], spec, "")
+    errors += _validate_claims(status.get("resourceClaimStatuses") or (), spec)
     if (claim := status.get("extendedResourceClaimStatus")) is not None:
-        found += _validate_extended_claim(claim, spec)
-    found += _validate_addresses(status.get("podIPs") or (), before.get("podIPs") or (), "status.podIPs")
-    found += _validate_host_addresses(status, before)
+        errors += _validate_extended_claim(claim, spec)
+    errors += _validate_addresses(status.get("podIPs") or (), old_status.get("podIPs") or (), "status.podIPs")
+    errors += _validate_host_addresses(status, old_status)
     for field in _STATUS_FIELDS:
-        found += _validate_users(status.get(field) or (), spec, f"status.{field}")
-    for field, owners in zip(_STATUS_FIELDS[:2], _CONTAINER_FIELDS, strict=True):
-        found += _validate_allocated(status.get(field) or (), spec.get(owners) or (), f"status.{field}")
-    return found + [
+        errors += _validate_users(status.get(field) or (), spec, f"status.{field}")
+    for field, spec_field in zip(_STATUS_FIELDS[:2], _CONTAINER_FIELDS, strict=True):
+        errors += _validate_allocated(status.get(field) or (), spec.get(spec_field) or (), f"status.{field}")
+    return errors + [
         forbidden_field(f"status.{_STATUS_FIELDS[2]}[{index}].allocatedResourcesStatus", _NO_ALLOCATION_MSG)
-        for index, each in enumerate(status.get(_STATUS_FIELDS[2]) or ())
-        if each.get("allocatedResourcesStatus")
+        for index, item in enumerate(status.get(_STATUS_FIELDS[2]) or ())
+        if item.get("allocatedResourcesStatus")
     ]
 
 
@@ -74,12 +74,12 @@ _NO_ALLOCATION_MSG = "must not be specified in container status"
 
 
 def pod_status_warnings(pod: JsonObject) -> list[str]:
-    """Warnings about the addresses that are reported of a pod."""
+    """Return warnings for non-canonical addresses in `podIPs` and `hostIPs`."""
     return [
         text
         for field in ("podIPs", "hostIPs")
-        for index, each in enumerate(pod.get("status", {}).get(field) or ())
-        for text in ip_warnings(each.get("ip", ""), f"status.{field}[{index}].ip")
+        for index, item in enumerate(pod.get("status", {}).get(field) or ())
+        for text in ip_warnings(item.get("ip", ""), f"status.{field}[{index}].ip")
     ]
 
 
@@ -91,28 +91,28 @@ def _validate_generation(reported: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_transitions(
-    new: JsonObject, old: JsonObject, field: str, spec: JsonObject, owners: str
+    new: JsonObject, old: JsonObject, field: str, spec: JsonObject, spec_field: str
 ) -> list[FieldError]:
-    """A container that ended and is not restarted stays ended; `owners`: the field of the spec that has it."""
+    """Reject containers that leave the terminated state although they may not be restarted."""
     containers: dict[str, JsonObject] = {}
-    for each in spec.get(owners) or ():
-        containers.setdefault(each.get("name", ""), each)
-    running = {each.get("name", "") for each in new.get(field) or () if "terminated" not in (each.get("state") or {})}
-    found: list[FieldError] = []
+    for item in spec.get(spec_field) or ():
+        containers.setdefault(item.get("name", ""), item)
+    running = {item.get("name", "") for item in new.get(field) or () if "terminated" not in (item.get("state") or {})}
+    errors: list[FieldError] = []
     for index, status in enumerate(old.get(field) or ()):
-        ended = (status.get("state") or {}).get("terminated")
+        terminated = (status.get("state") or {}).get("terminated")
         name = status.get("name", "")
-        if ended is None or name not in running:
+        if terminated is None or name not in running:
             continue
         container = containers.get(name)
-        if container is None or not should_restart(container, spec, ended.get("exitCode", 0)):
+        if container is None or not should_restart(container, spec, terminated.get("exitCode", 0)):
             reason = "may not be transitioned to non-terminated state"
-            found.append(forbidden_field(f"status.{field}[{index}].state", reason))
-    return found
+            errors.append(forbidden_field(f"status.{field}[{index}].state", reason))
+    return errors
 
 
 def can_restart_all(spec: JsonObject) -> bool:
-    """Whether the end of some container may restart all of them."""
+    """Return whether any container has a `RestartAllContainers` rule."""
     return any(
         rule.get("action") == "RestartAllContainers"
         for field in _CONTAINER_FIELDS
@@ -121,57 +121,65 @@ def can_restart_all(spec: JsonObject) -> bool:
     )
 
 
-def should_restart(container: JsonObject, spec: JsonObject, code: int) -> bool:
-    """Whether a container is started again after that exit code: by its rules, its own policy, or the pod's."""
+def should_restart(container: JsonObject, spec: JsonObject, exit_code: int) -> bool:
+    """Return whether a container restarts after an exit code, based on its rules, its policy and the pod's."""
     policy = container.get("restartPolicy")
     if policy:
         for rule in container.get("restartPolicyRules") or ():
             codes = rule.get("exitCodes") or {}
-            if (code in (codes.get("values") or ())) is (codes.get("operator") == "In"):
+            if (exit_code in (codes.get("values") or ())) is (codes.get("operator") == "In"):
                 return True
     policy = policy or spec.get("restartPolicy", "Always")
-    return policy == "Always" or (policy == "OnFailure" and code != 0)
+    return policy == "Always" or (policy == "OnFailure" and exit_code != 0)
 
 
 def _validate_claims(statuses: Sequence[JsonObject], spec: JsonObject) -> list[FieldError]:
-    known = {claim.get("name") for claim in spec.get("resourceClaims") or ()}
-    found: list[FieldError] = []
+    names = {claim.get("name") for claim in spec.get("resourceClaims") or ()}
+    errors: list[FieldError] = []
     seen: set[str] = set()
     for index, status in enumerate(statuses):
-        at, name, claim = f"status.resourceClaimStatuses[{index}].name", status.get("name", ""), "resourceClaimName"
-        if name not in known:
-            found.append(invalid_value(at, name, "must match the name of an entry in `spec.resourceClaims`"))
+        subpath, name, claim = (
+            f"status.resourceClaimStatuses[{index}].name",
+            status.get("name", ""),
+            "resourceClaimName",
+        )
+        if name not in names:
+            errors.append(invalid_value(subpath, name, "must match the name of an entry in `spec.resourceClaims`"))
         if name in seen:
-            found.append(duplicate(at, name))
+            errors.append(duplicate(subpath, name))
         seen.add(name)
         if status.get(claim) is not None:
-            at = f"status.resourceClaimStatuses[{index}].{claim}"
-            found += [invalid_value(at, status[claim], reason) for reason in validate_dns1123_subdomain(status[claim])]
-    return found
+            subpath = f"status.resourceClaimStatuses[{index}].{claim}"
+            errors += [
+                invalid_value(subpath, status[claim], reason) for reason in validate_dns1123_subdomain(status[claim])
+            ]
+    return errors
 
 
 def _validate_extended_claim(status: JsonObject, spec: JsonObject) -> list[FieldError]:
-    """The claim that stands for extended resources: which request of it is whose."""
+    """Validate that `extendedResourceClaimStatus` maps existing container requests to claim requests."""
     path, mappings = "status.extendedResourceClaimStatus", status.get("requestMappings") or ()
-    found = [] if mappings else [required(f"{path}.requestMappings", "at least one request mapping is required")]
-    containers = {each.get("name", ""): each for field in reversed(_CONTAINER_FIELDS) for each in spec.get(field) or ()}
+    errors = [] if mappings else [required(f"{path}.requestMappings", "at least one request mapping is required")]
+    containers = {item.get("name", ""): item for field in reversed(_CONTAINER_FIELDS) for item in spec.get(field) or ()}
     seen: set[tuple[str, ...]] = set()
     for index, mapping in enumerate(mappings):
-        at = f"{path}.requestMappings[{index}]"
+        subpath = f"{path}.requestMappings[{index}]"
         key = tuple(mapping.get(field, "") for field in _MAPPING_FIELDS)
         container = containers.get(key[0])
         if container is None:
-            found.append(invalid_value(f"{at}.containerName", key[0], _NO_CONTAINER_MSG))
+            errors.append(invalid_value(f"{subpath}.containerName", key[0], _NO_CONTAINER_MSG))
         elif key[1] not in ((container.get("resources") or {}).get("requests") or {}):
-            found.append(invalid_value(f"{at}.resourceName", key[1], _NO_REQUEST_MSG))
-        found += [invalid_value(f"{path}.requestName", key[2], reason) for reason in validate_dns1123_label(key[2])]
+            errors.append(invalid_value(f"{subpath}.resourceName", key[1], _NO_REQUEST_MSG))
+        errors += [invalid_value(f"{path}.requestName", key[2], reason) for reason in validate_dns1123_label(key[2])]
         if key in seen:
-            found += [duplicate(f"{at}.{field}", value) for field, value in zip(_MAPPING_FIELDS, key, strict=True)]
+            errors += [
+                duplicate(f"{subpath}.{field}", value) for field, value in zip(_MAPPING_FIELDS, key, strict=True)
+            ]
         seen.add(key)
-    at, name = f"{path}.resourceClaimName", status.get("resourceClaimName", "")
+    subpath, name = f"{path}.resourceClaimName", status.get("resourceClaimName", "")
     if not name:
-        return [*found, required(at)]
-    return found + [invalid_value(at, name, reason) for reason in validate_dns1123_subdomain(name)]
+        return [*errors, required(subpath)]
+    return errors + [invalid_value(subpath, name, reason) for reason in validate_dns1123_subdomain(name)]
 
 
 _MAPPING_FIELDS = ("containerName", "resourceName", "requestName")
@@ -183,16 +191,16 @@ _NO_REQUEST_MSG = (
 
 
 def _validate_addresses(addresses: Sequence[JsonObject], old: Sequence[JsonObject], path: str) -> list[FieldError]:
-    """One address of a family; one that is none may stay where it was."""
-    found: list[FieldError] = []
-    texts, kept = [each.get("ip", "") for each in addresses], {each.get("ip", "") for each in old}
+    """Validate a list of IPs with at most one per family. Invalid IPs that are already stored are tolerated."""
+    errors: list[FieldError] = []
+    texts, existing = [item.get("ip", "") for item in addresses], {item.get("ip", "") for item in old}
     for index, text in enumerate(texts):
-        if text not in kept:
-            found += validate_ip(text, f"{path}[{index}]")
-    if len(texts) > 2 or (len(texts) > 1 and not found and len({":" in text for text in texts}) != 2):
+        if text not in existing:
+            errors += validate_ip(text, f"{path}[{index}]")
+    if len(texts) > 2 or (len(texts) > 1 and not errors and len({":" in text for text in texts}) != 2):
         reason = "may specify no more than one IP for each IP family"
-        found.append(invalid_value(path, formatting.format_addresses(addresses), reason))
-    return found
+        errors.append(invalid_value(path, formatting.format_addresses(addresses), reason))
+    return errors
 
 
 def _validate_host_addresses(status: JsonObject, old: JsonObject) -> list[FieldError]:
@@ -200,26 +208,26 @@ def _validate_host_addresses(status: JsonObject, old: JsonObject) -> list[FieldE
     if not addresses:
         return []
     first = addresses[0].get("ip", "")
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if first != status.get("hostIP", ""):
-        found.append(invalid_value("status.hostIPs[0].ip", first, "must be equal to `hostIP`"))
-    return found + _validate_addresses(addresses, old.get("hostIPs") or (), "status.hostIPs")
+        errors.append(invalid_value("status.hostIPs[0].ip", first, "must be equal to `hostIP`"))
+    return errors + _validate_addresses(addresses, old.get("hostIPs") or (), "status.hostIPs")
 
 
 def _validate_users(statuses: Sequence[JsonObject], spec: JsonObject, path: str) -> list[FieldError]:
     windows = (spec.get("os") or {}).get("name") == "windows"
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for index, status in enumerate(statuses):
-        user, at = (status.get("user") or {}).get("linux"), f"{path}[{index}].user.linux"
+        user, subpath = (status.get("user") or {}).get("linux"), f"{path}[{index}].user.linux"
         if user is not None and windows:
-            found.append(forbidden_field(at, "cannot be set for a windows pod"))
+            errors.append(forbidden_field(subpath, "cannot be set for a windows pod"))
         elif user is not None:
-            found += [
-                invalid_value(where, number, reason)
-                for where, number in _iter_ids(user, at)
+            errors += [
+                invalid_value(id_path, number, reason)
+                for id_path, number in _iter_ids(user, subpath)
                 for reason in validate_user_or_group_id(number)
             ]
-    return found
+    return errors
 
 
 def _iter_ids(user: JsonObject, path: str) -> Iterator[tuple[str, int]]:
@@ -232,23 +240,23 @@ def _iter_ids(user: JsonObject, path: str) -> Iterator[tuple[str, int]]:
 def _validate_allocated(
     statuses: Sequence[JsonObject], containers: Sequence[JsonObject], path: str
 ) -> list[FieldError]:
-    """The health of resources that a container has, by the names it asked for them."""
+    """Validate each container's `allocatedResourcesStatus` against its requests and claims."""
     by_name = {container.get("name", ""): container for container in containers}
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for index, status in enumerate(statuses):
         container = by_name.get(status.get("name", ""))
         for number, resource in enumerate(status.get("allocatedResourcesStatus") or ()):
-            at = f"{path}[{index}].allocatedResourcesStatus[{number}]"
+            subpath = f"{path}[{index}].allocatedResourcesStatus[{number}]"
             if container is not None:
-                found += _validate_requested(resource.get("name", ""), container, f"{at}.name")
-            found += _validate_health(resource.get("resources") or (), f"{at}.resources")
-    return found
+                errors += _validate_requested(resource.get("name", ""), container, f"{subpath}.name")
+            errors += _validate_health(resource.get("resources") or (), f"{subpath}.resources")
+    return errors
 
 
 def _validate_requested(name: str, container: JsonObject, path: str) -> list[FieldError]:
     resources = container.get("resources") or {}
     if name.startswith("claim:"):
-        known = {
+        names = {
             f"claim:{claim.get('name', '')}" + (f"/{claim['request']}" if claim.get("request") else "")
             for claim in resources.get("claims") or ()
         }
@@ -257,18 +265,18 @@ def _validate_requested(name: str, container: JsonObject, path: str) -> list[Fie
             "'claim:<claimName>' if request is empty"
         )
     else:
-        known, reason = set(resources.get("requests") or ()), "must match one of the container's resource requests"
-    return [] if name in known else [invalid_value(path, name, reason)]
+        names, reason = set(resources.get("requests") or ()), "must match one of the container's resource requests"
+    return [] if name in names else [invalid_value(path, name, reason)]
 
 
 def _validate_health(resources: Sequence[JsonObject], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     seen: set[str] = set()
     for index, resource in enumerate(resources):
         health, identifier = resource.get("health", ""), resource.get("resourceID", "")
-        if health not in _HEALTH:
-            found.append(not_supported(f"{path}[{index}].health", health, _HEALTH))
+        if health not in _HEALTH_STATES:
+            errors.append(not_supported(f"{path}[{index}].health", health, _HEALTH_STATES))
         if identifier in seen:
-            found.append(duplicate(f"{path}[{index}].resourceID", identifier))
+            errors.append(duplicate(f"{path}[{index}].resourceID", identifier))
         seen.add(identifier)
-    return found
+    return errors

@@ -1,6 +1,6 @@
-"""Validation of volume sources that pods and PersistentVolumes have alike, most of them deprecated: what each must say.
+"""Validate the volume sources that pods and PersistentVolumes share.
 
-Where a PersistentVolume's differs, `apis.core.volume.sources` says how.
+Rules that are specific to PersistentVolumes are in `apis.core.volume.sources`.
 """
 
 from __future__ import annotations
@@ -32,12 +32,12 @@ _IQN = r"iqn\.\d{4}-\d{2}\.([[:alnum:]-.]+)(:[^,;*&$|\s]+)$"
 
 
 def _is_iqn(name: str) -> bool:
-    from kube32_sim.apis.apiextensions.structural.patterns import compile_matcher  # few volumes need it
+    from kube32_sim.apis.apiextensions.structural.patterns import compile_matcher  # rarely needed
 
     return compile_matcher(_IQN)(name)
 
 
-_INITIATORS: dict[str, Callable[[str], object]] = {
+_INITIATOR_MATCHERS: dict[str, Callable[[str], object]] = {
     "iqn": _is_iqn,
     "eui": re.compile(r"eui.[A-Za-z0-9]{16}").fullmatch,
     "naa": re.compile(r"naa.[A-Za-z0-9]{32}").fullmatch,
@@ -47,7 +47,7 @@ _DISK_KINDS = ("Dedicated", "Managed", "Shared")
 _MANAGED_URI = ("/subscriptions/{sub-id}/resourcegroups/{group-name}/providers/microsoft.compute/disks/{disk-id}",)
 _BLOB_URI = ("https://{account-name}.blob.core.windows.net/{container-name}/{disk-name}.vhd",)
 BAD_INITIATOR_MSG = "must be valid format"
-_NO_INITIATOR_MSG = "must be valid format starting with iqn, eui, or naa"
+_INITIATOR_PREFIX_MSG = "must be valid format starting with iqn, eui, or naa"
 _PAIRS_MSG = "must be a host:port pair or multiple pairs separated by commas"
 
 
@@ -61,16 +61,16 @@ def require_fields(*fields: str) -> Validator:
 def _validate_host_path(source: JsonObject, path: str) -> list[FieldError]:
     if not source.get("path"):
         return [required(f"{path}.path")]
-    found = validate_no_backsteps(source["path"], f"{path}.path")
+    errors = validate_no_backsteps(source["path"], f"{path}.path")
     kind = source.get("type", "")
-    return found if kind in _HOST_PATH_TYPES else [*found, not_supported(f"{path}.type", kind, _HOST_PATH_TYPES)]
+    return errors if kind in _HOST_PATH_TYPES else [*errors, not_supported(f"{path}.type", kind, _HOST_PATH_TYPES)]
 
 
 def _validate_nfs(source: JsonObject, path: str) -> list[FieldError]:
-    found = require_fields("server", "path")(source, path)
+    errors = require_fields("server", "path")(source, path)
     if not source.get("path", "").startswith("/"):
-        found.append(invalid_value(f"{path}.path", source.get("path", ""), "must be an absolute path"))
-    return found
+        errors.append(invalid_value(f"{path}.path", source.get("path", ""), "must be an absolute path"))
+    return errors
 
 
 def _validate_byte(source: JsonObject, field: str, low: int, path: str) -> list[FieldError]:
@@ -99,35 +99,37 @@ def _validate_git_repo(source: JsonObject, path: str) -> list[FieldError]:
 
 
 def _validate_iscsi(source: JsonObject, path: str) -> list[FieldError]:
-    found = require_fields("targetPortal")(source, path) + validate_iscsi_target(source, path, _NO_INITIATOR_MSG)
-    return found + validate_iscsi_initiator(source, path, _NO_INITIATOR_MSG)
+    errors = require_fields("targetPortal")(source, path) + validate_iscsi_target(source, path, _INITIATOR_PREFIX_MSG)
+    return errors + validate_iscsi_initiator(source, path, _INITIATOR_PREFIX_MSG)
 
 
-def validate_iscsi_target(source: JsonObject, path: str, unknown: str) -> list[FieldError]:
-    """What a portal is asked for.  unknown: what is said of a name of no known format."""
-    found = (
-        _validate_initiator(source["iqn"], f"{path}.iqn", unknown) if source.get("iqn") else [required(f"{path}.iqn")]
+def validate_iscsi_target(source: JsonObject, path: str, prefix_error: str) -> list[FieldError]:
+    """Validate the IQN, LUN and CHAP settings. `prefix_error` is the message for an unknown IQN prefix."""
+    errors = (
+        _validate_initiator(source["iqn"], f"{path}.iqn", prefix_error)
+        if source.get("iqn")
+        else [required(f"{path}.iqn")]
     )
-    found += _validate_byte(source, "lun", 0, path)
+    errors += _validate_byte(source, "lun", 0, path)
     if (source.get("chapAuthDiscovery") or source.get("chapAuthSession")) and source.get("secretRef") is None:
-        found.append(required(f"{path}.secretRef"))
-    return found
+        errors.append(required(f"{path}.secretRef"))
+    return errors
 
 
-def validate_iscsi_initiator(source: JsonObject, path: str, unknown: str) -> list[FieldError]:
+def validate_iscsi_initiator(source: JsonObject, path: str, prefix_error: str) -> list[FieldError]:
     name = source.get("initiatorName")
-    return [] if name is None else _validate_initiator(name, f"{path}.initiatorname", unknown)
+    return [] if name is None else _validate_initiator(name, f"{path}.initiatorname", prefix_error)
 
 
-def _validate_initiator(name: str, path: str, unknown: str) -> list[FieldError]:
-    matches = _INITIATORS.get(name[:3])
+def _validate_initiator(name: str, path: str, prefix_error: str) -> list[FieldError]:
+    matches = _INITIATOR_MATCHERS.get(name[:3])
     if matches is None:
-        return [invalid_value(path, name, unknown)]
+        return [invalid_value(path, name, prefix_error)]
     return [] if matches(name) else [invalid_value(path, name, BAD_INITIATOR_MSG)]
 
 
-def validate_portal_length(source: JsonObject, volume: str, path: str, shown: str) -> list[FieldError]:
-    """An initiator's name is made of the volume's and the portal's, and has an end.  shown: which of them is told."""
+def validate_portal_length(source: JsonObject, volume: str, path: str, reported_value: str) -> list[FieldError]:
+    """Validate the length of `<volume name>:<targetPortal>` if `initiatorName` is set."""
     text = f"{volume}:{source.get('targetPortal', '')}"
     if source.get("initiatorName") is None or byte_length(text) <= _MAX_PORTAL_LENGTH:
         return []
@@ -135,20 +137,20 @@ def validate_portal_length(source: JsonObject, volume: str, path: str, shown: st
         "Total length of <volume name>:<iscsi.targetPortal> must be under 64 characters if iscsi.initiatorName is "
         "specified."
     )
-    return [invalid_value(path, shown, reason)]
+    return [invalid_value(path, reported_value, reason)]
 
 
 def _validate_flocker(source: JsonObject, path: str) -> list[FieldError]:
     name, uid = source.get("datasetName", ""), source.get("datasetUUID", "")
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if not name and not uid:
-        found.append(required(path, "one of datasetName and datasetUUID is required"))
+        errors.append(required(path, "one of datasetName and datasetUUID is required"))
     if name and uid:
         reason = "datasetName and datasetUUID can not be specified simultaneously"
-        found.append(invalid_value(path, "resource", reason))
+        errors.append(invalid_value(path, "resource", reason))
     if "/" in name:
-        found.append(invalid_value(f"{path}.datasetName", name, "must not contain '/'"))
-    return found
+        errors.append(invalid_value(f"{path}.datasetName", name, "must not contain '/'"))
+    return errors
 
 
 def _validate_cinder(source: JsonObject, path: str) -> list[FieldError]:
@@ -157,64 +159,64 @@ def _validate_cinder(source: JsonObject, path: str) -> list[FieldError]:
 
 def _validate_quobyte(source: JsonObject, path: str) -> list[FieldError]:
     registry = source.get("registry", "")
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if not registry:
-        found.append(required(f"{path}.registry", _PAIRS_MSG))
+        errors.append(required(f"{path}.registry", _PAIRS_MSG))
     elif byte_length(source.get("tenant", "")) > _MAX_TENANT_LENGTH:
-        found.append(required(f"{path}.tenant", "must be a UUID and may not exceed a length of 64 characters"))
+        errors.append(required(f"{path}.tenant", "must be a UUID and may not exceed a length of 64 characters"))
     else:
-        wrong = [pair for pair in registry.split(",") if pair.count(":") != 1 and not pair.startswith("[")]
-        found += [invalid_value(f"{path}.registry", registry, _PAIRS_MSG) for _ in wrong]
-    return found + require_fields("volume")(source, path)
+        malformed = [pair for pair in registry.split(",") if pair.count(":") != 1 and not pair.startswith("[")]
+        errors += [invalid_value(f"{path}.registry", registry, _PAIRS_MSG) for _ in malformed]
+    return errors + require_fields("volume")(source, path)
 
 
 def _validate_fibre_channel(source: JsonObject, path: str) -> list[FieldError]:
     names, identifiers = source.get("targetWWNs") or [], source.get("wwids") or []
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if not names and not identifiers:
-        found.append(required(f"{path}.targetWWNs", "must specify either targetWWNs or wwids, but not both"))
+        errors.append(required(f"{path}.targetWWNs", "must specify either targetWWNs or wwids, but not both"))
     if names and identifiers:
         reason = "targetWWNs and wwids can not be specified simultaneously"
-        found.append(invalid_value(f"{path}.targetWWNs", names, reason))
+        errors.append(invalid_value(f"{path}.targetWWNs", names, reason))
     if names and source.get("lun") is None:
-        found.append(required(f"{path}.lun", "lun is required if targetWWNs is specified"))
+        errors.append(required(f"{path}.lun", "lun is required if targetWWNs is specified"))
     elif names:
-        found += _validate_byte(source, "lun", 0, path)
-    return found
+        errors += _validate_byte(source, "lun", 0, path)
+    return errors
 
 
 def _validate_flex_volume(source: JsonObject, path: str) -> list[FieldError]:
-    found = require_fields("driver")(source, path)
+    errors = require_fields("driver")(source, path)
     for key in sorted(source.get("options") or ()):
         namespace = f".{key.partition('/')[0].lower()}"
         if namespace.endswith((".kubernetes.io", ".k8s.io")):
             reason = "kubernetes.io and k8s.io namespaces are reserved"
-            found.append(invalid_value(f"{path}.options[{key}]", key, reason))
-    return found
+            errors.append(invalid_value(f"{path}.options[{key}]", key, reason))
+    return errors
 
 
 def _validate_azure_disk(source: JsonObject, path: str) -> list[FieldError]:
-    found = require_fields("diskName", "diskURI")(source, path)
+    errors = require_fields("diskName", "diskURI")(source, path)
     caching, kind, uri = source.get("cachingMode"), source.get("kind"), source.get("diskURI", "")
     if caching is not None and caching not in _CACHING_MODES:
-        found.append(not_supported(f"{path}.cachingMode", caching, _CACHING_MODES))
+        errors.append(not_supported(f"{path}.cachingMode", caching, _CACHING_MODES))
     if kind is not None and kind not in _DISK_KINDS:
-        found.append(not_supported(f"{path}.kind", kind, _DISK_KINDS))
+        errors.append(not_supported(f"{path}.kind", kind, _DISK_KINDS))
     if kind == "Managed" and not uri.startswith("/subscriptions/"):
-        found.append(not_supported(f"{path}.diskURI", uri, _MANAGED_URI))
+        errors.append(not_supported(f"{path}.diskURI", uri, _MANAGED_URI))
     if kind is not None and kind != "Managed" and not uri.startswith("https://"):
-        found.append(not_supported(f"{path}.diskURI", uri, _BLOB_URI))
-    return found
+        errors.append(not_supported(f"{path}.diskURI", uri, _BLOB_URI))
+    return errors
 
 
 def _validate_storage_os(source: JsonObject, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for field in ("volumeName", "volumeNamespace"):
         if value := source.get(field):
-            found += [invalid_value(f"{path}.{field}", value, reason) for reason in validate_dns1123_label(value)]
+            errors += [invalid_value(f"{path}.{field}", value, reason) for reason in validate_dns1123_label(value)]
         elif field == "volumeName":
-            found.append(required(f"{path}.{field}"))
-    return found + _validate_secret_name(source, path)
+            errors.append(required(f"{path}.{field}"))
+    return errors + _validate_secret_name(source, path)
 
 
 SOURCE_VALIDATORS: dict[str, Validator] = {
@@ -241,4 +243,3 @@ SOURCE_VALIDATORS: dict[str, Validator] = {
     "storageos": _validate_storage_os,
     "scaleIO": require_fields("gateway", "system", "volumeName"),
 }
-"""What a source must say, by its field."""

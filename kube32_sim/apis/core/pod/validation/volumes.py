@@ -1,5 +1,4 @@
-"""Validation of the volumes of a pod: one source each, and what it needs.  `volume_sources` has those of volumes
-too."""
+"""Validate pod volumes. Sources shared with PersistentVolumes are in `volume_sources`."""
 
 from __future__ import annotations
 
@@ -37,66 +36,71 @@ _SOURCES = (
     "persistentVolumeClaim rbd cinder cephfs quobyte downwardAPI fc flexVolume configMap azureFile vsphereVolume "
     "photonPersistentDisk portworxVolume azureDisk storageos projected scaleIO csi ephemeral image"
 )
-_ORDER = tuple(_SOURCES.split())
-"""The order in which upstream looks for sources: the first one found is the one checked."""
+_SOURCE_ORDER = tuple(_SOURCES.split())  # upstream's order; only the first source that is set is validated
 
 
 def validate_volumes(
     volumes: Sequence[JsonObject], pod_name: str, path: str, *, is_pod: bool = False
 ) -> tuple[dict[str, JsonObject], list[FieldError]]:
-    """(valid volume by name, failures).  pod_name is "" for templates."""
-    found: list[FieldError] = []
+    """Return the valid volumes by name and the errors of the others. `pod_name` is "" for templates."""
+    errors: list[FieldError] = []
     by_name: dict[str, JsonObject] = {}
-    made = {f"{pod_name}-{volume.get('name', '')}" for volume in volumes if pod_name and "ephemeral" in volume}
+    ephemeral_claims = {
+        f"{pod_name}-{volume.get('name', '')}" for volume in volumes if pod_name and "ephemeral" in volume
+    }
     for index, volume in enumerate(volumes):
-        at = f"{path}[{index}]"
-        wrong = validate_volume_source(volume, pod_name, at, is_pod=is_pod)
+        subpath = f"{path}[{index}]"
+        volume_errors = validate_volume_source(volume, pod_name, subpath, is_pod=is_pod)
         name = volume.get("name", "")
         if not name:
-            wrong.append(required(f"{at}.name"))
+            volume_errors.append(required(f"{subpath}.name"))
         else:
-            wrong += [invalid_value(f"{at}.name", name, reason) for reason in validate_dns1123_label(name)]
+            volume_errors += [invalid_value(f"{subpath}.name", name, reason) for reason in validate_dns1123_label(name)]
         if name in by_name:
-            wrong.append(duplicate(f"{at}.name", name))
-        if not wrong:
+            volume_errors.append(duplicate(f"{subpath}.name", name))
+        if not volume_errors:
             by_name[name] = volume
-        found += wrong
+        errors += volume_errors
         claim = (volume.get("persistentVolumeClaim") or {}).get("claimName", "")
-        if claim in made:
+        if claim in ephemeral_claims:
             reason = "must not reference a PVC that gets created for an ephemeral volume"
-            found.append(invalid_value(f"{at}.persistentVolumeClaim.claimName", claim, reason))
-    return by_name, found
+            errors.append(invalid_value(f"{subpath}.persistentVolumeClaim.claimName", claim, reason))
+    return by_name, errors
 
 
 def validate_volume_source(volume: JsonObject, pod_name: str, path: str, *, is_pod: bool = False) -> list[FieldError]:
-    kinds = [kind for kind in _ORDER if kind in volume] if len(volume) > 2 else [key for key in volume if key != "name"]
+    kinds = (
+        [kind for kind in _SOURCE_ORDER if kind in volume]
+        if len(volume) > 2
+        else [key for key in volume if key != "name"]
+    )
     if not kinds:
         return [required(path, "must specify a volume type")]
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     first, name = kinds[0], volume.get("name", "")
     check = _VALIDATORS.get(first)
     if check is not None:
-        found += check(volume[first] or {}, f"{path}.{_VALIDATION_PATHS.get(first, first)}")
+        errors += check(volume[first] or {}, f"{path}.{_VALIDATION_PATHS.get(first, first)}")
     for kind in kinds:
         if kind != first:
             reason = "may not specify more than 1 volume type"
-            found.append(forbidden_field(f"{path}.{_FORBIDDEN_PATHS.get(kind, kind)}", reason))
+            errors.append(forbidden_field(f"{path}.{_FORBIDDEN_PATHS.get(kind, kind)}", reason))
         if kind == "iscsi":
-            found += validate_portal_length(volume[kind] or {}, name, f"{path}.name", name)
+            errors += validate_portal_length(volume[kind] or {}, name, f"{path}.name", name)
     if first == "ephemeral" and pod_name and name:
         claim = f"{pod_name}-{name}"
-        found += [
+        errors += [
             invalid_value(f"{path}.name", name, f'PVC name "{claim}": {reason}')
             for reason in validate_dns1123_subdomain(claim)
         ]
     if first == "image" and is_pod and not (volume[first] or {}).get("reference"):
-        found.insert(0, required(f"{path}.image.reference"))
-    return found
+        errors.insert(0, required(f"{path}.image.reference"))
+    return errors
 
 
 _VALIDATION_PATHS = {"gcePersistentDisk": "persistentDisk"}
 _FORBIDDEN_PATHS = {"cephfs": "cephFS", "downwardAPI": "downwarAPI"}
-"""Where upstream's paths differ from the fields."""
+"""These error paths differ from the field names, exactly as upstream spells them."""
 
 
 def _validate_empty_dir(source: JsonObject, path: str) -> list[FieldError]:
@@ -112,14 +116,14 @@ def _validate_mode(source: JsonObject, field: str, path: str) -> list[FieldError
 
 
 def _validate_items(source: JsonObject, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for index, item in enumerate(source.get("items") or ()):
-        at = f"{path}.items[{index}]"
+        subpath = f"{path}.items[{index}]"
         if not item.get("key"):
-            found.append(required(f"{at}.key"))
-        found += _validate_file_path(item.get("path", ""), f"{at}.path")
-        found += _validate_mode(item, "mode", at)
-    return found
+            errors.append(required(f"{subpath}.key"))
+        errors += _validate_file_path(item.get("path", ""), f"{subpath}.path")
+        errors += _validate_mode(item, "mode", subpath)
+    return errors
 
 
 def _validate_file_path(text: str, path: str) -> list[FieldError]:
@@ -127,108 +131,111 @@ def _validate_file_path(text: str, path: str) -> list[FieldError]:
 
 
 def _validate_secret(source: JsonObject, path: str) -> list[FieldError]:
-    found = [] if source.get("secretName") else [required(f"{path}.secretName")]
-    return found + _validate_mode(source, "defaultMode", path) + _validate_items(source, path)
+    errors = [] if source.get("secretName") else [required(f"{path}.secretName")]
+    return errors + _validate_mode(source, "defaultMode", path) + _validate_items(source, path)
 
 
 def _validate_config_map(source: JsonObject, path: str) -> list[FieldError]:
-    found = [] if source.get("name") else [required(f"{path}.name")]
-    return found + _validate_mode(source, "defaultMode", path) + _validate_items(source, path)
+    errors = [] if source.get("name") else [required(f"{path}.name")]
+    return errors + _validate_mode(source, "defaultMode", path) + _validate_items(source, path)
 
 
 def _validate_downward(source: JsonObject, path: str) -> list[FieldError]:
-    found = _validate_mode(source, "defaultMode", path)
+    errors = _validate_mode(source, "defaultMode", path)
     for item in source.get("items") or ():
-        found += _validate_downward_file(item, path)
-    return found
+        errors += _validate_downward_file(item, path)
+    return errors
 
 
 def _validate_downward_file(item: JsonObject, path: str) -> list[FieldError]:
-    found = _validate_file_path(item.get("path", ""), f"{path}.path")
+    errors = _validate_file_path(item.get("path", ""), f"{path}.path")
     if "fieldRef" in item:
-        found += validate_field_reference(item["fieldRef"], VOLUME_FIELDS, f"{path}.fieldRef")
+        errors += validate_field_reference(item["fieldRef"], VOLUME_FIELDS, f"{path}.fieldRef")
         if "resourceFieldRef" in item:
             reason = "fieldRef and resourceFieldRef can not be specified simultaneously"
-            found.append(invalid_value(path, "resource", reason))
+            errors.append(invalid_value(path, "resource", reason))
     elif "resourceFieldRef" in item:
-        found += validate_resource_reference(item["resourceFieldRef"], True, f"{path}.resourceFieldRef")
+        errors += validate_resource_reference(item["resourceFieldRef"], True, f"{path}.resourceFieldRef")
     else:
-        found.append(required(path, "one of fieldRef and resourceFieldRef is required"))
-    return found + _validate_mode(item, "mode", path)
+        errors.append(required(path, "one of fieldRef and resourceFieldRef is required"))
+    return errors + _validate_mode(item, "mode", path)
 
 
 def _validate_projected(source: JsonObject, path: str) -> list[FieldError]:
-    found = _validate_mode(source, "defaultMode", path)
+    errors = _validate_mode(source, "defaultMode", path)
     seen: set[str] = set()
-    for index, part in enumerate(source.get("sources") or ()):
-        at = f"{path}.sources[{index}]"
+    for index, projection in enumerate(source.get("sources") or ()):
+        subpath = f"{path}.sources[{index}]"
         for kind in ("secret", "configMap"):
-            if kind in part:
-                found += _validate_projected_items(part[kind] or {}, seen, f"{at}.{kind}", path)
-        if "downwardAPI" in part:
-            for item in (part["downwardAPI"] or {}).get("items") or ():
-                found += _validate_downward_file(item, f"{at}.downwardAPI")
-                found += _validate_unique_path(item.get("path", ""), item.get("path", ""), seen, path)
-        if "serviceAccountToken" in part:
-            found += _validate_token(part["serviceAccountToken"] or {}, f"{at}.serviceAccountToken", path)
-        if len(part) > 1:
-            found.append(forbidden_field(at, "may not specify more than 1 volume type per source"))
-    return found
+            if kind in projection:
+                errors += _validate_projected_items(projection[kind] or {}, seen, f"{subpath}.{kind}", path)
+        if "downwardAPI" in projection:
+            for item in (projection["downwardAPI"] or {}).get("items") or ():
+                errors += _validate_downward_file(item, f"{subpath}.downwardAPI")
+                errors += _validate_unique_path(item.get("path", ""), item.get("path", ""), seen, path)
+        if "serviceAccountToken" in projection:
+            errors += _validate_token(projection["serviceAccountToken"] or {}, f"{subpath}.serviceAccountToken", path)
+        if len(projection) > 1:
+            errors.append(forbidden_field(subpath, "may not specify more than 1 volume type per source"))
+    return errors
 
 
-def _validate_projected_items(source: JsonObject, seen: set[str], at: str, path: str) -> list[FieldError]:
+def _validate_projected_items(source: JsonObject, seen: set[str], subpath: str, path: str) -> list[FieldError]:
     name = source.get("name", "")
-    found = [] if name else [required(f"{at}.name")]
-    found += _validate_items(source, at)
+    errors = [] if name else [required(f"{subpath}.name")]
+    errors += _validate_items(source, subpath)
     for item in source.get("items") or ():
-        found += _validate_unique_path(item.get("path", ""), name, seen, path)
-    return found
+        errors += _validate_unique_path(item.get("path", ""), name, seen, path)
+    return errors
 
 
-def _validate_unique_path(target: str, shown: str, seen: set[str], path: str) -> list[FieldError]:
+def _validate_unique_path(target: str, reported_value: str, seen: set[str], path: str) -> list[FieldError]:
     if target and target in seen:
-        return [invalid_value(path, shown, "conflicting duplicate paths")]
+        return [invalid_value(path, reported_value, "conflicting duplicate paths")]
     seen.add(target)
     return []
 
 
-def _validate_token(source: JsonObject, at: str, path: str) -> list[FieldError]:
+def _validate_token(source: JsonObject, subpath: str, path: str) -> list[FieldError]:
     seconds = source.get("expirationSeconds", 0)
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if seconds < 600:
         reason = "may not specify a duration less than 10 minutes"
-        found.append(invalid_value(f"{at}.expirationSeconds", seconds, reason))
+        errors.append(invalid_value(f"{subpath}.expirationSeconds", seconds, reason))
     if seconds > 1 << 32:
         reason = "may not specify a duration larger than 2^32 seconds"
-        found.append(invalid_value(f"{at}.expirationSeconds", seconds, reason))
-    return found + _validate_file_path(source.get("path", ""), f"{path}.path")
+        errors.append(invalid_value(f"{subpath}.expirationSeconds", seconds, reason))
+    return errors + _validate_file_path(source.get("path", ""), f"{path}.path")
 
 
 def _validate_csi(source: JsonObject, path: str) -> list[FieldError]:
-    found, secret = validate_driver_name(source.get("driver", ""), f"{path}.driver"), source.get("nodePublishSecretRef")
+    errors, secret = (
+        validate_driver_name(source.get("driver", ""), f"{path}.driver"),
+        source.get("nodePublishSecretRef"),
+    )
     if secret is not None and not secret.get("name"):
-        found.append(required(f"{path}.nodePublishSecretRef.name"))
+        errors.append(required(f"{path}.nodePublishSecretRef.name"))
     elif secret is not None:
-        found += [
+        errors += [
             invalid_value(f"{path}.name", secret["name"], reason)
             for reason in validate_dns1123_subdomain(secret["name"])
         ]
-    return found
+    return errors
 
 
 def _validate_ephemeral(source: JsonObject, path: str) -> list[FieldError]:
     template = source.get("volumeClaimTemplate")
     if template is None:
         return [required(f"{path}.volumeClaimTemplate")]
-    at, metadata = f"{path}.volumeClaimTemplate", template.get("metadata") or {}
-    found = validate_annotations(metadata.get("annotations") or {}, f"{at}.metadata.annotations")
-    found += validate_labels(metadata.get("labels") or {}, f"{at}.metadata.labels")
-    found += [
-        forbidden_field(f"{at}.metadata.{field}", "cannot be set")
+    subpath, metadata = f"{path}.volumeClaimTemplate", template.get("metadata") or {}
+    errors = validate_annotations(metadata.get("annotations") or {}, f"{subpath}.metadata.annotations")
+    errors += validate_labels(metadata.get("labels") or {}, f"{subpath}.metadata.labels")
+    errors += [
+        forbidden_field(f"{subpath}.metadata.{field}", "cannot be set")
         for field in _METADATA_FIELDS.split()
         if metadata.get(field)
     ]
-    return found + validate_claim(template.get("spec") or {}, f"{at}.spec")
+    return errors + validate_claim(template.get("spec") or {}, f"{subpath}.spec")
 
 
 _METADATA_FIELDS = (
