@@ -1,7 +1,6 @@
-"""A store that begins with what another has at this moment, and goes its own way from there.
+"""Clone any store into an independent in-memory store.
 
-Objects and events never change, so both hold the same ones; only the containers in which they are found are copied:
-some hundred bytes an object.  Whatever kept the bytes of the first, the branch is in memory.
+Objects and events are immutable and therefore shared. Copying the indexes costs a few hundred bytes per object.
 """
 
 from __future__ import annotations
@@ -15,15 +14,15 @@ from kube32_sim.storage.memory import Bucket, MemoryStore
 
 
 class ClonedStore(MemoryStore):
-    """Made by `clone_store`.  Its listeners are its own, and so is the room for decoded objects."""
+    """In-memory copy of a store with its own listeners and decode cache. Created by `clone_store`."""
 
     def __init__(self, table: ResourceTable, clock: Clock) -> None:
         super().__init__(table, clock)
         self._inherited_fields: dict[GroupResource, tuple[str, ...]] = {}
-        """Types whose rows the table of the branch may not have yet, by the fields that are read: objects fit them."""
+        """The selectable and indexed fields that the copied objects of each type were stored with."""
 
-    def take(self, other: MemoryStore, table: ResourceTable) -> None:
-        """All that another store holds: once, before anything else."""
+    def copy_from(self, other: MemoryStore, table: ResourceTable) -> None:
+        """Copy the objects and history of another store. Call this once, before any other method."""
         self.revision = self.last_revision = other.revision
         self._limits = other._limits
         self._buckets.oldest = other._buckets.oldest
@@ -37,9 +36,9 @@ class ClonedStore(MemoryStore):
         self._owned = {uid: owned.copy() for uid, owned in other._owned.items()}
 
     def update_type(
-        self, group_resource: GroupResource, resource_type: ResourceType, change: Callable[[JsonObject], JsonObject]
+        self, group_resource: GroupResource, resource_type: ResourceType, convert: Callable[[JsonObject], JsonObject]
     ) -> None:
-        """The first time the row is the one that the objects are made for: a definition's that came with them."""
+        """Update a resource type, but skip rebuilding its objects when a copied CRD is first registered."""
         bucket = self._buckets.get(group_resource)
         if bucket is not None and self._inherited_fields.pop(group_resource, None) == (
             *resource_type.fields,
@@ -49,23 +48,23 @@ class ClonedStore(MemoryStore):
             bucket.update_type(resource_type)
             bucket.indexes = indexes
             return
-        super().update_type(group_resource, resource_type, change)
+        super().update_type(group_resource, resource_type, convert)
 
 
 def clone_store(store: MemoryStore, table: ResourceTable, clock: Clock) -> ClonedStore:
-    """What a store holds now, at once: no turn of anybody else comes between.
+    """Clone the current state of a store without yielding to the event loop.
 
-    table: of the branch, for types come and go on either side.  clock: as late as that of the store.
+    `table` and `clock` belong to the clone. The clock must not be behind that of the original.
     """
-    made = ClonedStore(table, clock)
-    made.take(store, table)
-    return made
+    clone = ClonedStore(table, clock)
+    clone.copy_from(store, table)
+    return clone
 
 
 def _copy_bucket(bucket: Bucket) -> Bucket:
-    made = Bucket(bucket.group_resource, bucket.resource_type)
-    made.objects.update(bucket.objects)
-    made.indexes = {place: entries.copy() for place, entries in bucket.indexes.items()}
-    made.events = bucket.events.copy()
-    made.oldest = bucket.oldest
-    return made
+    clone = Bucket(bucket.group_resource, bucket.resource_type)
+    clone.objects.update(bucket.objects)
+    clone.indexes = {index_key: entries.copy() for index_key, entries in bucket.indexes.items()}
+    clone.events = bucket.events.copy()
+    clone.oldest = bucket.oldest
+    return clone

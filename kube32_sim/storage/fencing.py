@@ -1,13 +1,8 @@
-"""Fencing: who was the leader and is no longer writes nothing more, whatever it still believes.
+"""Prevent a former leader from writing to a shared store.
 
-A store that several processes share keeps beside its objects the term of the present leader: any text that is another
-one each time (say, the holder's identity and a number that rises).  Who takes the lead writes its Lease `taking` the
-term: Lease and term are stored in one transaction, or neither is.  What a leader writes, it writes `leading` under its
-term: such a write is stored only if that term is still the present one in that moment; otherwise it raises
-`LeadershipLostError`.
-
-Both hold for everything awaited within them, and for tasks started within them, which copy the context.  Stores that
-belong to one process do not look.
+The store holds the current leader's term, a unique string. A new leader writes its Lease inside `acquire_term`, which
+stores the Lease and the term in one transaction. Writes inside `fence_writes` succeed only while the term is current.
+Child tasks inherit both contexts. Single-process stores ignore them.
 """
 
 from __future__ import annotations
@@ -18,14 +13,12 @@ from contextvars import ContextVar
 
 from kube32_sim.storage.interface import StoreUnavailableError
 
-CURRENT_TERM: ContextVar[str] = ContextVar("leading", default="")
-"""The term under which is written; "": under none, nothing is asked of the write."""
-ACQUIRING_TERM: ContextVar[str] = ContextVar("taking", default="")
-"""The term that begins with the next write."""
+CURRENT_TERM: ContextVar[str] = ContextVar("current_term", default="")  # empty if writes are not fenced
+ACQUIRING_TERM: ContextVar[str] = ContextVar("acquiring_term", default="")  # stored with the next write
 
 
 class LeadershipLostError(StoreUnavailableError):
-    """Another has taken the lead since; nothing was written."""
+    """A write was rejected because another process has become the leader."""
 
     def __init__(self, term: str) -> None:
         super().__init__(f"this process is no longer the leader (its term was {term!r}); nothing was written")
@@ -34,7 +27,7 @@ class LeadershipLostError(StoreUnavailableError):
 
 @contextmanager
 def fence_writes(term: str) -> Iterator[None]:
-    """Writes within are stored only while `term` is the one taken last; they raise Deposed then."""
+    """Make writes in this context raise `LeadershipLostError` unless `term` is still current."""
     token = CURRENT_TERM.set(term)
     try:
         yield
@@ -44,7 +37,7 @@ def fence_writes(term: str) -> Iterator[None]:
 
 @contextmanager
 def acquire_term(term: str) -> Iterator[None]:
-    """Each create or update within (there should be one: the Lease) makes `term` the present one as it is stored."""
+    """Make `term` current atomically with each create or update in this context, normally that of the Lease."""
     token = ACQUIRING_TERM.set(term)
     try:
         yield

@@ -1,4 +1,4 @@
-"""Making much at once without Python's garbage collector, which would look at all of it again and again."""
+"""Pause Python's cyclic garbage collector during bulk allocation."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from contextlib import contextmanager
 
 @contextmanager
 def pause_gc() -> Iterator[None]:
-    """What is made of many objects holds no cycles, and looking for some takes half of the time."""
+    """Disable the collector, which would otherwise take half the time of loading many acyclic objects."""
     enabled = gc.isenabled()
     gc.disable()
     try:

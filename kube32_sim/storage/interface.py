@@ -1,13 +1,11 @@
-"""What every store promises, whatever keeps the bytes: memory, a SQLite file, etcd.
+"""Define the interface of the memory, SQLite and etcd stores.
 
-A store holds immutable `ObjectRevision` objects under (storage, key), hands out one monotonic revision over all of
-them, and keeps the most recent events so that a watch can start in the past.  Reads are answered at once from memory.
+A store holds immutable objects by group-resource and key, assigns one increasing revision across all of them, and
+retains recent events so that watches can start in the past. Reads are synchronous and served from memory.
 
-There are two kinds.  In one, a write is done the moment it is decided, and whoever is told outside waits until it is
-kept for good (`kept`); between reading the current object and appending the new one nothing else runs.  The other
-(`optimistic`) shares its objects with other processes: a write is decided on what this process knows, and where that
-was outrun it is decided anew, so the functions passed to `update` and `delete` may be called again; decisions that rest
-on more than the one object are made while nobody else makes them (`deciding`).
+A single-process store applies a write without yielding to the event loop. Call `wait_until_durable` before exposing the
+result to a client. An `optimistic` store is shared with other processes and retries on conflicts, so the callbacks of
+`update` and `delete` may run more than once. Writes that depend on other objects must use `guard`.
 """
 
 from __future__ import annotations
@@ -26,55 +24,52 @@ if TYPE_CHECKING:
 
 
 class KeyExistsError(Exception):
-    """create: something is stored under that key already."""
+    """An object is already stored under the key."""
 
 
 class KeyNotFoundError(Exception):
-    """update, delete: nothing is stored under that key."""
+    """No object is stored under the key."""
 
 
 class CompactedError(Exception):
-    """The history asked for is no longer kept.  `oldest`: the oldest revision a watch may start after."""
+    """The requested revision has been compacted. `oldest` is the earliest one that a watch may start from."""
 
     def __init__(self, requested: int, oldest: int) -> None:
-        super().__init__(f"revision {requested} is compacted; oldest kept is {oldest}")
+        super().__init__(f"revision {requested} has been compacted; the oldest available revision is {oldest}")
         self.requested = requested
         self.oldest = oldest
 
 
 class StoreUnavailableError(ApiError):
-    """What is written cannot be kept now, and is not done; the message says why."""
+    """The store is temporarily unable to serve the request (HTTP 503)."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(503, "ServiceUnavailable", reason)
 
 
 class StoreError(Exception):
-    """A store that cannot be opened; the message names it, says why and what to do.  Nothing in it was changed."""
+    """The store cannot be opened or used. The message gives the cause and the remedy."""
 
 
 class TransactionConflictError(Exception):
-    """Others have decided on the same things meanwhile: decide anew.  Nothing was written."""
+    """A guarded write conflicted with another process. Nothing was written, and the caller should start over."""
 
 
 class Remove:
-    """Returned by an `update` function: the object goes, in the state it was last stored in."""
+    """Marker that an updater returns to delete the object in its last stored state."""
 
 
 class HeartbeatWriter(Protocol):
-    """Writes the heartbeats of one object, at once and without a word to those who subscribed to changes that matter.
-
-    revision: of the object after the last beat.
-    """
+    """Synchronous fast path for one object's heartbeats. Only heartbeat subscribers are notified."""
 
     revision: int
 
-    def beat(self, text: str) -> bool:
-        """Write a new time.  False where anybody else has written the object meanwhile: this pulse is over then."""
+    def beat(self, timestamp: str) -> bool:
+        """Write a new timestamp. Return false if this writer is no longer valid, such as after another write."""
 
 
 class ObjectRevision(Protocol):
-    """One revision of one object.  Never changes."""
+    """An immutable revision of an object."""
 
     group_resource: GroupResource
     key: str
@@ -82,25 +77,22 @@ class ObjectRevision(Protocol):
     name: str
     uid: str
     revision: int
-    raw: bytes
-    """JSON without apiVersion and kind, metadata first, resourceVersion first in it."""
+    raw: bytes  # JSON without apiVersion and kind, starting with metadata.resourceVersion
     labels: dict[str, str]
-    fields: dict[str, str]
-    """Selectable fields besides metadata.name and metadata.namespace."""
-    owners: tuple[str, ...]
-    """uids of the ownerReferences."""
+    fields: dict[str, str]  # selectable fields
+    owners: tuple[str, ...]  # UIDs from ownerReferences
     deleting: bool
 
     def object(self) -> JsonObject:
-        """The object, shared: never change it."""
+        """Return the shared decoded object, which must not be mutated."""
 
     def copy(self) -> JsonObject:
-        """The object, a fresh copy that the caller owns."""
+        """Return a new decoded copy that the caller may mutate."""
 
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """What a write did.  `changed` is False for an update that changed nothing."""
+    """The result of a write. `changed` is false for a no-op update."""
 
     stored: StoredObject
     previous: StoredObject | None
@@ -108,152 +100,154 @@ class Change:
 
 
 Updater = Callable[["StoredObject"], JsonObject | Remove | None]
-"""(current Stored) -> the new object, `Remove`, or None for no change; raises to refuse."""
+"""Returns the new object, `Remove()` to delete it, or None for no change. Raises to reject the write."""
 
 
 class Store(Protocol):
-    """Types are named by their storage, objects by key: `namespace/name`, or `name` where cluster-scoped."""
+    """Object storage. A key is `namespace/name`, or `name` for a cluster-scoped object."""
 
-    revision: int
-    """Of the newest event, whatever its type."""
-    optimistic: bool
-    """Others write to it too (see above)."""
-    deferred: bool
-    """A write is done before it is kept for good, and may be undone until then."""
-
-    # the present
+    revision: int  # the latest revision across all resource types
+    optimistic: bool  # other processes also write to this store
+    deferred: bool  # writes are visible before they are durable, and may be rolled back until then
 
     def get(self, group_resource: GroupResource, key: str) -> StoredObject | None: ...
 
     def list(self, group_resource: GroupResource, namespace: str = "") -> Sequence[StoredObject]:
-        """In key order."""
+        """Return the objects of one namespace, or of all namespaces, in key order."""
 
     def list_unordered(self, group_resource: GroupResource) -> Iterable[StoredObject]:
-        """Everywhere, in no order, as quickly as can be."""
+        """Return all objects of a type in arbitrary order, which is faster than `list`."""
 
     def by_field(self, group_resource: GroupResource, field: str, value: str) -> Sequence[StoredObject]:
-        """In key order; the field is one of `indexed`."""
+        """Return the objects whose indexed `field` equals `value`, in key order."""
 
     def by_owner(self, uid: str) -> Sequence[StoredObject]:
-        """Objects of any type that name the uid among their ownerReferences."""
+        """Return the objects of any type that have an owner reference to `uid`."""
 
     def by_uid(self, uid: str) -> StoredObject | None: ...
 
     def indexed_fields(self, group_resource: GroupResource) -> Sequence[str]:
-        """The fields by which objects of a type are found."""
+        """Return the fields that `by_field` supports for a type."""
 
     def group_resources(self) -> Sequence[GroupResource]:
-        """Types of which something is or was stored."""
+        """Return the types for which the store may hold objects or history."""
 
     def count(self, group_resource: GroupResource) -> int: ...
 
-    def count_in(self, group_resource: GroupResource, namespace: str) -> int: ...
+    def count_in(self, group_resource: GroupResource, namespace: str) -> int:
+        """Count the objects in a namespace, or in all namespaces if it is empty."""
 
-    def count_after(self, group_resource: GroupResource, namespace: str, after: str) -> int: ...
-
-    # the past
+    def count_after(self, group_resource: GroupResource, namespace: str, after: str) -> int:
+        """Count the objects whose keys sort after `after`, optionally within a namespace."""
 
     def page(
         self, group_resource: GroupResource, namespace: str, revision: int, after: str | None = None
     ) -> Iterator[StoredObject]:
-        """Objects as of a revision in key order, from beyond the key `after`; raises Compacted."""
+        """Iterate in key order over the objects as of `revision`, starting after the key `after`.
+
+        Raises:
+            CompactedError: The revision is too old.
+        """
 
     def events_since(self, group_resource: GroupResource, revision: int) -> Sequence[Event]:
-        """Events of a type with a greater revision, oldest first; raises Compacted."""
+        """Return a type's events after `revision`, oldest first. Raise `CompactedError` if it is too old."""
 
     def oldest(self, group_resource: GroupResource) -> int:
-        """A watch of the type may start after this revision, or any later one."""
+        """Return the earliest revision that a watch of this type may start from."""
 
     def compact(self, revision: int) -> None:
-        """Forget the events up to and with a revision."""
-
-    # durability
+        """Discard all events up to and including `revision`."""
 
     @property
     def durable_revision(self) -> int:
-        """The newest revision that is kept for good; what is later may still be undone, as if it had never been."""
+        """The latest durable revision. Later revisions may still be rolled back."""
 
     @property
     def health_error(self) -> str:
-        """What keeps it from working at the moment; "" while it does."""
+        """The reason why the store is unhealthy, or "" if it is healthy."""
 
     async def wait_until_durable(self, revision: int) -> None:
-        """Wait until everything up to a revision is kept for good; raises Unavailable where that was undone."""
+        """Wait until `revision` is durable. Raise `StoreUnavailableError` if it is rolled back."""
 
     def was_rolled_back(self, revision: int) -> bool:
-        """Whether it could not be kept, so that it is as if it had never been."""
+        """Return whether `revision` was rolled back after a failed commit."""
 
     async def wait_for_revision(self, revision: int) -> bool:
-        """Wait (not for long) until the store has heard of a revision; False where it has not."""
+        """Wait briefly until the store reaches `revision`. Return false on timeout."""
 
-    async def get_or_create_private(self, name: str, make: Callable[[], bytes]) -> bytes:
-        """What is kept under a name besides the objects (keys, certificates), made at the first time.
-
-        Kept for good when this answers.
-        """
+    async def get_or_create_private(self, name: str, factory: Callable[[], bytes]) -> bytes:
+        """Return a durable internal value, such as a signing key, creating it with `factory` on first use."""
 
     async def persist_time(self, now: float) -> None:
-        """Keep the time that a virtual clock has reached (seconds since 1970); raises Unavailable."""
+        """Persist the virtual clock's Unix time. Raise `StoreUnavailableError` on failure."""
 
     async def close(self) -> None:
-        """Everything written is kept when this answers; nothing is written any more."""
-
-    # writes
+        """Flush pending writes and close the store."""
 
     def atomic(self) -> AbstractContextManager[None]:
-        """What is written meanwhile is kept for good as a whole or undone, where writes are `deferred`.
+        """Group the enclosed writes into one commit if the store is `deferred`.
 
-        Nothing else may have its turn before the end.
+        The block must not yield to the event loop.
         """
 
     def guard(self, *subjects: str) -> AbstractAsyncContextManager[None]:
-        """While it lasts nobody else in this process decides on these (say "nodes"), where writes can be outrun.
+        """Serialize writes that depend on the given subjects, such as "nodes", in an `optimistic` store.
 
-        What is written meanwhile is written only if nobody elsewhere has written about the same subjects since.
+        The block holds a local lock. Its writes conflict if another process has written under the same subjects.
         """
 
     def invalidate_guards(self, *subjects: str) -> AbstractAsyncContextManager[None]:
-        """What is written meanwhile rests on nothing, but whoever decides on these without knowing it is outrun."""
+        """Make concurrent `guard` blocks on these subjects conflict with the enclosed, unguarded writes."""
 
     async def create(self, group_resource: GroupResource, key: str, obj: JsonObject) -> Change:
-        """Raises KeyExistsError."""
+        """Store a new object. Raise `KeyExistsError` if the key is in use."""
 
     async def create_encoded(self, group_resource: GroupResource, key: str, encoded: EncodedObject) -> Change:
-        """The same, of an object that is encoded already.  Its values are those of the type's selectable fields."""
+        """Store a new object that is already encoded. Raise `KeyExistsError` if the key is in use."""
 
     async def update(self, group_resource: GroupResource, key: str, updater: Updater, *, force: bool = False) -> Change:
-        """Raises KeyNotFoundError, and what `updater` raises.  force: a write that changes nothing is a new revision
-        too."""
+        """Update an object atomically.
+
+        Args:
+            updater: Computes the new object from the current one. Its exceptions propagate to the caller.
+            force: Create a new revision even if the object is unchanged.
+
+        Raises:
+            KeyNotFoundError: No object is stored under `key`.
+        """
 
     async def delete(self, group_resource: GroupResource, key: str, check: Callable[[StoredObject], None]) -> Change:
-        """Raises KeyNotFoundError, and what `check` raises."""
+        """Delete an object unless `check` raises. Raise `KeyNotFoundError` if it does not exist."""
 
     def update_type(
-        self, group_resource: GroupResource, resource_type: ResourceType, change: Callable[[JsonObject], JsonObject]
+        self, group_resource: GroupResource, resource_type: ResourceType, convert: Callable[[JsonObject], JsonObject]
     ) -> None:
-        """A type's row is another one now: fields are read anew.
+        """Replace a type's definition and reindex its objects.
 
-        change: what an object is from now on, of a copy of what it was; this is no write, and no revision.
+        Each object is replaced by the result of calling `convert` on a copy. This creates no revision or event.
         """
 
     def heartbeat_writer(
         self, group_resource: GroupResource, key: str, revision: int, heartbeat: Heartbeat
     ) -> HeartbeatWriter | None:
-        """The pulse of an object that is of this revision and tells of its last heartbeat in this way.
+        """Return a heartbeat writer for an object that has the given revision and heartbeat.
 
-        None where that is not so, or the store cannot write without waiting: an `update` can always.
+        Return None if the object differs or the store cannot write synchronously. Use `update` in that case.
         """
 
     def subscribe(
         self,
         listener: Callable[[Event], None],
-        storages: Iterable[GroupResource] | None = None,
+        group_resources: Iterable[GroupResource] | None = None,
         heartbeats: Iterable[GroupResource] = (),
         *,
-        kept: bool = False,
+        durable_only: bool = False,
     ) -> Callable[[], None]:
-        """Call `listener(event)` at every append (of these types), before the write returns; answers how to stop.
+        """Call `listener` for every event, and return a function that unsubscribes it.
 
-        heartbeats: the types at whose heartbeats (see `pulse`) too.  kept: not before it is kept for good.  Others are
-        told of writes that are undone by events that do the opposite.
+        Args:
+            group_resources: The types to report, or None for all types.
+            heartbeats: The types whose heartbeat events are also reported.
+            durable_only: Report events once they are durable. Otherwise, they are reported before the write returns,
+                and a rollback is reported as inverse events.
         """

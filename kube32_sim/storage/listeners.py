@@ -1,4 +1,4 @@
-"""Who is told of events, and of which types'."""
+"""Dispatch store events to listeners by resource type."""
 
 from __future__ import annotations
 
@@ -15,31 +15,31 @@ _ListenersByResource = dict[GroupResource | None, tuple[Listener, ...]]
 
 
 class Listeners:
-    """attentive: those who are told of heartbeats too, by type."""
+    """The subscribers to a store's regular events and heartbeats."""
 
     def __init__(self) -> None:
         self._all: _ListenersByResource = {None: ()}
         self.heartbeat_listeners: _ListenersByResource = {}
 
     def add(
-        self, listener: Listener, storages: Iterable[GroupResource] | None, heartbeats: Iterable[GroupResource]
+        self, listener: Listener, group_resources: Iterable[GroupResource] | None, heartbeats: Iterable[GroupResource]
     ) -> Callable[[], None]:
-        """See `Store.subscribe`; answers how to stop."""
-        places: list[GroupResource | None] = [None] if storages is None else list(storages)
-        told = [(self._all, place) for place in places] + [(self.heartbeat_listeners, place) for place in heartbeats]
-        for listeners, place in told:
-            listeners[place] = (*listeners.get(place, ()), listener)
+        """Register a listener and return a function that removes it. See `Store.subscribe`."""
+        keys: list[GroupResource | None] = [None] if group_resources is None else list(group_resources)
+        subscriptions = [(self._all, key) for key in keys] + [(self.heartbeat_listeners, key) for key in heartbeats]
+        for listeners, key in subscriptions:
+            listeners[key] = (*listeners.get(key, ()), listener)
 
-        def stop() -> None:
-            for listeners, place in told:
-                left = listeners[place] = tuple(other for other in listeners[place] if other != listener)
-                if not left and place is not None:
-                    del listeners[place]
+        def unsubscribe() -> None:
+            for listeners, key in subscriptions:
+                remaining = listeners[key] = tuple(other for other in listeners[key] if other != listener)
+                if not remaining and key is not None:
+                    del listeners[key]
 
-        return stop
+        return unsubscribe
 
     def notify(self, event: Event) -> None:
-        """Of a change that is no heartbeat."""
+        """Dispatch a regular (non-heartbeat) event."""
         _notify(event, self._all.get(event.stored.group_resource, ()))
         _notify(event, self._all[None])
 

@@ -1,7 +1,6 @@
-"""The store in memory: ordered objects per type, indexes, one log of events.
+"""Implement the in-memory store, which the SQLite and etcd stores also use for reads.
 
-`MemoryStore` is also the read side of durable stores: they add where bytes go, not how they are found.
-Everything here but the coroutines' signature is synchronous: nothing runs between reading and appending.
+The coroutines never suspend, so every read-modify-write is atomic.
 """
 
 from __future__ import annotations
@@ -30,15 +29,14 @@ from kube32_sim.storage.interface import (
 from kube32_sim.storage.listeners import Listener, Listeners
 from kube32_sim.storage.objects import DecodeCache, EncodedObject, Event, EventType, Heartbeat, StoredObject
 
-TRIM_EVERY = 16
-"""Heartbeats after which the history is looked at."""
+TRIM_EVERY = 16  # revisions between history trims on the heartbeat path
 _SORT_KEYS = orjson.OPT_SORT_KEYS
 _NULL_ASYNC_CONTEXT: AbstractAsyncContextManager[None] = nullcontext()
 _NULL_CONTEXT: AbstractContextManager[None] = nullcontext()
 
 
 class Bucket:
-    """The objects of one type: in key order, by indexed field, and their part of the log."""
+    """The sorted objects, field indexes and events of one resource type."""
 
     def __init__(self, group_resource: GroupResource, resource_type: ResourceType) -> None:
         self.group_resource = group_resource
@@ -50,7 +48,7 @@ class Bucket:
         self.oldest = 0
 
     def update_type(self, resource_type: ResourceType) -> None:
-        """The row is another one: whatever is here is to be put anew."""
+        """Replace the resource type and clear the indexes. The caller must `put` every object again."""
         self.resource_type, self.values, self.indexes = resource_type, field_reader(resource_type), {}
 
     def put(self, stored: StoredObject, previous: StoredObject | None) -> None:
@@ -62,8 +60,8 @@ class Bucket:
             self.indexes.setdefault((field, value), {})[stored.key] = stored
 
     def replace(self, stored: StoredObject) -> None:
-        """In the place of the one of its key, which has the same metadata and fields."""
-        dict.__setitem__(self.objects, stored.key, stored)  # the order of keys stays
+        """Replace an object with a revision that has the same metadata and selectable fields."""
+        dict.__setitem__(self.objects, stored.key, stored)  # bypass SortedDict: the key order is unchanged
         for field in self.resource_type.indexed:
             self.indexes[field, stored.value(field)][stored.key] = stored
 
@@ -93,28 +91,27 @@ class Bucket:
 
 
 class Buckets(dict[GroupResource, Bucket]):
-    """By type; one is made when it is asked for, and forgotten with the last that is known of a type that has gone."""
+    """Buckets by group-resource, created on first access."""
 
     def __init__(self, table: ResourceTable) -> None:
         super().__init__()
         self._table = table
-        self.oldest = 0
-        """Of types that nothing is known of: what happened up to then may have been forgotten."""
+        self.oldest = 0  # compaction revision of types that have no bucket
 
     def __missing__(self, group_resource: GroupResource) -> Bucket:
-        made = self[group_resource] = Bucket(group_resource, self._table.by_group_resource(group_resource))
-        made.oldest = self.oldest
-        return made
+        bucket = self[group_resource] = Bucket(group_resource, self._table.by_group_resource(group_resource))
+        bucket.oldest = self.oldest
+        return bucket
 
     def compact(self, revision: int) -> None:
-        """What happened up to a revision is forgotten, whatever the type."""
+        """Mark the history of every type as compacted up to `revision`."""
         self.oldest = max(self.oldest, revision)
         for bucket in tuple(self.values()):
             bucket.oldest = max(bucket.oldest, self.oldest)
             self.discard_if_unused(bucket)
 
     def discard_if_unused(self, bucket: Bucket) -> None:
-        """Types come and go, under ever new names: one that is not served any more, and of which nothing is left."""
+        """Drop an empty bucket whose type is no longer served, so that deleted CRDs do not leak memory."""
         if bucket.objects or bucket.events or self._table.serves(bucket.group_resource):
             return
         self.oldest = max(self.oldest, bucket.oldest)
@@ -122,10 +119,9 @@ class Buckets(dict[GroupResource, Bucket]):
 
 
 class MemoryStore:
-    """See `interface.Store`.
+    """In-memory implementation of `interface.Store`.
 
-    history_events, history_bytes, history_seconds bound the log: beyond any of them the oldest events are forgotten,
-    and a watch that wants to start before them is told `CompactedError`.
+    The oldest events are compacted when the log exceeds `history_events`, `history_bytes` or `history_seconds`.
     """
 
     optimistic = False
@@ -140,8 +136,7 @@ class MemoryStore:
         history_bytes: int = 64 << 20,
         history_seconds: float = 600.0,
     ) -> None:
-        self.revision = self.last_revision = 1
-        """last: the newest that was given out; what was undone had one too."""
+        self.revision = self.last_revision = 1  # last_revision also counts rolled-back writes
         self._clock = clock
         self._limits = (history_events, history_bytes, history_seconds)
         self._buckets = Buckets(table)
@@ -152,8 +147,6 @@ class MemoryStore:
         self._listeners = Listeners()
         self._decode_cache = DecodeCache()
         self._private: dict[str, bytes] = {}
-
-    # durability
 
     @property
     def durable_revision(self) -> int:
@@ -172,11 +165,11 @@ class MemoryStore:
     async def wait_for_revision(self, revision: int) -> bool:
         return revision <= self.revision
 
-    async def get_or_create_private(self, name: str, make: Callable[[], bytes]) -> bytes:
-        found = self._private.get(name)
-        if found is None:
-            found = self._private[name] = make()
-        return found
+    async def get_or_create_private(self, name: str, factory: Callable[[], bytes]) -> bytes:
+        value = self._private.get(name)
+        if value is None:
+            value = self._private[name] = factory()
+        return value
 
     async def persist_time(self, now: float) -> None:
         return
@@ -193,13 +186,10 @@ class MemoryStore:
     def invalidate_guards(self, *subjects: str) -> AbstractAsyncContextManager[None]:
         return _NULL_ASYNC_CONTEXT
 
-    # reading
-
     def bucket(self, group_resource: GroupResource) -> Bucket:
         return self._buckets[group_resource]
 
     def group_resources(self) -> Sequence[GroupResource]:
-        """Types of which something is or was stored."""
         return tuple(self._buckets)
 
     def get(self, group_resource: GroupResource, key: str) -> StoredObject | None:
@@ -212,11 +202,9 @@ class MemoryStore:
         return len(self.bucket(group_resource).objects)
 
     def count_after(self, group_resource: GroupResource, namespace: str, after: str) -> int:
-        """How many objects there are beyond a key (of the namespace, if any)."""
         return self.bucket(group_resource).count_after(namespace, after)
 
     def count_in(self, group_resource: GroupResource, namespace: str) -> int:
-        """How many objects there are in a namespace, or in all."""
         return (
             self.bucket(group_resource).count_after(namespace, f"{namespace}/")
             if namespace
@@ -224,7 +212,6 @@ class MemoryStore:
         )
 
     def list_unordered(self, group_resource: GroupResource) -> Iterable[StoredObject]:
-        """All objects in no order of their keys: quicker to go through than `list`."""
         return dict.values(self.bucket(group_resource).objects)
 
     def list(self, group_resource: GroupResource, namespace: str = "") -> Sequence[StoredObject]:
@@ -234,7 +221,6 @@ class MemoryStore:
         return list(map(bucket.objects.__getitem__, bucket.keys(namespace)))
 
     def by_field(self, group_resource: GroupResource, field: str, value: str) -> Sequence[StoredObject]:
-        """In key order; the field must be one of the row's `indexed`."""
         entries = self.bucket(group_resource).indexes.get((field, value), {})
         return [entries[key] for key in sorted(entries)]
 
@@ -245,29 +231,27 @@ class MemoryStore:
         return self._uids.get(uid)
 
     def oldest(self, group_resource: GroupResource) -> int:
-        """A watch of the type may start after this revision, or any later one."""
         return self.bucket(group_resource).oldest
 
     def page(
         self, group_resource: GroupResource, namespace: str, revision: int, after: str | None = None
     ) -> Iterator[StoredObject]:
-        """Objects as of a revision in key order, from beyond the key `after`; raises Compacted."""
         bucket = self.bucket(group_resource)
         past = self._states_at(bucket, revision)
         if not past:
             return map(bucket.objects.__getitem__, bucket.keys(namespace, after))
         prefix = f"{namespace}/" if namespace else ""
-        wanted = [
+        past_keys = [
             k for k, old in past.items() if old is not None and k.startswith(prefix) and (after is None or k > after)
         ]
-        keys = sorted({key for key in bucket.keys(namespace, after) if key not in past}.union(wanted))
+        keys = sorted({key for key in bucket.keys(namespace, after) if key not in past}.union(past_keys))
         return (past.get(key) or bucket.objects[key] for key in sorted(keys))
 
     def snapshot(self, group_resource: GroupResource, namespace: str, revision: int) -> Sequence[StoredObject]:
         return list(self.page(group_resource, namespace, revision))
 
     def _states_at(self, bucket: Bucket, revision: int) -> dict[str, StoredObject | None]:
-        """What the keys changed since a revision held then."""
+        """Return the state at `revision` of every key that has changed since, with None for absent objects."""
         if revision >= self.revision:
             return {}
         if revision < bucket.oldest:
@@ -283,21 +267,19 @@ class MemoryStore:
         bucket = self.bucket(group_resource)
         if revision < bucket.oldest:
             raise CompactedError(revision, bucket.oldest)
-        found = []
+        events = []
         for event in reversed(bucket.events):
             if event.revision <= revision:
                 break
-            found.append(event)
-        found.reverse()
-        return found
-
-    # writing
+            events.append(event)
+        events.reverse()
+        return events
 
     async def create(self, group_resource: GroupResource, key: str, obj: JsonObject) -> Change:
         bucket = self.bucket(group_resource)
         if key in bucket.objects:
             raise KeyExistsError(key)
-        return self._insert(bucket, self._new(bucket, key, obj))
+        return self._insert(bucket, self._new_revision(bucket, key, obj))
 
     async def create_encoded(self, group_resource: GroupResource, key: str, encoded: EncodedObject) -> Change:
         bucket = self.bucket(group_resource)
@@ -328,7 +310,7 @@ class MemoryStore:
         result["metadata"]["resourceVersion"] = str(current.revision)
         if not force and json_equal(result, current.object()):
             return Change(current, current, False)
-        stored = self._new(bucket, key, result)
+        stored = self._new_revision(bucket, key, result)
         bucket.put(stored, current)
         self._index(stored, current)
         self._append(bucket, "MODIFIED", stored, current)
@@ -343,14 +325,14 @@ class MemoryStore:
         return self._remove(bucket, current)
 
     def update_type(
-        self, group_resource: GroupResource, resource_type: ResourceType, change: Callable[[JsonObject], JsonObject]
+        self, group_resource: GroupResource, resource_type: ResourceType, convert: Callable[[JsonObject], JsonObject]
     ) -> None:
         bucket = self._buckets.get(group_resource)
         if bucket is None:
             return
         bucket.update_type(resource_type)
         for old in list(dict.values(bucket.objects)):
-            obj = change(old.copy())
+            obj = convert(old.copy())
             stored = StoredObject(
                 group_resource, old.key, obj, old.revision, resource_type.fields, bucket.values(obj), self._decode_cache
             )
@@ -367,14 +349,14 @@ class MemoryStore:
             return None
         return MemoryHeartbeatWriter(self, bucket, current, heartbeat)
 
-    def write_heartbeat(self, bucket: Bucket, stored: StoredObject, previous: StoredObject, text: str) -> Event:
-        """Store what only a heartbeat makes another."""
+    def write_heartbeat(self, bucket: Bucket, stored: StoredObject, previous: StoredObject, timestamp: str) -> Event:
+        """Store a revision that differs from the previous one only in its heartbeat timestamp."""
         self.revision = self.last_revision = revision = stored.revision
         bucket.replace(stored)
         self._uids[stored.uid] = stored
         for uid in stored.owners:
             self._owned[uid][stored.group_resource, stored.key] = stored
-        event = Event("MODIFIED", stored, previous, self._clock.now(), text)
+        event = Event("MODIFIED", stored, previous, self._clock.now(), timestamp)
         bucket.events.append(event)
         self._log.append(event)
         self._log_bytes += previous.size
@@ -384,7 +366,7 @@ class MemoryStore:
             self._listeners.notify_heartbeat(event)
         return event
 
-    def _new(self, bucket: Bucket, key: str, obj: JsonObject) -> StoredObject:
+    def _new_revision(self, bucket: Bucket, key: str, obj: JsonObject) -> StoredObject:
         values = bucket.values(obj)
         stored = StoredObject(
             bucket.group_resource,
@@ -435,22 +417,20 @@ class MemoryStore:
         self._listeners.notify(event)
         return event
 
-    # history
-
     def subscribe(
         self,
         listener: Listener,
-        storages: Iterable[GroupResource] | None = None,
+        group_resources: Iterable[GroupResource] | None = None,
         heartbeats: Iterable[GroupResource] = (),
         *,
-        kept: bool = False,
+        durable_only: bool = False,
     ) -> Callable[[], None]:
-        return self._listeners.add(listener, storages, heartbeats)
+        return self._listeners.add(listener, group_resources, heartbeats)
 
     def _trim(self, now: float) -> None:
         events, size, seconds = self._limits
-        entries, horizon = self._log, now - seconds
-        while entries and (entries[0].time < horizon or len(entries) > events or self._log_bytes > size):
+        entries, cutoff = self._log, now - seconds
+        while entries and (entries[0].time < cutoff or len(entries) > events or self._log_bytes > size):
             self._drop_oldest()
 
     def _drop_oldest(self) -> Event:
@@ -464,19 +444,18 @@ class MemoryStore:
         return event
 
     def compact(self, revision: int) -> None:
-        """Forget events up to and with a revision."""
         while self._log and self._log[0].revision <= revision:
             self._drop_oldest()
         self._buckets.compact(min(revision, self.revision))
 
     def check(self) -> None:
-        """Assert that indexes, uids, owners and log agree with the objects (for tests)."""
+        """Assert that the indexes and the log are consistent with the objects. Used by tests."""
         for group_resource, bucket in self._buckets.items():
             for key, stored in bucket.objects.items():
                 assert (stored.group_resource, stored.key) == (group_resource, key)
                 assert self._uids[stored.uid] is stored
                 assert stored.object()["metadata"]["resourceVersion"] == str(stored.revision)
-                assert stored.object() == orjson.loads(stored.raw), "somebody has changed a stored object"
+                assert stored.object() == orjson.loads(stored.raw), "a stored object was mutated"
                 for field in bucket.resource_type.indexed:
                     assert bucket.indexes[field, stored.value(field)][key] is stored
                 for uid in stored.owners:
@@ -491,9 +470,9 @@ class MemoryStore:
         assert self._log_bytes == sum(event.retained_bytes for event in self._log)
 
 
-def json_equal(one: JsonObject, other: JsonObject) -> bool:
-    """Whether two objects are the same JSON; to Python alone, true equals 1."""
-    return one == other and orjson.dumps(one, option=_SORT_KEYS) == orjson.dumps(other, option=_SORT_KEYS)
+def json_equal(left: JsonObject, right: JsonObject) -> bool:
+    """Return whether two objects are equal as JSON, which unlike Python distinguishes `true` from 1."""
+    return left == right and orjson.dumps(left, option=_SORT_KEYS) == orjson.dumps(right, option=_SORT_KEYS)
 
 
 class MemoryHeartbeatWriter:
@@ -506,17 +485,17 @@ class MemoryHeartbeatWriter:
         self._base = self._current = base
         self.revision = base.revision
 
-    def beat(self, text: str) -> bool:
+    def beat(self, timestamp: str) -> bool:
         current = self._current
-        if self._bucket.objects.get(current.key) is not current or len(text) != len(self._heartbeat.text):
+        if self._bucket.objects.get(current.key) is not current or len(timestamp) != len(self._heartbeat.text):
             return False
-        if text == getattr(current, "text", self._heartbeat.text):
-            return True  # at the same moment: nothing is another
+        if timestamp == getattr(current, "text", self._heartbeat.text):
+            return True  # same timestamp, so there is nothing to write
         self.revision = self._store.last_revision + 1
-        self._current = self._base.with_heartbeat(self.revision, self._heartbeat, text)
-        self._store.write_heartbeat(self._bucket, self._current, current, text)
+        self._current = self._base.with_heartbeat(self.revision, self._heartbeat, timestamp)
+        self._store.write_heartbeat(self._bucket, self._current, current, timestamp)
         return True
 
 
 if TYPE_CHECKING:
-    _held_to: type[Store] = MemoryStore
+    _protocol_check: type[Store] = MemoryStore

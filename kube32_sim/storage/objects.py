@@ -1,12 +1,11 @@
-"""Stored objects and events: immutable, each carrying its encoded bytes, made once and shared by every reader.
+"""Define immutable stored objects and events, which are encoded once and shared by all readers.
 
-`raw` is the object's JSON without apiVersion and kind, `metadata` first and `resourceVersion` first in that:
+`raw` is the object's JSON without apiVersion and kind. It always starts with the resourceVersion:
 
     {"metadata":{"resourceVersion":"42","name":"web",…},"spec":…}
 
-so a new revision of unchanged content (a DELETED event) and the metadata alone (PartialObjectMetadata) are slices.
-Decoded objects are kept only for the most recently used (`DecodeCache`): a dict takes several times the room of its
-bytes.
+Changing the revision or extracting the metadata therefore needs only slicing. A decoded object is several times larger
+than its bytes, so `DecodeCache` retains only the most recent ones.
 """
 
 from __future__ import annotations
@@ -24,33 +23,29 @@ _VERSIONED_PREFIX = b'{"metadata":{"resourceVersion":"%d",'
 _UNVERSIONED_PREFIX = b'{"metadata":{'
 _META_START = len(b'{"metadata":')
 _MANAGED_FIELDS_MARKER, _TIME_MARKER = b'"managedFields":[', b'"time":"'
-"""Before the entries, which come last in metadata, and before the time of each: quotes in texts are escaped."""
-HEARTBEAT_BYTES = 256
-"""Bytes that a heartbeat in the history takes, roughly."""
+"""These markers cannot match inside a JSON string, in which quotes are escaped."""
+HEARTBEAT_BYTES = 256  # approximate memory use of one heartbeat in the history
 
 EventType = Literal["ADDED", "MODIFIED", "DELETED"]
 
 
 class Heartbeat(NamedTuple):
-    """A field outside of the metadata that tells the time of an object's last heartbeat, so many times the same."""
+    """A heartbeat timestamp outside the metadata: its field name, its value and how often it occurs."""
 
     field: str
     text: str
     occurrences: int = 1
 
 
-def _find_timestamp_offset(raw: bytes, end: int) -> int:
-    """Where the time of the last write that managedFields tell of begins; 0 where they tell of none.
-
-    end: of the metadata.
-    """
-    entries = raw.rfind(_MANAGED_FIELDS_MARKER, 0, end)
-    place = -1 if entries < 0 else raw.rfind(_TIME_MARKER, entries, end)
-    return 0 if place < 0 else place + len(_TIME_MARKER)
+def _find_timestamp_offset(raw: bytes, metadata_end: int) -> int:
+    """Return the offset of the last managedFields timestamp, or 0 if there is none."""
+    entries = raw.rfind(_MANAGED_FIELDS_MARKER, 0, metadata_end)
+    offset = -1 if entries < 0 else raw.rfind(_TIME_MARKER, entries, metadata_end)
+    return 0 if offset < 0 else offset + len(_TIME_MARKER)
 
 
 def _truncate_to_seconds(text: str) -> bytes:
-    """An RFC 3339 time as managedFields give it: to the second."""
+    """Truncate an RFC 3339 timestamp to whole seconds, the precision of managedFields."""
     return text.encode()[:19] + b"Z"
 
 
@@ -58,9 +53,9 @@ NO_LABELS: dict[str, str] = {}
 
 
 class DecodeCache:
-    """Bounds how many stored objects keep their decoded form: the oldest decoded one forgets it first.
+    """First-in, first-out cache of decoded objects, limited by count and by total encoded size.
 
-    limit: how many.  limit_bytes: of their encoded forms together (the newest one may be larger alone).
+    The newest object is retained even if it exceeds `limit_bytes`.
     """
 
     def __init__(self, limit: int = 1024, limit_bytes: int = 16 << 20) -> None:
@@ -80,10 +75,7 @@ class DecodeCache:
 
 
 class ObjectAttributes(NamedTuple):
-    """What is known of a stored object without a look at its bytes.
-
-    fields: the selectable ones.  metadata_end: of the metadata in the bytes.
-    """
+    """The attributes that index a stored object without decoding it. `metadata_end` is a byte offset."""
 
     uid: str
     labels: dict[str, str]
@@ -94,10 +86,9 @@ class ObjectAttributes(NamedTuple):
 
 
 class EncodedObject(NamedTuple):
-    """An object that is encoded, and what is known of it: ready to be stored under a revision.
+    """An encoded object that has no revision yet. Created by `encode_object`.
 
-    content: see `StoredObject.content`; metadata have the order that `encode_object` gives them.  values: of the
-    selectable fields.  metadata_end: of the metadata in the content.
+    `values` holds the selectable fields, and `metadata_end` is a byte offset into `content`.
     """
 
     content: bytes
@@ -112,7 +103,7 @@ class EncodedObject(NamedTuple):
 def encode_object(
     obj: JsonObject, labels: dict[str, str], values: tuple[str, ...], encode: Callable[[JsonObject], bytes]
 ) -> EncodedObject:
-    """Of an object without apiVersion, kind and resourceVersion; its metadata may be put in another order."""
+    """Encode an object that has no apiVersion, kind or resourceVersion. May reorder its metadata in place."""
     metadata = obj["metadata"]
     entries = metadata.pop("managedFields", None)
     if entries:
@@ -124,10 +115,9 @@ def encode_object(
 
 
 class StoredObject:
-    """One revision of one object (see `interface.ObjectRevision`).
+    """One revision of an object. Implements `interface.ObjectRevision`.
 
-    values: the selectable fields' values, in the order of `paths`.  row: room for a printed row's template, filled by
-    whoever prints Tables.
+    `values` holds the selectable fields in the order of `paths`. `table_row` is a cache for the Table printer.
     """
 
     __slots__ = (
@@ -163,7 +153,7 @@ class StoredObject:
         metadata.pop("resourceVersion", None)
         entries = metadata.pop("managedFields", None)
         if entries:
-            metadata["managedFields"] = entries  # wherever they were put, they come last
+            metadata["managedFields"] = entries  # `_find_timestamp_offset` needs them to come last
         meta = orjson.dumps(metadata)
         rest = orjson.dumps({name: value for name, value in obj.items() if name != "metadata"})
         head = _VERSIONED_PREFIX % revision
@@ -193,22 +183,22 @@ class StoredObject:
         key: str,
         revision: int,
         raw: bytes,
-        facts: ObjectAttributes,
+        attributes: ObjectAttributes,
         paths: tuple[str, ...],
         cache: DecodeCache,
     ) -> StoredObject:
-        """As it was when its `facts` were taken, and not decoded.  paths: of the facts' fields."""
-        made = object.__new__(cls)
+        """Rebuild an object from its persisted bytes and attributes without decoding it."""
+        stored = object.__new__(cls)
         namespace, _, name = key.rpartition("/")
-        made.group_resource, made.key, made.revision, made.raw = group_resource, key, revision, raw
-        made.namespace, made.name = intern(namespace), name
-        made.uid, labels, fields, owners, made.deleting, made._meta_end = facts
-        made.labels = labels or NO_LABELS
-        made.paths, made.values = paths, tuple(fields.values())
-        made.owners = tuple(owners)
-        made.table_row = made.decoded = None
-        made._cache = cache
-        return made
+        stored.group_resource, stored.key, stored.revision, stored.raw = group_resource, key, revision, raw
+        stored.namespace, stored.name = intern(namespace), name
+        stored.uid, labels, fields, owners, stored.deleting, stored._meta_end = attributes
+        stored.labels = labels or NO_LABELS
+        stored.paths, stored.values = paths, tuple(fields.values())
+        stored.owners = tuple(owners)
+        stored.table_row = stored.decoded = None
+        stored._cache = cache
+        return stored
 
     @classmethod
     def from_encoded(
@@ -220,19 +210,19 @@ class StoredObject:
         paths: tuple[str, ...],
         cache: DecodeCache,
     ) -> StoredObject:
-        """As if it were made of the decoded object, which nobody needs.  paths: of the values."""
-        made = object.__new__(cls)
+        """Create a stored object from its encoded form without decoding it."""
+        stored = object.__new__(cls)
         namespace, _, name = key.rpartition("/")
         head = _VERSIONED_PREFIX % revision
-        made.group_resource, made.key, made.revision = group_resource, key, revision
-        made.raw = head + encoded.content[len(_UNVERSIONED_PREFIX) :]
-        made._meta_end = encoded.metadata_end + len(head) - len(_UNVERSIONED_PREFIX)
-        made.namespace, made.name = intern(namespace), name
-        _, made.uid, made.labels, made.values, made.owners, made.deleting, _ = encoded
-        made.paths = paths
-        made.table_row = made.decoded = None
-        made._cache = cache
-        return made
+        stored.group_resource, stored.key, stored.revision = group_resource, key, revision
+        stored.raw = head + encoded.content[len(_UNVERSIONED_PREFIX) :]
+        stored._meta_end = encoded.metadata_end + len(head) - len(_UNVERSIONED_PREFIX)
+        stored.namespace, stored.name = intern(namespace), name
+        _, stored.uid, stored.labels, stored.values, stored.owners, stored.deleting, _ = encoded
+        stored.paths = paths
+        stored.table_row = stored.decoded = None
+        stored._cache = cache
+        return stored
 
     def attributes(self) -> ObjectAttributes:
         fields = dict(zip(self.paths, self.values, strict=True))
@@ -263,16 +253,16 @@ class StoredObject:
         return self.raw[_META_START : self._meta_end]
 
     def at_revision(self, revision: int) -> StoredObject:
-        """The same content under a later revision, as the event that tells of its end shows it."""
+        """Return the same content under a later revision, for use in a DELETED event."""
         head, old_head = _VERSIONED_PREFIX % revision, len(_VERSIONED_PREFIX % self.revision)
         return self._successor(revision, head + self.raw[old_head:], len(head) - old_head)
 
     def content(self) -> bytes:
-        """The bytes without the resourceVersion."""
+        """Return the encoded object without its resourceVersion."""
         return b"".join((_UNVERSIONED_PREFIX, self.raw[len(_VERSIONED_PREFIX % self.revision) :]))
 
     def assign_revision(self, revision: int, cache: DecodeCache) -> None:
-        """The write has its revision now.  Only before anybody has seen the object."""
+        """Set the committed revision in place. Call this only before the object is visible to readers."""
         head, old_head = _VERSIONED_PREFIX % revision, len(_VERSIONED_PREFIX % self.revision)
         self.raw = head + self.raw[old_head:]
         self._meta_end += len(head) - old_head
@@ -283,33 +273,29 @@ class StoredObject:
             cache.add(self, self.decoded)
 
     def has_heartbeat(self, heartbeat: Heartbeat) -> bool:
-        """Whether a heartbeat stands in the content, outside of the metadata, as often as it should.
-
-        In the metadata it is the last write that managedFields tell of.
-        """
+        """Return whether the heartbeat occurs as often as expected and matches the last managedFields time."""
         text = f'"{heartbeat.field}":"{heartbeat.text}"'
         if self.raw.count(text.encode(), self._meta_end) != heartbeat.occurrences:
             return False
-        stamp = _find_timestamp_offset(self.raw, self._meta_end)
-        return not stamp or self.raw.startswith(_truncate_to_seconds(heartbeat.text), stamp)
+        offset = _find_timestamp_offset(self.raw, self._meta_end)
+        return not offset or self.raw.startswith(_truncate_to_seconds(heartbeat.text), offset)
 
     def with_heartbeat(self, revision: int, heartbeat: Heartbeat, text: str) -> HeartbeatRevision:
-        """The content with another text, of the same length, in the place of a heartbeat that it tells of."""
+        """Return a new revision whose heartbeat timestamp is `text`, which must have the same length."""
         other = object.__new__(HeartbeatRevision)
         other.base, other.base_heartbeat, other.text = self, heartbeat, text
         self._copy_attributes(other, revision)
         return other
 
-    def _successor(self, revision: int, raw: bytes, moved: int) -> StoredObject:
-        """Other bytes with the same metadata, which ends so many bytes later."""
+    def _successor(self, revision: int, raw: bytes, shift: int) -> StoredObject:
+        """Return a copy with new bytes, in which the metadata ends `shift` bytes later."""
         other = object.__new__(StoredObject)
         other.raw = raw
-        other._meta_end = self._meta_end + moved
+        other._meta_end = self._meta_end + shift
         self._copy_attributes(other, revision)
         return other
 
     def _copy_attributes(self, other: StoredObject, revision: int) -> None:
-        """Everything but the bytes is the same."""
         other.group_resource = self.group_resource
         other.key = self.key
         other.namespace = self.namespace
@@ -327,15 +313,14 @@ class StoredObject:
 
     @property
     def size(self) -> int:
-        """Bytes that it keeps alive."""
+        """The number of bytes that this revision retains."""
         return len(self.raw)
 
 
 class HeartbeatRevision(StoredObject):
-    """A revision in which only the time of a heartbeat is another than in `base`.
+    """A revision that differs from `base` only in its heartbeat timestamp.
 
-    There are very many of them, and hardly one is ever looked at: their bytes are made when somebody asks.
-    base_heartbeat: how the base tells of it.
+    These revisions are numerous and rarely read, so their bytes are built on demand.
     """
 
     __slots__ = ("base", "base_heartbeat", "text")
@@ -348,21 +333,21 @@ class HeartbeatRevision(StoredObject):
     def raw(self) -> bytes:  # type: ignore[override]
         base, field = self.base, self.base_heartbeat.field
         raw, end = base.raw, base._meta_end
-        stamp = _find_timestamp_offset(raw, end)
+        offset = _find_timestamp_offset(raw, end)
         before, after = f'"{field}":"{self.base_heartbeat.text}"', f'"{field}":"{self.text}"'
         head, old_head = _VERSIONED_PREFIX % self.revision, len(_VERSIONED_PREFIX % base.revision)
         rest = raw[end:].replace(before.encode(), after.encode())
-        if not stamp:
+        if not offset:
             return b"".join((head, raw[old_head:end], rest))
         second = _truncate_to_seconds(self.text)
-        return b"".join((head, raw[old_head:stamp], second, raw[stamp + len(second) : end], rest))
+        return b"".join((head, raw[old_head:offset], second, raw[offset + len(second) : end], rest))
 
     @property
     def _meta_end(self) -> int:  # type: ignore[override]
         return self.base._meta_end + len(str(self.revision)) - len(str(self.base.revision))
 
     def with_heartbeat(self, revision: int, heartbeat: Heartbeat, text: str) -> HeartbeatRevision:
-        """From the same base: one heartbeat upon another would make their bytes an ever deeper recursion."""
+        """Reuse the same base, because chaining heartbeats would make `raw` recurse ever deeper."""
         if heartbeat.field != self.base_heartbeat.field:
             return super().with_heartbeat(revision, heartbeat, text)
         return self.base.with_heartbeat(revision, self.base_heartbeat, text)
@@ -373,12 +358,12 @@ class HeartbeatRevision(StoredObject):
 
 
 class Event:
-    """One entry of the log.
+    """An entry in the store's event log.
 
-    stored: the new state; for DELETED the last state, under the event's own revision.  previous: the state before, or
-    None.  heartbeat: its time, where that is all there is to it (see `Store.heartbeat_writer`).
-
-    It keeps no encoded forms: the log holds events for long.
+    Attributes:
+        stored: The new state. For DELETED, the last state under this event's revision.
+        previous: The earlier state, or None for ADDED.
+        heartbeat: The new timestamp if this event is only a heartbeat, otherwise "".
     """
 
     __slots__ = ("heartbeat", "previous", "revision", "stored", "time", "type")
@@ -399,13 +384,13 @@ class Event:
         self.time = time
 
     def tombstone(self) -> StoredObject:
-        """What a watcher is shown whose selection the object has left: its state before, at this revision."""
+        """Return the previous state at this revision, for watchers whose selectors no longer match."""
         if self.type == "DELETED" or self.previous is None:
             return self.stored
         return self.previous.at_revision(self.revision)
 
     @property
     def retained_bytes(self) -> int:
-        """Bytes that nothing but the log keeps alive."""
+        """The number of bytes that only the log retains."""
         last = self.stored.size if self.type == "DELETED" else 0
         return last + (self.previous.size if self.previous is not None else 0)

@@ -1,14 +1,11 @@
-"""The watch hub: who wants to know of which change, and in which form.
+"""Fan out store events to watchers.
 
-Watchers that ask for the same thing in the same form share one `WatchGroup`: a change is matched and encoded once for
-the group, and what the group gathered during one turn of the event loop is joined once and handed to each of its
-members.
-Groups are found by what they ask for (one name, one value of an indexed field, one namespace, everything), so an event
-costs what it concerns, not the number of watchers.
+Watchers with the same selection and encoding share a `WatchGroup`, which matches and encodes each event once and
+delivers one batch per event loop iteration. Groups are indexed by name, field value or namespace, so an event does not
+visit unrelated watchers.
 
-A member first catches up with the past, which who joined for it reads from the store, then goes live
-(`Watcher.go_live`); what arrives meanwhile waits in its backlog.  Position is taken before the snapshot, in the same
-instant, so nothing is lost or doubled.
+A new watcher buffers events while its caller sends the initial state, until `Watcher.go_live`. Register the watcher and
+take the snapshot without yielding, so that no event is lost or duplicated.
 """
 
 from __future__ import annotations
@@ -29,7 +26,7 @@ log = logging.getLogger(__name__)
 
 
 class Matcher(Protocol):
-    """A parsed selector (see api/selectors)."""
+    """A parsed selector. See `apimachinery.selectors`."""
 
     text: str
     matches_all: bool
@@ -38,18 +35,18 @@ class Matcher(Protocol):
 
 
 class Encoder(Protocol):
-    """Turns changes into what members are handed.  `key` is equal for encoders that encode alike."""
+    """Encodes events for watchers. Encoders with equal `key` must produce the same output."""
 
     key: Any
 
     def encode(self, kind: str, stored: StoredObject) -> Any: ...
 
     def join(self, frames: Sequence[Any]) -> Any:
-        """What the frames of one turn are handed over as."""
+        """Combine the frames of one event loop iteration into a payload."""
 
 
 class PassthroughEncoder:
-    """The encoder for members in process: (type, stored) pairs as they are."""
+    """Encoder for in-process watchers, which receive (event type, stored object) pairs."""
 
     key = "objects"
 
@@ -62,7 +59,7 @@ class PassthroughEncoder:
 
 @dataclass(frozen=True, slots=True)
 class Selection:
-    """What is asked for.  name: one object's name, or "".  exact: (indexed field, value) the selection implies."""
+    """The objects that a watch selects. `exact` is an (indexed field, value) pair that they must have."""
 
     namespace: str = ""
     name: str = ""
@@ -88,7 +85,7 @@ class Selection:
         return self.fields is None or self.fields.matches(stored.fields)
 
     def transition(self, event: Event) -> tuple[str, StoredObject] | None:
-        """The event as this selection sees it: objects that come into it are ADDED, that leave it DELETED."""
+        """Filter an event. Objects that enter the selection appear as ADDED, and those that leave as DELETED."""
         before = event.previous is not None and self.matches(event.previous)
         if event.type == "DELETED":
             return ("DELETED", event.stored) if before else None
@@ -98,7 +95,7 @@ class Selection:
 
 
 class WatchGroup:
-    """Members that ask for the same thing in the same form.  heartbeats: whether they are told of heartbeats."""
+    """Watchers that share a selection, an encoding and a heartbeat setting."""
 
     def __init__(self, group_resource: GroupResource, selection: Selection, encoder: Encoder, heartbeats: bool) -> None:
         self.group_resource = group_resource
@@ -109,15 +106,15 @@ class WatchGroup:
         self.watchers: dict[Watcher, Any] = {}
         self.pending: list[Any] = []
 
-    def frame(self, event: Event, made: dict[Any, Any]) -> Any | None:
-        """made: the frames of this event so far, shared with the groups that encode alike."""
-        seen = self.selection.transition(event)
-        if seen is None:
+    def encode_event(self, event: Event, frame_cache: dict[Any, Any]) -> Any | None:
+        """Encode an event, or return None if it is not selected. `frame_cache` is shared between groups."""
+        transition = self.selection.transition(event)
+        if transition is None:
             return None
-        key = (seen[0], self.encoder.key)
-        frame = made.get(key)
+        key = (transition[0], self.encoder.key)
+        frame = frame_cache.get(key)
         if frame is None:
-            frame = made[key] = self.encoder.encode(*seen)
+            frame = frame_cache[key] = self.encoder.encode(*transition)
         return frame
 
     def flush(self) -> None:
@@ -131,16 +128,16 @@ class WatchGroup:
                 watcher.terminate()
 
     def terminate(self) -> None:
-        """Something cannot be told to the members: none must believe that it knows everything."""
+        """Terminate all watchers in the group, so that none of them silently misses an event."""
         for watcher in tuple(self.watchers):
             watcher.terminate()
 
 
 class Watcher:
-    """One watcher.  `deliver(payload)` is called in the event loop's turn after the change, once live.
+    """One watch subscription. Once it is live, `deliver` is called with each batch of events.
 
-    limit bounds what may wait while the member catches up, by the len() of payloads (bytes, or how many changes).
-    Who lets more wait, or cannot be told of a change, is cut: he has left then, and `overflow` is called.
+    `limit` caps the total `len()` of the payloads buffered before then. If it is exceeded or delivery fails, the
+    watcher is removed and `overflow` is called.
     """
 
     def __init__(
@@ -157,19 +154,19 @@ class Watcher:
         self._on_overflow = overflow
         self._limit = limit
         self._backlog: list[Any] | None = []
-        self._waiting = 0
+        self._backlog_size = 0
 
     def send(self, payload: Any) -> None:
         if self._backlog is None:
             self._deliver(payload)
             return
         self._backlog.append(payload)
-        self._waiting += len(payload)
-        if self._waiting > self._limit:
+        self._backlog_size += len(payload)
+        if self._backlog_size > self._limit:
             self.terminate()
 
     def go_live(self) -> None:
-        """Catching up is done: deliver what came meanwhile, and everything from now on."""
+        """Deliver the buffered events and stop buffering."""
         backlog, self._backlog = self._backlog, None
         for payload in backlog or ():
             self._deliver(payload)
@@ -186,26 +183,22 @@ Scope = tuple[str, ...]
 
 
 class WatchBroadcaster:
-    """Groups of one store, and the turn-by-turn delivery of its events."""
+    """Delivers a store's events to its watchers. With `durable_only`, it waits until they are durable."""
 
-    def __init__(self, store: Store, counter: ActiveTaskCounter, *, kept: bool = False) -> None:
-        """kept: members are told of what is kept for good only."""
+    def __init__(self, store: Store, counter: ActiveTaskCounter, *, durable_only: bool = False) -> None:
         self._store = store
         self._active_tasks = counter
-        self._durable_only = kept
+        self._durable_only = durable_only
         self._groups: dict[GroupResource, dict[Scope, dict[tuple[Any, ...], WatchGroup]]] = {}
-        self._heartbeat_groups: dict[GroupResource, int] = {}
-        """How many groups of a type want to be told of heartbeats."""
+        self._heartbeat_groups: dict[GroupResource, int] = {}  # number of groups that want heartbeats
         self._unsubscribe_heartbeats: dict[GroupResource, Callable[[], None]] = {}
-        """How to hear of the heartbeats of a type no more."""
         self._dirty: dict[WatchGroup, None] = {}
-        self.events_sent: Counter[GroupResource] = Counter()
-        """Events that were handed over, to each member each, by type."""
-        store.subscribe(self._on_event, kept=kept)
+        self.events_sent: Counter[GroupResource] = Counter()  # counted once per watcher
+        store.subscribe(self._on_event, durable_only=durable_only)
 
     @property
     def position(self) -> int:
-        """The revision up to which members that are live have been told everything, after a `flush`."""
+        """The revision up to which live watchers have received all events after a `flush`."""
         return self._store.durable_revision if self._durable_only else self._store.revision
 
     def has_watchers(self, group_resource: GroupResource) -> bool:
@@ -227,10 +220,7 @@ class WatchBroadcaster:
         *,
         heartbeats: bool = True,
     ) -> Watcher:
-        """Register at the present position: everything appended after this call reaches the member.
-
-        heartbeats: heartbeats too (see `Store.heartbeat_writer`).
-        """
+        """Register a watcher for all events after the current `position`, optionally without heartbeats."""
         self.flush()
         scopes = self._groups.setdefault(group_resource, {})
         groups = scopes.setdefault(self._scope(selection), {})
@@ -257,15 +247,15 @@ class WatchBroadcaster:
             del self._groups[group.group_resource]
         self._dirty.pop(group, None)
 
-    def _update_heartbeat_subscription(self, group_resource: GroupResource, more: int) -> None:
-        """One group more, or less, wants to be told of the heartbeats of a type: while none does, nor is the hub."""
-        groups = self._heartbeat_groups[group_resource] = self._heartbeat_groups.get(group_resource, 0) + more
+    def _update_heartbeat_subscription(self, group_resource: GroupResource, delta: int) -> None:
+        """Subscribe to a type's heartbeats only while at least one group wants them."""
+        groups = self._heartbeat_groups[group_resource] = self._heartbeat_groups.get(group_resource, 0) + delta
         if groups == 0:
             del self._heartbeat_groups[group_resource]
             self._unsubscribe_heartbeats.pop(group_resource)()
         elif group_resource not in self._unsubscribe_heartbeats:
             self._unsubscribe_heartbeats[group_resource] = self._store.subscribe(
-                self._on_event, (), [group_resource], kept=self._durable_only
+                self._on_event, (), [group_resource], durable_only=self._durable_only
             )
 
     @staticmethod
@@ -295,14 +285,16 @@ class WatchBroadcaster:
                 yield from groups.values()
 
     def _on_event(self, event: Event) -> None:
-        made: dict[Any, Any] = {}
+        frame_cache: dict[Any, Any] = {}
         for group in tuple(self._candidate_groups(event)):
             if event.heartbeat and not group.heartbeats:
                 continue
             try:
-                frame = group.frame(event, made)
+                frame = group.encode_event(event, frame_cache)
             except Exception:
-                log.exception("%s %s cannot be told", event.stored.group_resource[1], event.stored.key)
+                log.exception(
+                    "failed to encode a watch event for %s %s", event.stored.group_resource[1], event.stored.key
+                )
                 group.terminate()
                 continue
             if frame is None:
@@ -318,7 +310,7 @@ class WatchBroadcaster:
         self._active_tasks.decrement()
 
     def flush(self) -> None:
-        """Hand over what is pending, so that who is live has been told everything up to the present revision."""
+        """Deliver all pending events now."""
         dirty, self._dirty = self._dirty, {}
         for group in dirty:
             self.events_sent[group.group_resource] += len(group.pending) * len(group.watchers)

@@ -1,8 +1,7 @@
 """Cache etcd objects in memory by revision, and resynchronize after missed events.
 
-Nothing here speaks to etcd.  `load` and `resync` take in what was read at one revision, `hear` what a watch tells,
-and `written` what etcd answers to a write of our own: where that is the very next revision there is nothing else to
-wait for, and the watch, which tells of it too, comes second.
+This module does no I/O. `load` and `resync` apply a snapshot, and `handle_response` applies watch events.
+`record_commit` applies our own writes ahead of the watch if no earlier revision is missing.
 """
 
 from __future__ import annotations
@@ -29,15 +28,11 @@ from kube32_sim.storage.interface import StoreError
 from kube32_sim.storage.memory import Bucket, MemoryStore
 from kube32_sim.storage.objects import DecodeCache, StoredObject
 
-# What a cache has missed, told as events: for when etcd no longer knows the history that would tell it. Each event
-# needs a revision of its own. What is there has one; what has gone went at a revision that nobody knows, but it was one
-# of those in between which no key that is there was last written at.
-
 ObjectKey = tuple[GroupResource, str]
 
 
 class EtcdValue(NamedTuple):
-    """What etcd has now.  created, revision: of the key's first write since it is there, and of its last."""
+    """A key's current value, with the revisions of its creation and last modification."""
 
     content: bytes
     created: int
@@ -45,7 +40,7 @@ class EtcdValue(NamedTuple):
 
 
 class MissedEvent(NamedTuple):
-    """An event.  content: None where the object has gone."""
+    """An event reconstructed after compaction. `content` is None for a deletion."""
 
     revision: int
     object_key: ObjectKey
@@ -53,49 +48,55 @@ class MissedEvent(NamedTuple):
 
 
 def compute_missed_events(
-    known: Mapping[ObjectKey, int], found: Mapping[ObjectKey, EtcdValue], since: int
+    cached: Mapping[ObjectKey, int], current: Mapping[ObjectKey, EtcdValue], since: int
 ) -> list[MissedEvent]:
-    """What has happened after the revision `since` so that from `known` (place -> revision) it came to `found`."""
-    written = [MissedEvent(new.revision, place, new.content) for place, new in found.items() if new.revision > since]
+    """Reconstruct the events after revision `since` that turn the `cached` revisions into `current`.
+
+    The revisions of deletions are unknown, so each deletion gets a revision that no existing key uses.
+    """
+    written = [
+        MissedEvent(new.revision, object_key, new.content)
+        for object_key, new in current.items()
+        if new.revision > since
+    ]
     free = _unused_revisions(since, {event.revision for event in written})
-    gone = [(math.inf, place) for place in known if place not in found]
-    gone += [(found[place].created, place) for place in known if place in found and found[place].created > since]
-    gone.sort()
-    ended = [MissedEvent(next(free), place, None) for _, place in gone]
-    return sorted([*written, *ended])
+    deleted = [(math.inf, object_key) for object_key in cached if object_key not in current]
+    deleted += [
+        (current[object_key].created, object_key)
+        for object_key in cached
+        if object_key in current and current[object_key].created > since
+    ]
+    deleted.sort()
+    deletions = [MissedEvent(next(free), object_key, None) for _, object_key in deleted]
+    return sorted([*written, *deletions])
 
 
-def _unused_revisions(since: int, taken: Iterable[int]) -> Iterator[int]:
-    taken = set(taken)
+def _unused_revisions(since: int, used: Iterable[int]) -> Iterator[int]:
+    used = set(used)
     revision = since
     while True:
         revision += 1
-        if revision not in taken:
+        if revision not in used:
             yield revision
 
 
 log = logging.getLogger(__name__)
 
 DELETE_EVENT = 1
-"""The type of an event of etcd's that tells of an end."""
 
 
 _DECODE_ERRORS = (ValueError, KeyError, TypeError, AttributeError)
-"""What comes of decoding something else."""
 
 
 class _UntrackedDecodeCache(DecodeCache):
-    """Keeps no count: the object has no revision yet, and may never have one."""
+    """Decode cache that does not track objects, for writes that may never be committed."""
 
     def add(self, stored: StoredObject, obj: JsonObject) -> None:
         stored.decoded = obj
 
 
 class PendingWrite:
-    """A write under way.  stored: becomes the cache's object, which spares decoding what etcd tells of it.
-
-    name: its key in etcd.
-    """
+    """An in-flight write to the etcd key `name`. The cache reuses `stored` instead of decoding the event."""
 
     __slots__ = ("committed", "content", "name", "object_key", "stored")
 
@@ -108,7 +109,7 @@ class PendingWrite:
 
 
 class CommittedWrite(NamedTuple):
-    """A write of our own that etcd has made.  stored: None where the object has gone.  guards: written with it."""
+    """A write by this process that etcd has committed. `stored` is None for a deletion."""
 
     object_key: ObjectKey
     stored: StoredObject | None
@@ -116,7 +117,7 @@ class CommittedWrite(NamedTuple):
 
 
 class WatchCache(MemoryStore):
-    """revision: up to which everything is known that has happened under the prefix."""
+    """In-memory copy of all objects under an etcd prefix, complete up to `revision`."""
 
     optimistic = True
 
@@ -126,27 +127,22 @@ class WatchCache(MemoryStore):
         self.keys = keys
         self.guards = GuardManager(keys)
         self._pending: dict[bytes, list[PendingWrite]] = {}
-        self._committed: dict[int, CommittedWrite] = {}
-        """By revision, those that the cache has not come to yet."""
+        self._committed: dict[int, CommittedWrite] = {}  # by revision; not applied yet
         self._context = copy_context()
         self._untracked_cache = _UntrackedDecodeCache()
-        self._waiting: list[tuple[int, int, asyncio.Future[None]]] = []
-        """For revisions to be heard of: a heap."""
+        self._revision_waiters: list[tuple[int, int, asyncio.Future[None]]] = []  # a heap, by revision
         self._sequence = count()
-        self._event_waiters: list[asyncio.Future[None]] = []
-        """Those who wait for anything to be heard."""
+        self._event_waiters: list[asyncio.Future[None]] = []  # woken by any event
 
     def bucket(self, group_resource: GroupResource) -> Bucket:
         try:
             return self._buckets[group_resource]
-        except KeyError:  # objects of a custom type may be known before its definition is served
+        except KeyError:  # custom resources may arrive before their CRD is served
             self._types.expect(group_resource)
             return super().bucket(group_resource)
 
-    # what etcd tells
-
     def load(self, kvs: Iterable[Message], revision: int) -> None:
-        """Begin with everything there is as of a revision.  Raises StoreError for what is no object."""
+        """Populate the cache from a snapshot. Raise `StoreError` if an object is corrupt."""
         for (group_resource, key), kv in self._objects(kvs):
             bucket = self.bucket(group_resource)
             try:
@@ -158,14 +154,17 @@ class WatchCache(MemoryStore):
         self._reset_revision(revision)
 
     def resync(self, kvs: Iterable[Message], revision: int) -> None:
-        """Be told everything anew as of a revision; what was missed becomes events, history begins there."""
-        found = {place: EtcdValue(kv.value, kv.create_revision, kv.mod_revision) for place, kv in self._objects(kvs)}
-        known: dict[ObjectKey, int] = {
+        """Apply a new snapshot, emit events for missed changes, and restart the history at `revision`."""
+        current = {
+            object_key: EtcdValue(kv.value, kv.create_revision, kv.mod_revision)
+            for object_key, kv in self._objects(kvs)
+        }
+        cached: dict[ObjectKey, int] = {
             (group_resource, key): stored.revision
             for group_resource in self.group_resources()
             for key, stored in self.bucket(group_resource).objects.items()
         }
-        for event in compute_missed_events(known, found, self.revision):
+        for event in compute_missed_events(cached, current, self.revision):
             self.revision = event.revision
             self._apply(*event.object_key, event.content, event.revision)
         self._reset_revision(revision)
@@ -177,21 +176,21 @@ class WatchCache(MemoryStore):
         self._apply_committed()
 
     def _objects(self, kvs: Iterable[Message]) -> Iterable[tuple[ObjectKey, Message]]:
-        """The objects among keys; what is of guards is remembered."""
+        """Yield the entries that hold objects, and record the revisions of guard keys."""
         for kv in kvs:
             if kv.key.startswith(self.keys.objects):
                 try:
-                    place = self.keys.parse(kv.key)
+                    object_key = self.keys.parse(kv.key)
                 except ValueError as error:
                     raise _corrupt_object_error(kv, error) from None
-                yield place, kv
+                yield object_key, kv
             elif kv.key.startswith(self.keys.guards):
                 self.guards.revisions[kv.key] = kv.mod_revision
 
     def handle_response(self, response: Message) -> None:
-        """Events of a watch, in order; all of one revision come together.  Raises StoreError where all has an end."""
+        """Apply the events of a watch response. Raise `StoreError` if the cluster's data was deleted."""
         before = self.revision
-        if response.header.revision <= before:  # it tells of nothing later: most often of writes of our own
+        if response.header.revision <= before:  # nothing new, usually our own writes
             return
         for event in response.events:
             kv = event.kv
@@ -205,26 +204,24 @@ class WatchCache(MemoryStore):
                 try:
                     self._apply_key(name, None if event.type == DELETE_EVENT else kv.value, revision)
                 except _DECODE_ERRORS:
-                    log.exception("what etcd holds at %s is no object", name.decode(errors="replace"))
+                    log.exception("the value of etcd key %s is not a valid object", name.decode(errors="replace"))
             elif name.startswith(self.keys.guards):
                 self.guards.revisions[name] = (
                     0 if event.type == DELETE_EVENT else revision
-                )  # by whom soever: no key, no revision
+                )  # etcd treats a missing key as having revision 0.
             elif name == self.keys.origin:
-                raise StoreError(
-                    f"somebody has deleted what etcd held under {self.keys.root.decode()}; restart kube32-sim"
-                )
+                raise StoreError(f"etcd data was deleted under prefix {self.keys.root.decode()}; restart kube32-sim")
         self._apply_committed()
 
     def record_commit(self, write: CommittedWrite, revision: int) -> None:
-        """A write of our own was made.  (What it sets off is not the writer's, so it runs in a context of its own.)"""
+        """Record our own committed write. Listeners run outside the writer's `contextvars` context."""
         if revision > self.revision:
             self._committed[revision] = write
             if revision == self.revision + 1:
                 self._context.run(self._apply_committed)
 
     def _apply_committed(self) -> None:
-        """With our own writes that come next."""
+        """Apply our own committed writes that directly follow the current revision."""
         while (write := self._committed.pop(self.revision + 1, None)) is not None:
             self.revision += 1
             for name in write.guards:
@@ -278,10 +275,8 @@ class WatchCache(MemoryStore):
             self._decode_cache,
         )
 
-    # writes under way
-
     def begin_write(self, bucket: Bucket, key: str, obj: JsonObject) -> PendingWrite:
-        """obj: the store's from now on."""
+        """Register an in-flight write. The store takes ownership of `obj`."""
         values = bucket.values(obj)
         stored = StoredObject(
             bucket.group_resource,
@@ -292,12 +287,12 @@ class WatchCache(MemoryStore):
             values,
             self._untracked_cache,
         )
-        made = PendingWrite(self.keys.object(bucket.group_resource, key), stored)
-        self._pending.setdefault(made.name, []).append(made)
-        return made
+        write = PendingWrite(self.keys.object(bucket.group_resource, key), stored)
+        self._pending.setdefault(write.name, []).append(write)
+        return write
 
     def commit_write(self, write: PendingWrite, revision: int) -> None:
-        """It was made, whether the cache has heard of it or not."""
+        """Assign the committed revision to a write, unless its watch event has already done so."""
         if not write.committed:
             write.committed = True
             write.stored.assign_revision(revision, self._decode_cache)
@@ -308,66 +303,63 @@ class WatchCache(MemoryStore):
         if not pending:
             del self._pending[write.name]
 
-    # waiting
-
     async def wait_until_synced(self, revision: int, seconds: float) -> bool:
-        """Wait until everything up to a revision is known; False where it is not in time."""
+        """Wait until the cache reaches `revision`. Return false on timeout."""
         if revision <= self.revision:
             return True
         future = asyncio.get_running_loop().create_future()
-        heapq.heappush(self._waiting, (revision, next(self._sequence), future))
+        heapq.heappush(self._revision_waiters, (revision, next(self._sequence), future))
         if await connection.wait_with_timeout(future, seconds):
             return True
-        self._waiting = [entry for entry in self._waiting if not entry[2].done()]
-        heapq.heapify(self._waiting)
+        self._revision_waiters = [entry for entry in self._revision_waiters if not entry[2].done()]
+        heapq.heapify(self._revision_waiters)
         return False
 
     async def wait_until(self, condition: Callable[[], bool], seconds: float) -> bool:
-        """Wait until something has been heard that makes a condition true; False where it is not in time."""
-        end = connection.now() + seconds
+        """Wait until an event makes `condition` true. Return false on timeout."""
+        deadline = connection.now() + seconds
         while not condition():
             future = asyncio.get_running_loop().create_future()
             self._event_waiters.append(future)
-            if not await connection.wait_with_timeout(future, end - connection.now()):
+            if not await connection.wait_with_timeout(future, deadline - connection.now()):
                 self._event_waiters = [other for other in self._event_waiters if not other.done()]
                 return condition()
         return True
 
     def _wake_waiters(self) -> None:
-        while self._waiting and self._waiting[0][0] <= self.revision:
-            _resolve_future(heapq.heappop(self._waiting)[2])
-        curious, self._event_waiters = self._event_waiters, []
-        for future in curious:
+        while self._revision_waiters and self._revision_waiters[0][0] <= self.revision:
+            _resolve_future(heapq.heappop(self._revision_waiters)[2])
+        waiters, self._event_waiters = self._event_waiters, []
+        for future in waiters:
             _resolve_future(future)
 
 
 def _validate_object(obj: JsonObject, key: str, resource_type: ResourceType) -> None:
-    """That it is an object as this program writes them, at its own key.  Raises what is in `_DECODE_ERRORS`."""
+    """Raise one of `_DECODE_ERRORS` if the object is malformed or does not match its key."""
     metadata = obj["metadata"]
     namespace, _, name = key.rpartition("/")
     if metadata["name"] != name or metadata.get("namespace", "") != namespace:
-        raise ValueError("metadata.name or metadata.namespace is not that of the key")
+        raise ValueError("metadata.name or metadata.namespace does not match the key")
     if metadata["uid"].__class__ is not str:
-        raise ValueError("metadata.uid is no text")
+        raise ValueError("metadata.uid must be a string")
     _require_dicts(metadata, "labels", "annotations")
-    if resource_type.schema:  # those of custom types, which have none here, may be anything
+    if resource_type.schema:  # spec and status of custom resources may have any type
         _require_dicts(obj, "spec", "status")
 
 
-def _require_dicts(of: JsonObject, *names: str) -> None:
+def _require_dicts(parent: JsonObject, *names: str) -> None:
     for name in names:
-        if not isinstance(of.get(name, {}), dict):
-            raise ValueError(f"{name} is no object")
+        if not isinstance(parent.get(name, {}), dict):
+            raise ValueError(f"{name} must be an object")
 
 
 def _corrupt_object_error(kv: Message, error: Exception) -> StoreError:
-    return StoreError(
-        f"--store: what etcd holds at {kv.key.decode(errors='replace')} is no object: {_describe_error(error)}"
-    )
+    key = kv.key.decode(errors="replace")
+    return StoreError(f"--store: the value of etcd key {key} is not a valid object: {_describe_error(error)}")
 
 
 def _describe_error(error: Exception) -> str:
-    return f"there is no {error}" if isinstance(error, KeyError) else str(error)
+    return f"missing field {error}" if isinstance(error, KeyError) else str(error)
 
 
 def _resolve_future(future: asyncio.Future[None]) -> None:

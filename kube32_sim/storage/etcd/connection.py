@@ -1,7 +1,6 @@
 """Connect to etcd members, with failover, real-time timeouts and error translation.
 
-One member is asked until it fails, then the next.  Failures are `StoreUnavailableError`, which says whether something
-may have been written nevertheless.
+Requests go to one member until it fails. A `StoreUnavailableError` states whether the write may have succeeded.
 """
 
 from __future__ import annotations
@@ -24,17 +23,17 @@ _CLOCK = RealClock()
 
 
 def now() -> float:
-    """Seconds since 1970."""
+    """Return the real Unix time in seconds."""
     return _CLOCK.now()
 
 
 async def wait_with_timeout(future: asyncio.Future[None], seconds: float) -> bool:
-    """Wait for a future; False where it is not done in time (it is cancelled then)."""
+    """Wait for a future. On timeout, cancel it and return false."""
 
-    def give_up() -> None:
+    def on_timeout() -> None:
         future.cancel()
 
-    stop = _CLOCK.call_at(_CLOCK.now() + seconds, give_up)
+    cancel_timer = _CLOCK.call_at(_CLOCK.now() + seconds, on_timeout)
     try:
         await future
     except asyncio.CancelledError:
@@ -43,7 +42,7 @@ async def wait_with_timeout(future: asyncio.Future[None], seconds: float) -> boo
             raise
         return False
     finally:
-        stop()
+        cancel_timer()
     return True
 
 
@@ -51,10 +50,8 @@ async def sleep(seconds: float) -> None:
     await _CLOCK.sleep(seconds)
 
 
-REQUEST_TIMEOUT = 5.0
-"""Seconds for one call."""
-_REQUIRE_LEADER = (("hasleader", "true"),)
-"""A member cut off from the others ends its watches then, instead of being silent."""
+REQUEST_TIMEOUT = 5.0  # seconds
+_REQUIRE_LEADER = (("hasleader", "true"),)  # makes a partitioned member close its watches instead of going silent
 _CONNECT_ERRORS = (
     "failed to connect",
     "connection refused",
@@ -66,21 +63,21 @@ _ERROR_MESSAGES: Mapping[str, str] = {
     "connection refused": "connection refused",
     "no route to host": "no route to host",
     "network is unreachable": "network is unreachable",
-    "dns resolution failed": "its name leads to no address",
-    "errors resolving": "its name leads to no address",
-    "ping timeout": "no answer",
-    "keepalive watchdog": "no answer",
-    "connection reset": "the connection broke",
-    "broken pipe": "the connection broke",
-    "socket closed": "the connection broke",
+    "dns resolution failed": "DNS resolution failed",
+    "errors resolving": "DNS resolution failed",
+    "ping timeout": "no response",
+    "keepalive watchdog": "no response",
+    "connection reset": "connection lost",
+    "broken pipe": "connection lost",
+    "socket closed": "connection lost",
 }
-"""What gRPC's accounts of a broken connection come to, by words that are in them; others are told as they are."""
+"""Short descriptions of gRPC connection errors, keyed by a substring of the error details."""
 _TOO_LARGE_ERRORS = ("request is too large", "message larger than max")
 _FAILOVER_CODES = (rpc.StatusCode.UNAVAILABLE, rpc.StatusCode.DEADLINE_EXCEEDED)
 
 
 class _Member:
-    """credentials: None without TLS."""
+    """The gRPC channel to one etcd member. `credentials` is None without TLS."""
 
     def __init__(self, target: str, credentials: Any) -> None:
         options = list(CHANNEL_OPTIONS.items())
@@ -101,7 +98,7 @@ class TlsConfig(NamedTuple):
 
 
 class EtcdConnection:
-    """endpoints: (host, port) of each member.  patience: seconds that one call may take."""
+    """Connection to an etcd cluster, given the (host, port) of each member and a request timeout in seconds."""
 
     def __init__(
         self, endpoints: Sequence[tuple[str, int]], tls: TlsConfig | None = None, timeout: float = REQUEST_TIMEOUT
@@ -114,7 +111,7 @@ class EtcdConnection:
         self.name = ", ".join(self._targets)
 
     def open(self) -> None:
-        """Make the channels; whether anybody answers there shows with the first call.  Raises StoreError."""
+        """Create the channels, which connect on first use. Raise `StoreError` if a TLS file is unreadable."""
         credentials = _load_credentials(self._tls) if self._tls is not None else None
         self._members = [_Member(target, credentials) for target in self._targets]
 
@@ -123,60 +120,58 @@ class EtcdConnection:
             await member.channel.close()
 
     def fail_over(self) -> None:
-        """The present member is of no use: ask another from now on."""
+        """Send future requests to the next member."""
         self._current = (self._current + 1) % len(self._members)
 
     def txn(self, request: Message) -> Awaitable[Message]:
-        """Raises StoreUnavailableError: the transaction may have been made nevertheless, and the message says so
-        then."""
+        """Run a write transaction. It may have been committed even if `StoreUnavailableError` is raised."""
         return self._call("Txn", request, writes=True)
 
-    def look(self, request: Message) -> Awaitable[Message]:
-        """A transaction that only looks.  Raises StoreUnavailableError."""
+    def read_txn(self, request: Message) -> Awaitable[Message]:
+        """Run a read-only transaction, which is safe to retry on another member."""
         return self._call("Txn", request)
 
     def range(self, request: Message) -> Awaitable[Message]:
-        """Raises StoreUnavailableError."""
         return self._call("Range", request)
 
     async def compact(self, request: Message) -> None:
         await self._call("Compact", request)
 
     async def _call(self, method: str, request: Message, *, writes: bool = False) -> Message:
-        last: rpc.AioRpcError | None = None
+        last_error: rpc.AioRpcError | None = None
         for _ in self._members:
             stub = self._members[self._current].kv
             try:
                 return await getattr(stub, method)(request, timeout=self.timeout)
             except rpc.AioRpcError as error:
-                last = error
+                last_error = error
                 if error.code() in _FAILOVER_CODES:
                     self.fail_over()
                 if not self._is_retryable(error, writes=writes):
                     break
-        assert last is not None
-        raise self.failure(last, writes=writes)
+        assert last_error is not None
+        raise self.translate_error(last_error, writes=writes)
 
     @staticmethod
     def _is_retryable(error: rpc.AioRpcError, *, writes: bool) -> bool:
         return _was_never_sent(error) or (not writes and error.code() == rpc.StatusCode.UNAVAILABLE)
 
-    def failure(self, error: rpc.AioRpcError, *, writes: bool = False) -> errors.ApiError:
-        """What a failed call means to who asked for it."""
+    def translate_error(self, error: rpc.AioRpcError, *, writes: bool = False) -> errors.ApiError:
+        """Convert a gRPC error to the API error for the client."""
         details = error.details() or str(error.code())
         if any(text in details for text in _TOO_LARGE_ERRORS):
-            return errors.ApiError(413, "RequestEntityTooLarge", f"etcd takes no object that large: {details}")
+            return errors.ApiError(413, "RequestEntityTooLarge", f"the object is too large for etcd: {details}")
         if error.code() == rpc.StatusCode.DEADLINE_EXCEEDED:
-            details = f"no answer within {self.timeout:g} s"
+            details = f"no response within {self.timeout:g} s"
         if error.code() not in _FAILOVER_CODES:
-            return StoreUnavailableError(f"etcd at {self.name} refuses: {details}")
+            return StoreUnavailableError(f"etcd at {self.name} rejected the request: {details}")
         lowered = details.lower()
-        details = next((said for words, said in _ERROR_MESSAGES.items() if words in lowered), details)
-        maybe = "; what was to be written may or may not have been stored" * (writes and not _was_never_sent(error))
-        return StoreUnavailableError(f"etcd at {self.name} cannot be reached: {details}{maybe}")
+        details = next((message for fragment, message in _ERROR_MESSAGES.items() if fragment in lowered), details)
+        caveat = "; the write may or may not have been stored" * (writes and not _was_never_sent(error))
+        return StoreUnavailableError(f"etcd at {self.name} cannot be reached: {details}{caveat}")
 
     def watch(self) -> Any:
-        """A new stream of watches, to be written requests to and read responses from."""
+        """Open a bidirectional watch stream to the current member."""
         return self._members[self._current].watches.Watch(metadata=_REQUIRE_LEADER)
 
 

@@ -1,7 +1,7 @@
-"""Decisions that rest on more than one object: one at a time here, and only if nobody elsewhere decided meanwhile.
+"""Serialize writes that depend on more than one object, within and across processes.
 
-Each subject has a key in etcd.  A write within `deciding` is made only if the key was last written as far as this
-process has heard, and writes it too: so of two processes that decide on the same subject at once, one is outrun.
+Each guarded subject has a local lock and a key in etcd. A guarded write checks the key's revision and rewrites the key,
+so if two processes race on the same subject, one of them gets a conflict.
 """
 
 from __future__ import annotations
@@ -18,42 +18,42 @@ from kube32_sim.storage.interface import StoreUnavailableError
 
 
 class GuardScope:
-    """One decision under way.  at: of each guard's key, the revision of the last write that the decision rests on.
+    """The guard keys of an active block, with the revision at which each was last seen.
 
-    rests: whether it rests on them at all, or is only one that others have to know of.
+    If `conditional` is false, writes update the keys without checking their revisions.
     """
 
-    def __init__(self, at: dict[bytes, int], *, rests: bool = True) -> None:
-        self.revisions = at
-        self.conditional = rests
+    def __init__(self, revisions: dict[bytes, int], *, conditional: bool = True) -> None:
+        self.revisions = revisions
+        self.conditional = conditional
         self.open = True
 
     def record_write(self, revision: int) -> None:
-        """The decision's own write."""
+        """Advance all guard revisions after a write from this scope."""
         self.revisions = dict.fromkeys(self.revisions, revision)
 
 
-_CURRENT_SCOPE: ContextVar[GuardScope | None] = ContextVar("block", default=None)
+_CURRENT_SCOPE: ContextVar[GuardScope | None] = ContextVar("guard_scope", default=None)
 
 
 def current_scope() -> GuardScope | None:
-    """The decision under way in this task; tasks that it has started are not part of it once it is over."""
-    found = _CURRENT_SCOPE.get()
-    return found if found is not None and found.open else None
+    """Return the active scope. Child tasks do not see a scope after it has closed."""
+    scope = _CURRENT_SCOPE.get()
+    return scope if scope is not None and scope.open else None
 
 
 async def _acquire_lock(lock: asyncio.Lock, subject: str) -> None:
-    """Wait for it, but not behind all those who wait for an etcd that does not answer."""
+    """Acquire the lock with a timeout, so that requests do not pile up while etcd is down."""
     try:
         async with asyncio.timeout(REQUEST_TIMEOUT):
-            await lock.acquire()  # here and in no other task: who is called off in this moment must not keep it
+            await lock.acquire()  # acquire in this task, so that cancellation cannot leak the lock
     except TimeoutError:
-        reason = f"too many decide on {subject} at once, or etcd does not answer; nothing was written"
+        reason = f"timed out waiting for the lock on {subject} (high load, or etcd is down); nothing was written"
         raise StoreUnavailableError(reason) from None
 
 
 class GuardManager:
-    """heard: the revision of the last write of each guard's key that this process has heard of."""
+    """Holds the local locks and the last seen revision of each guard key."""
 
     def __init__(self, keys: KeyLayout) -> None:
         self.revisions: dict[bytes, int] = {}
@@ -62,33 +62,33 @@ class GuardManager:
 
     @asynccontextmanager
     async def guard(self, subjects: Iterable[str]) -> AsyncIterator[None]:
-        """Not within itself: who decides on "a" and "b" says so at once.  Raises StoreUnavailableError."""
+        """Implement `Store.guard`. Guards must not be nested, so pass all subjects at once."""
         async with AsyncExitStack() as stack:
-            wanted = sorted(set(subjects))
-            for subject in wanted:
+            ordered = sorted(set(subjects))
+            for subject in ordered:
                 lock = self._locks.setdefault(subject, asyncio.Lock())
                 await _acquire_lock(lock, subject)
                 stack.callback(lock.release)
-            made = GuardScope({})
-            self.refresh(made, map(self._keys.guard, wanted))
-            token = _CURRENT_SCOPE.set(made)
+            scope = GuardScope({})
+            self.refresh(scope, map(self._keys.guard, ordered))
+            token = _CURRENT_SCOPE.set(scope)
             try:
                 yield
             finally:
-                made.open = False
+                scope.open = False
                 _CURRENT_SCOPE.reset(token)
 
     @asynccontextmanager
     async def invalidate_guards(self, subjects: Iterable[str]) -> AsyncIterator[None]:
-        """Writes that others' decisions may not overlook; there may be many at once."""
-        made = GuardScope(dict.fromkeys(map(self._keys.guard, subjects), 0), rests=False)
-        token = _CURRENT_SCOPE.set(made)
+        """Implement `Store.invalidate_guards`, without taking any lock."""
+        scope = GuardScope(dict.fromkeys(map(self._keys.guard, subjects), 0), conditional=False)
+        token = _CURRENT_SCOPE.set(scope)
         try:
             yield
         finally:
-            made.open = False
+            scope.open = False
             _CURRENT_SCOPE.reset(token)
 
-    def refresh(self, made: GuardScope, names: Iterable[bytes] | None = None) -> None:
-        """The decision is made anew, on what is known now."""
-        made.revisions = {name: self.revisions.get(name, 0) for name in (made.revisions if names is None else names)}
+    def refresh(self, scope: GuardScope, names: Iterable[bytes] | None = None) -> None:
+        """Update a scope to the latest known guard revisions before a retry."""
+        scope.revisions = {name: self.revisions.get(name, 0) for name in (scope.revisions if names is None else names)}

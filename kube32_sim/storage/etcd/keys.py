@@ -1,14 +1,14 @@
-"""What is kept where in etcd: all keys begin with the store's prefix, so several simulators can share one etcd.
+"""Define the etcd key layout. Simulators with different prefixes can share one etcd.
 
-    PREFIX/format                       the number of this layout
-    PREFIX/opened                       written by every process that begins (or begins anew) to follow
-    PREFIX/objects/GROUP/PLURAL/KEY     an object: JSON without apiVersion, kind and resourceVersion
-    PREFIX/guards/SUBJECT               written along with every decision on the subject
-    PREFIX/leader                       the term of the leader
-    PREFIX/private/NAME                 what processes share besides objects
-    PREFIX/clock                        the time that a virtual clock has reached
+    PREFIX/format                       version of this layout
+    PREFIX/opened                       written whenever a process loads or reloads its cache
+    PREFIX/objects/GROUP/PLURAL/KEY     an object, as JSON without apiVersion, kind and resourceVersion
+    PREFIX/guards/SUBJECT               rewritten by every guarded write on the subject
+    PREFIX/leader                       the current leader's term
+    PREFIX/private/NAME                 shared data that is not an API object
+    PREFIX/clock                        time of the virtual clock
 
-The group "" is written `core`; no group of users can be called so, for theirs have a dot.
+The group "" is stored as `core`. Custom groups cannot collide with it because their names contain a dot.
 """
 
 from __future__ import annotations
@@ -17,12 +17,11 @@ from kube32_sim.apimachinery.types import GroupResource
 
 FORMAT_VERSION = b"1"
 CORE_GROUP = "core"
-ORIGIN = "origin"
-"""Shared besides objects: made by chance when the first process begins, so it tells one history from another."""
+ORIGIN = "origin"  # private key with a random cluster ID, used to detect that etcd's data was replaced
 
 
 class KeyLayout:
-    """prefix: with a slash at its beginning and none at its end."""
+    """Builds and parses the keys under a prefix, which has a leading slash and no trailing slash."""
 
     def __init__(self, prefix: str) -> None:
         root = f"{prefix}/".encode()
@@ -52,7 +51,7 @@ class KeyLayout:
         return root + key.encode()
 
     def parse(self, name: bytes) -> tuple[GroupResource, str]:
-        """Which object's key that is; ValueError where it is none."""
+        """Split an etcd key into group-resource and object key. Raise `ValueError` if it is malformed."""
         group, plural, key = name[len(self.objects) :].decode().split("/", 2)
         kind = f"{group}/{plural}"
         group_resource = self._group_resources.get(kind)

@@ -1,7 +1,4 @@
-"""What is asked of etcd, as its own messages: built here, because every write builds one.
-
-Compares are on mod_revision, the revision of a key's last write: 0 where there is no such key.
-"""
+"""Build etcd gRPC requests and read transaction responses."""
 
 from __future__ import annotations
 
@@ -10,15 +7,11 @@ from typing import Any
 
 from aetcd import rpc
 
-Message = Any
-"""aetcd's messages have no types."""
+Message = Any  # aetcd's messages are untyped
 
 
 class Transaction:
-    """Compares, what is done if all of them hold, and what is looked at if one does not; `message` is it.
-
-    Filled in place: messages put into messages are copied, and every write of an object makes one of these.
-    """
+    """Builder for a `TxnRequest`. It fills `message` in place because protobuf copies nested messages."""
 
     __slots__ = ("message",)
 
@@ -26,7 +19,7 @@ class Transaction:
         self.message: Message = rpc.TxnRequest()
 
     def if_mod_revision(self, key: bytes, revision: int) -> Transaction:
-        """If that was the last write of a key."""
+        """Require that the key was last modified at `revision`, or that it is absent if `revision` is 0."""
         compare = self.message.compare.add()
         compare.target = rpc.Compare.MOD
         compare.key = key
@@ -34,7 +27,7 @@ class Transaction:
         return self
 
     def if_value(self, key: bytes, value: bytes) -> Transaction:
-        """If a key has a value."""
+        """Require that the key has the given value."""
         compare = self.message.compare.add()
         compare.target = rpc.Compare.VALUE
         compare.key = key
@@ -51,57 +44,57 @@ class Transaction:
         self.message.success.add().request_delete_range.key = key
         return self
 
-    def look(self, key: bytes, *, whole: bool = False) -> Transaction:
-        """The revision of a key's last write; whole: its value too."""
-        look = self.message.success.add().request_range
-        look.key = key
-        look.keys_only = not whole
+    def get(self, key: bytes, *, with_value: bool = False) -> Transaction:
+        """Read the key's revision, and optionally its value, if the conditions hold."""
+        request = self.message.success.add().request_range
+        request.key = key
+        request.keys_only = not with_value
         return self
 
     def else_get(self, key: bytes) -> Transaction:
-        """A key's value and the revision of its last write."""
+        """Read the key's value and revision if a condition fails."""
         self.message.failure.add().request_range.key = key
         return self
 
     def merge(self, encoded: bytes) -> Transaction:
-        """With all that another has, which was encoded once because many have it."""
+        """Append the conditions and operations of an encoded transaction."""
         self.message.MergeFromString(encoded)
         return self
 
-    def encoded(self) -> bytes:
-        """For `merge`."""
+    def encode(self) -> bytes:
+        """Serialize the transaction for `merge`."""
         return bytes(self.message.SerializeToString())
 
 
-def get_key_value(response: Message, place: int) -> Message | None:
-    """The key that one of a transaction's looks found."""
-    kvs = response.responses[place].response_range.kvs
+def get_key_value(response: Message, index: int) -> Message | None:
+    """Return the result of a transaction's read at `index`, or None if the key is absent."""
+    kvs = response.responses[index].response_range.kvs
     return kvs[0] if kvs else None
 
 
-def get_mod_revision(response: Message, place: int) -> int:
-    """Of the last write of that key; 0 where there is none."""
-    kv = get_key_value(response, place)
+def get_mod_revision(response: Message, index: int) -> int:
+    """Return the revision from a transaction's read at `index`, or 0 if the key is absent."""
+    kv = get_key_value(response, index)
     return 0 if kv is None else int(kv.mod_revision)
 
 
-def key_request(key: bytes, *, whole: bool = False) -> Message:
-    """The same as `look`, alone."""
-    return rpc.RangeRequest(key=key, keys_only=not whole)
+def key_request(key: bytes, *, with_value: bool = False) -> Message:
+    """Build a request for one key's revision and, optionally, its value."""
+    return rpc.RangeRequest(key=key, keys_only=not with_value)
 
 
 def page_request(key: bytes, end: bytes, revision: int, limit: int) -> Message:
-    """Keys and values from `key` on, as of a revision, in key order."""
+    """Build a request for one page of a key range at the given revision."""
     return rpc.RangeRequest(key=key, range_end=end, revision=revision, limit=limit)
 
 
 def watch_request(key: bytes, end: bytes, revision: int) -> Message:
-    """Everything that happens to the keys from that revision on."""
+    """Build a request to watch a key range, starting at the given revision."""
     return rpc.WatchRequest(create_request=rpc.WatchCreateRequest(key=key, range_end=end, start_revision=revision))
 
 
 def progress_request() -> Message:
-    """Asked on a stream of watches: it answers how far it is, unless it has events to tell of."""
+    """Build a watch progress request. etcd responds with its revision unless events are pending."""
     return rpc.WatchRequest(progress_request=rpc.WatchProgressRequest())
 
 
@@ -110,15 +103,14 @@ def compaction_request(revision: int) -> Message:
 
 
 CHANNEL_OPTIONS: Mapping[str, int] = {
-    "grpc.max_receive_message_length": -1,  # a page of objects, or of events, is as large as it is
+    "grpc.max_receive_message_length": -1,  # pages and watch responses have no size limit
     "grpc.max_send_message_length": -1,
     "grpc.initial_reconnect_backoff_ms": 100,
     "grpc.min_reconnect_backoff_ms": 1000,
-    "grpc.max_reconnect_backoff_ms": 1000,  # instead of two minutes: an etcd that is back is used again at once
-    "grpc.keepalive_time_ms": 10_000,  # etcd refuses more than one in 5 s
+    "grpc.max_reconnect_backoff_ms": 1000,  # the default of two minutes would delay recovery
+    "grpc.keepalive_time_ms": 10_000,  # etcd allows at most one ping every 5 s
     "grpc.keepalive_timeout_ms": 5_000,
     "grpc.enable_http_proxy": 0,
-    "grpc.minimal_stack": 1,  # no retries of its own (`Connection` has them), no statistics: all calls pay for them
-    "grpc.enable_deadline_checking": 1,  # which is wanted, though: older versions take it for a luxury
+    "grpc.minimal_stack": 1,  # skip gRPC's retries and statistics, which slow down every call
+    "grpc.enable_deadline_checking": 1,  # older versions omit this from the minimal stack
 }
-"""Of the channels."""

@@ -1,12 +1,10 @@
-"""The store on etcd: a cache that etcd's watch feeds, and writes as transactions.
+"""Implement the store on etcd, with reads from a watch cache and writes as transactions.
 
-The cache changes only when etcd tells of a change, in etcd's order, under etcd's revisions; so every process that
-follows the same prefix sees the same history.  A write is decided on what the cache holds, and made only if the object
-was last written at the revision that the decision rests on; otherwise the cache waits for what outran it, and it is
-decided anew.  It is answered when the cache has heard of it: who writes reads what he wrote.
+The cache applies changes in etcd's order and with etcd's revisions, so all processes see the same history. A write is
+computed from the cached object and committed only if that object is still current. On a conflict, the store waits for
+the cache to catch up and retries. A write returns once the cache contains it, so clients read their own writes.
 
-What is decided on the cache and needs no write (a refusal, a change that changes nothing) is answered when etcd has
-confirmed that the cache knew the object's last state.
+Rejections and no-op updates return only after etcd has confirmed that the cached object is current.
 """
 
 from __future__ import annotations
@@ -47,26 +45,21 @@ from kube32_sim.storage.objects import EncodedObject, Heartbeat, StoredObject
 
 log = logging.getLogger(__name__)
 
-PAGE_SIZE = 500
-"""Keys that are read at once."""
-RECONNECT_TIMEOUT = 1.0
-"""Seconds that a write waits for an etcd that is away: another member answers well before that."""
-REVISION_WAIT_TIMEOUT = 3.0
-"""Seconds that a request waits for a revision that others were told of (as upstream)."""
-COMPACTION_INTERVAL = 300.0
-"""Seconds between two compactions; each forgets what is older than the last one (as upstream)."""
+PAGE_SIZE = 500  # keys per request
+RECONNECT_TIMEOUT = 1.0  # seconds that a write waits for failover to another member
+REVISION_WAIT_TIMEOUT = 3.0  # seconds to wait for a revision that is not cached yet, as in kube-apiserver
+COMPACTION_INTERVAL = 300.0  # seconds, as in kube-apiserver
 
 
 class EtcdStore(WatchCache):
-    """Made by `open`."""
+    """Store that shares its objects with other processes through etcd. Create it with `open`."""
 
     def __init__(
         self, table: ResourceTable, clock: Clock, connection: EtcdConnection, prefix: str, **history: Any
     ) -> None:
         super().__init__(table, clock, KeyLayout(prefix), **history)
         self._etcd = connection
-        self._if_same_history = b""
-        """Of every write's transaction: encoded, as it is the same for all."""
+        self._if_same_history = b""  # pre-encoded condition that is added to every object write
         self._watcher = EtcdWatcher(connection, self.keys, lambda: self.revision, self.handle_response, self._relist)
         self._compaction_task: asyncio.Task[None] | None = None
 
@@ -82,9 +75,16 @@ class EtcdStore(WatchCache):
         compaction: float = COMPACTION_INTERVAL,
         **history: Any,
     ) -> EtcdStore:
-        """endpoints: (host, port) of each member.  prefix: see `KeyLayout`.  history: see `MemoryStore`.
+        """Connect to etcd, load the cache and start watching.
 
-        Raises StoreError.
+        Args:
+            endpoints: The (host, port) of each member.
+            prefix: Key prefix, with a leading slash and no trailing slash.
+            compaction: Seconds between compactions.
+            **history: History limits for `MemoryStore`.
+
+        Raises:
+            StoreError: etcd is unreachable, or its data is corrupt or has an unsupported format.
         """
         connection = EtcdConnection(endpoints, tls)
         store = cls(table, clock, connection, prefix, **history)
@@ -94,8 +94,8 @@ class EtcdStore(WatchCache):
             origin = store._watcher.origin = await store.get_or_create_private(
                 ORIGIN, lambda: IdGenerator().uid().encode()
             )
-            store._if_same_history = Transaction().if_value(store.keys.origin, origin).encoded()
-            kvs, revision = await store._read()
+            store._if_same_history = Transaction().if_value(store.keys.origin, origin).encode()
+            kvs, revision = await store._read_snapshot()
             store.load(kvs, revision)
         except StoreUnavailableError as error:
             await connection.close()
@@ -109,13 +109,13 @@ class EtcdStore(WatchCache):
                     clock.resume(float(kv.value))
         store._watcher.start()
         store._compaction_task = asyncio.get_running_loop().create_task(
-            store._compact(compaction), name="compacting etcd"
+            store._compact(compaction), name="etcd compaction"
         )
         return store
 
     @property
     def health_error(self) -> str:
-        """Why etcd's changes are not heard now; "" while all is well."""
+        """The reason why the etcd watch is down, or "" if it is healthy."""
         return self._watcher.health_error
 
     async def close(self) -> None:
@@ -125,25 +125,22 @@ class EtcdStore(WatchCache):
         await self._watcher.stop()
         await self._etcd.close()
 
-    # following
-
     async def _check_format(self) -> None:
         name = self.keys.format
-        begun = Transaction().if_mod_revision(name, 0).put(name, FORMAT_VERSION).else_get(name)
-        response = await self._etcd.txn(begun.message)
+        txn = Transaction().if_mod_revision(name, 0).put(name, FORMAT_VERSION).else_get(name)
+        response = await self._etcd.txn(txn.message)
         kv = None if response.succeeded else requests.get_key_value(response, 0)
         if kv is not None and kv.value != FORMAT_VERSION:
-            place, found = self.keys.root.decode(), kv.value.decode(errors="replace")
+            prefix, version = self.keys.root.decode(), kv.value.decode(errors="replace")
             raise StoreError(
-                f"--store: what etcd at {self._etcd.name} holds under {place} has the format {found}, and this version "
-                f"knows {FORMAT_VERSION.decode()} only: use the version that wrote it, or another prefix"
+                f"--store: etcd data at {self._etcd.name} under {prefix} has format {version}, but this version "
+                f"supports only {FORMAT_VERSION.decode()}; use the version that wrote it, or another prefix"
             )
 
-    async def _read(self) -> tuple[list[Message], int]:
-        """(everything under the prefix, as of which revision).
+    async def _read_snapshot(self) -> tuple[list[Message], int]:
+        """Return all keys under the prefix and the revision of that snapshot.
 
-        The revision is that of a write of our own, which the others hear of too: a client that was told of it here may
-        ask them for it.
+        The revision comes from a write under the prefix, so that the caches of other replicas also reach it.
         """
         opened = await self._etcd.txn(Transaction().put(self.keys.opened, b"").message)
         revision, kvs, start = int(opened.header.revision), [], self.keys.root
@@ -155,33 +152,31 @@ class EtcdStore(WatchCache):
             start = page.kvs[-1].key + b"\0"
 
     async def _relist(self) -> None:
-        self.resync(*await self._read())
+        self.resync(*await self._read_snapshot())
 
     async def _compact(self, period: float) -> None:
-        """Every process does: that another was quicker does not matter."""
+        """Periodically compact etcd up to the previous run's revision. Races between replicas are harmless."""
         while True:
             revision = self.revision
             await sleep(period)
             try:
                 await self._etcd.compact(requests.compaction_request(revision))
             except StoreUnavailableError as error:
-                log.debug("not compacted: %s", error.message)
+                log.debug("etcd compaction failed: %s", error.message)
 
     async def wait_for_revision(self, revision: int) -> bool:
         return await self.wait_until_synced(revision, REVISION_WAIT_TIMEOUT)
 
-    # besides objects
-
-    async def get_or_create_private(self, name: str, make: Callable[[], bytes]) -> bytes:
+    async def get_or_create_private(self, name: str, factory: Callable[[], bytes]) -> bytes:
         key = self.keys.private(name)
-        kvs = (await self._etcd.range(requests.key_request(key, whole=True))).kvs
+        kvs = (await self._etcd.range(requests.key_request(key, with_value=True))).kvs
         if kvs:
             return bytes(kvs[0].value)
-        made = make()
-        first = Transaction().if_mod_revision(key, 0).put(key, made).else_get(key)
-        response = await self._etcd.txn(first.message)
+        value = factory()
+        txn = Transaction().if_mod_revision(key, 0).put(key, value).else_get(key)
+        response = await self._etcd.txn(txn.message)
         kv = None if response.succeeded else requests.get_key_value(response, 0)
-        return made if kv is None else bytes(kv.value)
+        return value if kv is None else bytes(kv.value)
 
     async def persist_time(self, now: float) -> None:
         await self._etcd.txn(Transaction().put(self.keys.clock, repr(now).encode()).message)
@@ -191,8 +186,6 @@ class EtcdStore(WatchCache):
 
     def invalidate_guards(self, *subjects: str) -> AbstractAsyncContextManager[None]:
         return self.guards.invalidate_guards(subjects) if subjects else super().invalidate_guards()
-
-    # writes
 
     async def create(self, group_resource: GroupResource, key: str, obj: JsonObject) -> Change:
         bucket = self.bucket(group_resource)
@@ -239,88 +232,85 @@ class EtcdStore(WatchCache):
                 return Change(write.stored, current, True)
 
     async def delete(self, group_resource: GroupResource, key: str, check: Callable[[StoredObject], None]) -> Change:
-        def removing(current: StoredObject) -> Remove:
+        def check_and_remove(current: StoredObject) -> Remove:
             check(current)
             return Remove()
 
-        return await self.update(group_resource, key, removing)
+        return await self.update(group_resource, key, check_and_remove)
 
     def heartbeat_writer(self, group_resource: GroupResource, key: str, revision: int, heartbeat: Heartbeat) -> None:
-        """A write waits here, always."""
+        """Return None, because etcd cannot be written synchronously."""
         return
 
     async def _try_put(self, write: PendingWrite, current: StoredObject | None) -> bool:
-        """Make a create or update; False where it was outrun, and the cache has heard of what outran it."""
-        wanted = Transaction().put(write.name, write.content)
+        """Create or update an object. On a conflict, let the cache catch up and return false."""
+        txn = Transaction().put(write.name, write.content)
         if term := ACQUIRING_TERM.get():
-            wanted.put(self.keys.leader, term.encode())
+            txn.put(self.keys.leader, term.encode())
         try:
-            return await self._transact(write.name, write.object_key, current, wanted, write) > 0
+            return await self._transact(write.name, write.object_key, current, txn, write) > 0
         finally:
             self.end_write(write)
 
     async def _try_delete(self, current: StoredObject) -> StoredObject | None:
-        """The last state of an object that has gone; None where that was outrun."""
-        place = current.group_resource, current.key
-        name = self.keys.object(*place)
-        revision = await self._transact(name, place, current, Transaction().delete(name), None)
+        """Delete an object and return its final state, or None on a conflict."""
+        object_key = current.group_resource, current.key
+        name = self.keys.object(*object_key)
+        revision = await self._transact(name, object_key, current, Transaction().delete(name), None)
         return current.at_revision(revision) if revision else None
 
     async def _transact(
         self,
         name: bytes,
-        place: ObjectKey,
+        object_key: ObjectKey,
         current: StoredObject | None,
-        wanted: Transaction,
+        txn: Transaction,
         write: PendingWrite | None,
     ) -> int:
-        """The revision of a write; 0 where it was outrun.  Raises TransactionConflictError, LeadershipLostError,
-        StoreUnavailableError.
+        """Commit a write and return its revision, or 0 if it conflicted and should be retried.
 
-        An etcd that is known not to answer is sent nothing: it might store that long after we said that it has failed.
+        Nothing is sent while etcd is unhealthy, because etcd might commit the write long after we reported a failure.
         """
         if self.health_error and not await self._watcher.wait_for_reconnect(RECONNECT_TIMEOUT):
             raise StoreUnavailableError(f"{self.health_error}; nothing was written")
-        before, decision, term = self.revision, current_scope(), CURRENT_TERM.get()
-        wanted.if_mod_revision(name, current.revision if current is not None else 0)
-        guards = decision.revisions if decision is not None else {}
+        before, scope, term = self.revision, current_scope(), CURRENT_TERM.get()
+        txn.if_mod_revision(name, current.revision if current is not None else 0)
+        guards = scope.revisions if scope is not None else {}
         for guard, last in guards.items():
-            if decision is not None and decision.conditional:
-                wanted.if_mod_revision(guard, last)
-            wanted.put(guard, b"")
+            if scope is not None and scope.conditional:
+                txn.if_mod_revision(guard, last)
+            txn.put(guard, b"")
         if term:
-            wanted.if_value(self.keys.leader, term.encode())
-        response = await self._etcd.txn(wanted.merge(self._if_same_history).message)
+            txn.if_value(self.keys.leader, term.encode())
+        response = await self._etcd.txn(txn.merge(self._if_same_history).message)
         if not response.succeeded:
-            await self._handle_conflict(name, place, current, decision, term)
+            await self._handle_conflict(name, object_key, current, scope, term)
             return 0
         revision = int(response.header.revision)
         if revision <= before:
-            raise StoreUnavailableError(f"{self._data_loss_message()}; what was to be written has been stored there")
-        if decision is not None:
-            decision.record_write(revision)
+            raise StoreUnavailableError(f"{self._data_loss_message()}; this write was stored nevertheless")
+        if scope is not None:
+            scope.record_write(revision)
         if write is not None:
             self.commit_write(write, revision)
-        self.record_commit(CommittedWrite(place, write.stored if write is not None else None, guards), revision)
+        self.record_commit(CommittedWrite(object_key, write.stored if write is not None else None, guards), revision)
         if revision > self.revision:
             await self.wait_until_synced(revision, self._etcd.timeout)
         return revision
 
     async def _handle_conflict(
-        self, name: bytes, place: ObjectKey, current: StoredObject | None, decision: GuardScope | None, term: str
+        self, name: bytes, object_key: ObjectKey, current: StoredObject | None, scope: GuardScope | None, term: str
     ) -> None:
-        """Find out why, and catch up with what outran a write.  Raises TransactionConflictError, LeadershipLostError,
-        StoreUnavailableError.
+        """Find out which condition of a write failed, and wait for the cache to catch up.
 
-        It is asked afterwards: few writes are outrun, and all of them would carry the question.  What stood in the way
-        may have gone again by then; then there is nothing to catch up with, and the write may be tried anew.
+        This is a separate request because conflicts are rare. If the cause has disappeared, the caller simply retries.
         """
-        guards = decision.revisions if decision is not None else {}
-        asked = Transaction().look(self.keys.origin, whole=True).look(self.keys.leader, whole=True).look(name)
+        guards = scope.revisions if scope is not None else {}
+        txn = Transaction().get(self.keys.origin, with_value=True).get(self.keys.leader, with_value=True).get(name)
         for guard in guards:
-            asked.look(guard)
+            txn.get(guard)
         try:
-            response = await self._etcd.look(asked.message)
+            response = await self._etcd.read_txn(txn.message)
         except StoreUnavailableError as error:
             raise StoreUnavailableError(f"{error.message}; nothing was written") from None
         origin, leader = requests.get_key_value(response, 0), requests.get_key_value(response, 1)
@@ -328,58 +318,58 @@ class EtcdStore(WatchCache):
             raise StoreUnavailableError(f"{self._data_loss_message()}; nothing was written")
         if term and (leader is None or leader.value != term.encode()):
             raise LeadershipLostError(term)
-        at, found = current.revision if current is not None else 0, requests.get_mod_revision(response, 2)
-        if found != at:
-            await self._wait_for_change(place, at, found)
-        if decision is not None and decision.conditional:
+        cached, actual = current.revision if current is not None else 0, requests.get_mod_revision(response, 2)
+        if actual != cached:
+            await self._wait_for_change(object_key, cached, actual)
+        if scope is not None and scope.conditional:
             last = {guard: requests.get_mod_revision(response, number) for number, guard in enumerate(guards, 3)}
-            await self._sync_guards(decision, last, anew=current is None)
+            await self._sync_guards(scope, last, raise_conflict=current is None)
 
-    async def _sync_guards(self, decision: GuardScope, at: Mapping[bytes, int], *, anew: bool) -> None:
-        """Catch up with decisions of others, the last of which were made at such revisions.
+    async def _sync_guards(self, scope: GuardScope, latest: Mapping[bytes, int], *, raise_conflict: bool) -> None:
+        """Wait until the cache has seen the given guard revisions.
 
-        anew: they are to be heeded by whoever decides.
+        If they changed and `raise_conflict` is set, raise `TransactionConflictError` so that the caller starts over.
         """
-        if at == decision.revisions:
+        if latest == scope.revisions:
             return
-        heard = self.guards.revisions
+        seen = self.guards.revisions
         caught_up = await self.wait_until(
-            lambda: all(heard.get(name, 0) >= revision for name, revision in at.items()), self._etcd.timeout
+            lambda: all(seen.get(name, 0) >= revision for name, revision in latest.items()), self._etcd.timeout
         )
         if not caught_up:
             raise self._stale_cache_error()
-        self.guards.refresh(decision)
-        if anew:
+        self.guards.refresh(scope)
+        if raise_conflict:
             raise TransactionConflictError
 
     async def _is_latest(self, group_resource: GroupResource, key: str, current: StoredObject | None) -> bool:
-        """Whether that is the object's last state; where it is not, the cache has heard of a later one."""
-        at = current.revision if current is not None else 0
+        """Return whether the cached object is current in etcd. If it is not, wait for the cache to catch up."""
+        cached = current.revision if current is not None else 0
         kvs = (await self._etcd.range(requests.key_request(self.keys.object(group_resource, key)))).kvs
-        found = kvs[0].mod_revision if kvs else 0
-        if found == at:
+        actual = kvs[0].mod_revision if kvs else 0
+        if actual == cached:
             return True
-        await self._wait_for_change((group_resource, key), at, found)
+        await self._wait_for_change((group_resource, key), cached, actual)
         return False
 
-    async def _wait_for_change(self, place: ObjectKey, at: int, found: int) -> None:
-        """Wait until the cache has heard that an object it knows at one revision is at another; 0: it is not there."""
+    async def _wait_for_change(self, object_key: ObjectKey, cached: int, actual: int) -> None:
+        """Wait until the cache sees an object change from revision `cached` to `actual` (0 if it was deleted)."""
 
-        def gone() -> bool:
-            existing = self.get(*place)
-            return existing is None or existing.revision != at
+        def is_deleted() -> bool:
+            existing = self.get(*object_key)
+            return existing is None or existing.revision != cached
 
         timeout = self._etcd.timeout
-        if not await (self.wait_until_synced(found, timeout) if found else self.wait_until(gone, timeout)):
+        if not await (self.wait_until_synced(actual, timeout) if actual else self.wait_until(is_deleted, timeout)):
             raise self._stale_cache_error()
 
     def _data_loss_message(self) -> str:
-        return f"etcd at {self._etcd.name} has lost data that was seen here before; restart kube32-sim"
+        return f"etcd at {self._etcd.name} has lost data that this server read earlier; restart kube32-sim"
 
     def _stale_cache_error(self) -> StoreUnavailableError:
         reason = f": {self.health_error}" if self.health_error else ""
-        return StoreUnavailableError(f"this server has not heard yet of what others have written to etcd{reason}")
+        return StoreUnavailableError(f"timed out waiting for this server's cache to catch up with etcd{reason}")
 
 
 if TYPE_CHECKING:
-    _held_to: type[Store] = EtcdStore
+    _protocol_check: type[Store] = EtcdStore

@@ -1,7 +1,6 @@
-"""Follows etcd's watch: hands on what it tells, and begins again by itself whenever it ends, or is dumb.
+"""Watch etcd, and reconnect when the watch ends or stalls.
 
-A process that hangs keeps its connections, and a watch of which nothing comes looks like one of which nothing is to be
-told.  So etcd is asked whether it is there wherever nothing was heard for a while.
+A hung etcd keeps its connections open, so an idle watch is probed with progress requests.
 """
 
 from __future__ import annotations
@@ -24,21 +23,22 @@ from kube32_sim.storage.interface import StoreError
 
 log = logging.getLogger(__name__)
 
-INITIAL_BACKOFF, MAX_BACKOFF = 0.1, 2.0
-"""Seconds between two attempts: twice as long each time."""
+INITIAL_BACKOFF, MAX_BACKOFF = 0.1, 2.0  # seconds; doubles after each failure
 
-PROBE_INTERVAL, MAX_PROBES = 1.0, 3
-"""After so many seconds without a word it is asked whether it is there, at most so often; then it counts as away."""
+PROBE_INTERVAL, MAX_PROBES = 1.0, 3  # seconds between probes; unanswered probes before reconnecting
 
 
 class _WatchEndedError(Exception):
-    """The watch has ended; the message says why."""
+    """The watch ended for the reason given in the message."""
 
 
 class EtcdWatcher:
-    """position: the revision up to which everything is known.  hear: called with each response that tells of events.
+    """Background task that watches all keys under a prefix.
 
-    begin_anew: awaited where etcd no longer knows what happened after the position.
+    Args:
+        position: Returns the last revision that the cache has applied.
+        on_response: Called with each watch response.
+        relist: Awaited if etcd has compacted the events after `position`.
     """
 
     def __init__(
@@ -46,25 +46,22 @@ class EtcdWatcher:
         connection: EtcdConnection,
         keys: KeyLayout,
         position: Callable[[], int],
-        hear: Callable[[Message], None],
-        begin_anew: Callable[[], Awaitable[None]],
+        on_response: Callable[[Message], None],
+        relist: Callable[[], Awaitable[None]],
     ) -> None:
-        self.health_error = ""
-        """Why nothing is heard now; "" while all is well."""
-        self.origin = b""
-        """What etcd holds at the key of that name: anything else is another history."""
+        self.health_error = ""  # empty while the watch is healthy
+        self.origin = b""  # expected value of the `ORIGIN` key
         self._connection = connection
         self._keys = keys
         self._position = position
-        self._on_response = hear
-        self._relist = begin_anew
+        self._on_response = on_response
+        self._relist = relist
         self._task: asyncio.Task[None] | None = None
-        self._waiting: set[asyncio.Future[None]] = set()
-        self._idle_checks = 0
-        """Looks at which nothing had been heard since the one before."""
+        self._reconnect_waiters: set[asyncio.Future[None]] = set()
+        self._idle_checks = 0  # probe intervals since the last response
 
     def start(self) -> None:
-        self._task = asyncio.get_running_loop().create_task(self._run(), name="following etcd")
+        self._task = asyncio.get_running_loop().create_task(self._run(), name="etcd watch")
 
     async def stop(self) -> None:
         if self._task is not None:
@@ -72,13 +69,13 @@ class EtcdWatcher:
             await asyncio.wait([self._task])
 
     async def wait_for_reconnect(self, seconds: float) -> bool:
-        """Of an etcd that is not followed: whether it is again within so many seconds."""
-        back: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._waiting.add(back)
+        """Wait until the watch is reestablished. Return false on timeout."""
+        waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._reconnect_waiters.add(waiter)
         try:
-            return await wait_with_timeout(back, seconds)
+            return await wait_with_timeout(waiter, seconds)
         finally:
-            self._waiting.discard(back)
+            self._reconnect_waiters.discard(waiter)
 
     async def _run(self) -> None:
         delay = INITIAL_BACKOFF
@@ -87,104 +84,103 @@ class EtcdWatcher:
             try:
                 await self._watch()
             except rpc.AioRpcError as error:
-                self._mark_unhealthy(self._connection.failure(error).message)
+                self._mark_unhealthy(self._connection.translate_error(error).message)
             except ApiError as error:
                 self._mark_unhealthy(error.message)
             except StoreError as error:
                 self._mark_unhealthy(str(error))
             except _WatchEndedError as error:
-                self._mark_unhealthy(f"etcd at {self._connection.name} is not followed: {error}")
+                self._mark_unhealthy(f"cannot watch etcd at {self._connection.name}: {error}")
             except Exception as error:
-                log.exception("a fault while following etcd")
-                self._mark_unhealthy(f"etcd at {self._connection.name} is not followed: {error!r}")
+                log.exception("unexpected error while watching etcd")
+                self._mark_unhealthy(f"cannot watch etcd at {self._connection.name}: {error!r}")
             delay = INITIAL_BACKOFF if self._position() > before else min(2 * delay, MAX_BACKOFF)
             self._connection.fail_over()
             await sleep(delay)
 
     def _mark_unhealthy(self, reason: str) -> None:
         if not self.health_error:
-            log.warning("%s; reads go on from what is known", reason)
+            log.warning("%s; serving reads from the cache", reason)
         self.health_error = reason
 
     async def _watch(self) -> None:
-        """Until the watch ends, which is always an exception."""
+        """Run one watch until it ends, which always raises an exception."""
         position = self._position()
         stream: Any = self._connection.watch()
         try:
-            async with asyncio.timeout(self._connection.timeout) as patience:
+            async with asyncio.timeout(self._connection.timeout) as timeout:
                 await stream.write(requests.watch_request(self._keys.root, self._keys.end, position + 1))
-                patience.reschedule(None)
-                asking = asyncio.get_running_loop().create_task(self._probe(stream, patience), name="asking etcd")
+                timeout.reschedule(None)
+                probe_task = asyncio.get_running_loop().create_task(self._probe(stream, timeout), name="etcd probe")
                 try:
                     await self._listen(stream, position)
                 finally:
-                    asking.cancel()
+                    probe_task.cancel()
         except TimeoutError:
-            raise _WatchEndedError("it does not answer") from None
+            raise _WatchEndedError("no response") from None
         finally:
             stream.cancel()
-        log.warning("etcd's history begins after what is known here: everything is read anew")
+        log.warning("etcd compacted events that this server has not seen; reloading all objects")
         await self._relist()
         raise _WatchEndedError("its history was compacted")
 
     async def _listen(self, stream: Any, position: int) -> None:
-        """Hand on what is told after a position.  Answers when etcd no longer knows what comes next."""
+        """Forward watch responses. Return if the next revision has been compacted."""
         while True:
             response = await stream.read()
             self._idle_checks = 0
             if response is aio.EOF:
-                raise _WatchEndedError("it has ended the watch")
-            if response.created:  # not before: the watch could have been taken by one that came after who was checked
-                await self._check(position)
+                raise _WatchEndedError("etcd closed the watch")
+            if response.created:  # an earlier check could have reached a different etcd instance
+                await self._verify_history(position)
                 self._mark_healthy()
             if response.compact_revision:
                 return
             if response.canceled:
-                raise _WatchEndedError(response.cancel_reason or "it has ended the watch")
+                raise _WatchEndedError(response.cancel_reason or "etcd closed the watch")
             self._on_response(response)
 
-    async def _probe(self, stream: Any, patience: asyncio.Timeout) -> None:
-        """End the patience where etcd is silent.  Looks are counted, not seconds: this process may be slow, too.
+    async def _probe(self, stream: Any, timeout: asyncio.Timeout) -> None:
+        """Send progress requests while the watch is idle, and expire `timeout` if etcd stays silent.
 
-        A question may wait for room in a connection that nobody reads from, so nothing waits for the question.
+        Count probes rather than seconds, as this process may stall too. Sending can block, so it has its own task.
         """
-        self._idle_checks, question = 0, None
+        self._idle_checks, request = 0, None
         try:
             while self._idle_checks <= MAX_PROBES:
-                if self._idle_checks and (question is None or question.done()):
-                    question = asyncio.get_running_loop().create_task(
-                        _request_progress(stream), name="a question to etcd"
+                if self._idle_checks and (request is None or request.done()):
+                    request = asyncio.get_running_loop().create_task(
+                        _request_progress(stream), name="etcd progress request"
                     )
                 self._idle_checks += 1
                 await sleep(PROBE_INTERVAL)
         finally:
-            if question is not None:
-                question.cancel()
-        patience.reschedule(asyncio.get_running_loop().time())
+            if request is not None:
+                request.cancel()
+        timeout.reschedule(asyncio.get_running_loop().time())
 
-    async def _check(self, position: int) -> None:
-        """That etcd is there, with everything that is known here (a member alone may be behind the others)."""
-        found = await self._connection.range(requests.key_request(self._keys.origin, whole=True))
-        revision = found.header.revision
+    async def _verify_history(self, position: int) -> None:
+        """Verify that etcd has lost no data. Use a linearizable read, because a single member may lag."""
+        response = await self._connection.range(requests.key_request(self._keys.origin, with_value=True))
+        revision = response.header.revision
         if revision < position:
             raise _WatchEndedError(
-                f"it is at revision {revision}, but {position} was seen here before, so it has lost data; "
-                "restart kube32-sim"
+                f"its revision went back from {position} to {revision}, so data was lost; restart kube32-sim"
             )
-        if [kv.value for kv in found.kvs] != [self.origin]:
+        if [kv.value for kv in response.kvs] != [self.origin]:
             raise _WatchEndedError(
-                "what was seen here before has gone from it, so it has lost data; restart kube32-sim"
+                "the cluster's origin key is missing or changed, so data was lost; restart kube32-sim"
             )
 
     def _mark_healthy(self) -> None:
         if self.health_error:
-            log.warning("etcd at %s is followed again", self._connection.name)
+            log.warning("resumed watching etcd at %s", self._connection.name)
         self.health_error = ""
-        for back in self._waiting:
-            if not back.done():
-                back.set_result(None)
+        for waiter in self._reconnect_waiters:
+            if not waiter.done():
+                waiter.set_result(None)
 
 
 async def _request_progress(stream: Any) -> None:
-    with suppress(rpc.AioRpcError, asyncio.InvalidStateError):  # whoever listens is told of it
+    with suppress(rpc.AioRpcError, asyncio.InvalidStateError):  # the stream's reader gets the same error
         await stream.write(requests.progress_request())

@@ -1,7 +1,6 @@
 """Verify, open, lock, read and write the SQLite file.
 
-Knows SQL and nothing of stores.  Who writes does it from one thread at a time: `stage` and then `commit`, which waits
-for the disk, or `rollback`.
+To write, call `stage` and then `commit` or `rollback`, from one thread at a time.
 """
 
 from __future__ import annotations
@@ -20,45 +19,42 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.storage.interface import StoreError
 from kube32_sim.storage.sqlite.rows import CorruptRecordError, Row, compute_checksum
 
-# A look at a file before SQLite opens it, so that what is no store of ours is left as it is. The first 100 bytes of an
-# SQLite file say what it is (https://www.sqlite.org/fileformat.html, "The Database Header").
+# The header is checked before SQLite opens a file, so that other programs' files are never modified. See "The Database
+# Header" in https://www.sqlite.org/fileformat.html.
 
-APPLICATION_ID = 0x6B333273
-"""The application id of a store ("k32s")."""
-FORMAT_VERSION = 1
-"""The user version: what this program writes and reads."""
+APPLICATION_ID = 0x6B333273  # "k32s"
+FORMAT_VERSION = 1  # stored as user_version
 _MAGIC = b"SQLite format 3\0"
 _HEADER_BYTES = 100
 
 
-FileId = tuple[int, int]
-"""(device, inode)."""
+FileId = tuple[int, int]  # (device, inode)
 
 
-def check_or_create(path: Path, taken: Collection[FileId]) -> FileId:
-    """Make the file where there is none; answers which it is.  Raises StoreError, OSError.
+def check_or_create(path: Path, open_files: Collection[FileId]) -> FileId:
+    """Verify or create a store file and return its identity. May raise `StoreError` or `OSError`.
 
-    taken: what this process has open.  Locks are the process's: they would not keep it out, and who as much as reads
-    such a file and closes it has given them up.
+    Files in `open_files` are rejected without being opened. POSIX locks are per process, so they would not block a
+    second open, and closing any descriptor would release them.
     """
     if not path.parent.is_dir():
-        raise StoreError(f"--store: there is no directory {path.parent}; make it, or name another file")
+        raise StoreError(f"--store: directory {path.parent} does not exist; create it, or use another file")
     wal = path.with_name(f"{path.name}-wal")
     if _is_nonempty(wal) and not _is_nonempty(path):
         raise StoreError(
-            f"--store: {path} is gone, and {wal} is left, which holds writes that were acknowledged; nothing was "
-            "changed: put the file back beside it, or remove that one too to begin from nothing"
+            f"--store: {path} is missing or empty, but {wal} contains acknowledged writes; nothing was "
+            "changed: restore the database file, or delete the WAL file to start with an empty store"
         )
-    made = _create_file(path)
-    found = path.stat()
-    if stat.S_ISDIR(found.st_mode):
-        raise StoreError(f"--store: {path} is a directory; name a file")
-    if not stat.S_ISREG(found.st_mode):
-        raise StoreError(f"--store: {path} is no ordinary file; name another one")
-    identity = found.st_dev, found.st_ino
-    if identity in taken:
-        raise StoreError(f"--store: {path} is in use already, by this very process; name another file")
-    if not made:
+    created = _create_file(path)
+    info = path.stat()
+    if stat.S_ISDIR(info.st_mode):
+        raise StoreError(f"--store: {path} is a directory; specify a file")
+    if not stat.S_ISREG(info.st_mode):
+        raise StoreError(f"--store: {path} is not a regular file; use another path")
+    identity = info.st_dev, info.st_ino
+    if identity in open_files:
+        raise StoreError(f"--store: {path} is already in use by this process; use another file")
+    if not created:
         _check_header(path, _read_header(path))
     return identity
 
@@ -68,7 +64,7 @@ def _is_nonempty(path: Path) -> bool:
 
 
 def _create_file(path: Path) -> bool:
-    """An empty file that only its owner reads; it is there for good before anything is written to it."""
+    """Durably create an empty file that only its owner can access. Return false if it already exists."""
     try:
         os.close(os.open(path, os.O_CREAT | os.O_EXCL | os.O_RDWR, 0o600))
     except FileExistsError:
@@ -82,26 +78,26 @@ def _create_file(path: Path) -> bool:
 
 
 def _read_header(path: Path) -> bytes:
-    with path.open("r+b") as file:  # which tells where it can only be read
+    with path.open("r+b") as file:  # fails early for a read-only file
         return file.read(_HEADER_BYTES)
 
 
-def _check_header(path: Path, head: bytes) -> None:
-    if not head or path.with_name(f"{path.name}-journal").exists():
-        return  # it was never finished: SQLite takes back what was begun
-    if not head.startswith(_MAGIC) or len(head) < _HEADER_BYTES:
-        raise StoreError(f"--store: {path} is no store of kube32-sim, or its beginning is damaged; name another file")
-    mark, version = int.from_bytes(head[68:72], "big"), int.from_bytes(head[60:64], "big")
-    if mark != APPLICATION_ID:
-        raise StoreError(f"--store: {path} is a database of another program; name another file")
+def _check_header(path: Path, header: bytes) -> None:
+    if not header or path.with_name(f"{path.name}-journal").exists():
+        return  # initialization was interrupted, and SQLite will roll it back
+    if not header.startswith(_MAGIC) or len(header) < _HEADER_BYTES:
+        raise StoreError(f"--store: {path} is not a kube32-sim store, or its header is corrupt; use another file")
+    application_id, version = int.from_bytes(header[68:72], "big"), int.from_bytes(header[60:64], "big")
+    if application_id != APPLICATION_ID:
+        raise StoreError(f"--store: {path} is another program's database; use another file")
     if version != FORMAT_VERSION:
         raise unsupported_format_error(path, version)
 
 
 def unsupported_format_error(path: Path, version: int) -> StoreError:
     return StoreError(
-        f"--store: {path} has format {version}, and this version of kube32-sim knows only {FORMAT_VERSION}; "
-        "use the version that wrote it, or name another file"
+        f"--store: {path} has format {version}, but this version of kube32-sim supports only {FORMAT_VERSION}; "
+        "use the version that wrote it, or use another file"
     )
 
 
@@ -116,35 +112,29 @@ PRAGMA application_id = {APPLICATION_ID};
 PRAGMA user_version = {FORMAT_VERSION};
 COMMIT;
 """
-_CHECKPOINT_PAGES = 4096
-"""Pages of the WAL after which they are moved to their places."""
-_CACHE_KIB = 64 << 10
-"""KiB of pages in memory: what is staged does not go to the disk before it is committed."""
-_PROBE_BYTES = 64 << 10
-"""Bytes that there must be room for before it is believed that there is room again."""
-_BUSY_TIMEOUT = 1.0
-"""Seconds in which another process that is just ending may let go of the file."""
+_CHECKPOINT_PAGES = 4096  # WAL size that triggers a checkpoint
+_CACHE_KIB = 64 << 10  # large enough that staged rows stay in memory until the commit
+_PROBE_BYTES = 64 << 10  # size of the test write that checks for free disk space
+_BUSY_TIMEOUT = 1.0  # seconds to wait for an exiting process to release the file
 
 _READ_ONLY_ERRNOS = (errno.EROFS, errno.EACCES, errno.EPERM)
 
 _open_files: set[FileId] = set()
-"""What this process has open."""
 
 
 class FileMovedError(Exception):
-    """The files are not those any more that were opened: what is written there, no start will find."""
+    """An open store file was deleted, replaced or truncated, so further writes would be lost."""
 
 
 class StoreFile:
-    """Raises StoreError where it cannot be opened.  fresh: there is nothing in it yet."""
+    """An exclusively locked SQLite file, `fresh` if it has no data yet. Opening it may raise `StoreError`."""
 
     def __init__(self, path: Path) -> None:
         full = path.absolute()
         self.path = full.parent.resolve() / full.name if ".." in full.parts else full
         self._identity = (0, 0)
         self._paths = str(self.path), f"{self.path}-wal"
-        self._sizes: dict[str, tuple[FileId, int]] = {}
-        """After the last commit: which files, and how long, which they are from then on at least."""
+        self._sizes: dict[str, tuple[FileId, int]] = {}  # identity and size after the last commit
         try:
             self._open()
         except (sqlite3.Error, UnicodeDecodeError, OSError) as error:
@@ -162,7 +152,7 @@ class StoreFile:
         )
         for setting in ("locking_mode = EXCLUSIVE", "synchronous = FULL", f"cache_size = -{_CACHE_KIB}"):
             database.execute(f"PRAGMA {setting}")
-        database.execute("BEGIN EXCLUSIVE")  # from here on the file is ours
+        database.execute("BEGIN EXCLUSIVE")  # the lock is held until the file is closed
         database.execute("COMMIT")
         self._identity = identity
         _open_files.add(identity)
@@ -180,9 +170,9 @@ class StoreFile:
         return self.database.execute(f"SELECT 1 FROM {table} LIMIT 1").fetchone() is not None
 
     def _check_format(self) -> None:
-        """As `check_or_create` does, of what a journal beside the file may have brought back."""
+        """Repeat the header checks, because SQLite may have restored content from a rollback journal."""
         if self._pragma("application_id") != APPLICATION_ID:
-            raise StoreError(f"--store: {self.path} is a database of another program; name another file")
+            raise StoreError(f"--store: {self.path} is another program's database; use another file")
         version = self._pragma("user_version")
         if version != FORMAT_VERSION:
             raise unsupported_format_error(self.path, version)
@@ -196,64 +186,64 @@ class StoreFile:
     def _describe_error(self, error: Exception) -> str:
         text = str(error)
         if "locked" in text:
-            return f"--store: {self.path} is in use by another process; stop that one, or name another file"
+            return f"--store: {self.path} is in use by another process; stop that process, or use another file"
         if isinstance(error, OSError):
-            instead = "; a store is written, too: name another file" if error.errno in _READ_ONLY_ERRNOS else ""
-            return f"--store: {self.path} cannot be opened: {error.strerror or error}{instead}"
+            hint = "; the store must be writable, so use another file" if error.errno in _READ_ONLY_ERRNOS else ""
+            return f"--store: {self.path} cannot be opened: {error.strerror or error}{hint}"
         if isinstance(error, sqlite3.OperationalError) and "malformed" not in text:
-            instead = "; make room, or name another file" if " full" in text else ""
-            return f"--store: {self.path} cannot be opened: {text}{instead}"
+            hint = "; free up disk space or use another file" if " full" in text else ""
+            return f"--store: {self.path} cannot be opened: {text}{hint}"
         return format_corruption_error(self.path, text)
 
-    # reading
-
-    def log(self) -> Iterator[tuple[int, bytes, bytes, int]]:
-        """Rows in order of their revisions."""
+    def read_log(self) -> Iterator[tuple[int, bytes, bytes, int]]:
+        """Return the log rows in revision order."""
         return self.database.execute("SELECT revision, about, raw, crc FROM log ORDER BY revision")
 
     def read_state(self) -> JsonObject:
-        """What was last staged; raises Damaged."""
-        for number, about, crc in self.database.execute("SELECT id, about, crc FROM state"):
-            if number == 1 and compute_checksum(1, about, b"") == crc:
-                found: JsonObject = orjson.loads(about)
-                return found
-        raise CorruptRecordError("the row of its state is damaged")
+        """Return the state record. Raise `CorruptRecordError` if it is missing or corrupt."""
+        for row_id, header, crc in self.database.execute("SELECT id, about, crc FROM state"):
+            if row_id == 1 and compute_checksum(1, header, b"") == crc:
+                state: JsonObject = orjson.loads(header)
+                return state
+        raise CorruptRecordError("invalid state record")
 
     def read_private(self) -> dict[str, bytes]:
-        found = {}
+        values = {}
         for name, value, crc in self.database.execute("SELECT name, value, crc FROM private"):
             if compute_checksum(0, name.encode(), value) != crc:
-                raise CorruptRecordError(f"what is kept as {name} is damaged")
-            found[name] = value
-        return found
+                raise CorruptRecordError(f"checksum mismatch in private value {name}")
+            values[name] = value
+        return values
 
-    # writing
-
-    def stage(self, rows: Iterable[Row], gone: Iterable[int], private: Iterable[tuple[str, bytes]]) -> int:
-        """Begin a transaction; answers how many of the rows that should go were there."""
+    def stage(self, rows: Iterable[Row], deleted: Iterable[int], private: Iterable[tuple[str, bytes]]) -> int:
+        """Begin a transaction with the given changes, and return the number of rows actually deleted."""
         database = self.database
         database.execute("BEGIN IMMEDIATE")
         database.executemany("INSERT INTO log VALUES (?, ?, ?, ?)", rows)
-        found = database.executemany("DELETE FROM log WHERE revision = ?", ((revision,) for revision in gone)).rowcount
+        count = database.executemany(
+            "DELETE FROM log WHERE revision = ?", ((revision,) for revision in deleted)
+        ).rowcount
         for name, value in private:
             database.execute(
                 "INSERT INTO private VALUES (?, ?, ?)", (name, value, compute_checksum(0, name.encode(), value))
             )
-        return max(found, 0)
+        return max(count, 0)
 
     def stage_state(self, state: JsonObject) -> None:
-        about = orjson.dumps(state)
-        self.database.execute("INSERT OR REPLACE INTO state VALUES (1, ?, ?)", (about, compute_checksum(1, about, b"")))
+        header = orjson.dumps(state)
+        self.database.execute(
+            "INSERT OR REPLACE INTO state VALUES (1, ?, ?)", (header, compute_checksum(1, header, b""))
+        )
 
     def probe(self) -> None:
-        """Commit something of a size, and remove it again."""
+        """Check that the file is writable by committing and then deleting a filler row."""
         self.database.execute("BEGIN IMMEDIATE")
         self.database.execute("INSERT OR REPLACE INTO filler VALUES (1, zeroblob(?))", (_PROBE_BYTES,))
         self.commit()
         self.database.execute("DELETE FROM filler")
 
     def commit(self) -> None:
-        """Raises FileMovedError where others have removed, replaced or cut off what it would be written to."""
+        """Commit and sync to disk. Raise `FileMovedError` if a file was deleted, replaced or truncated."""
         for path, (identity, size) in self._sizes.items():
             _check_file_intact(path, identity, size)
         self.database.execute("COMMIT")
@@ -273,20 +263,20 @@ class StoreFile:
 
 
 def _stat(path: str) -> tuple[FileId, int]:
-    found = os.stat(path)  # of a str: this is done at every commit
-    return (found.st_dev, found.st_ino), found.st_size
+    info = os.stat(path)  # faster than pathlib, and this runs on every commit
+    return (info.st_dev, info.st_ino), info.st_size
 
 
 def _check_file_intact(path: str, identity: FileId, size: int) -> None:
     try:
-        now = _stat(path)
+        current = _stat(path)
     except OSError as error:
-        raise FileMovedError(f"{path} is gone while it was in use ({error.strerror})") from error
-    if now[0] != identity:
+        raise FileMovedError(f"{path} was removed while it was in use ({error.strerror})") from error
+    if current[0] != identity:
         raise FileMovedError(f"{path} was replaced by another file while it was in use")
-    if now[1] < size:
-        raise FileMovedError(f"{path} was cut off while it was in use")
+    if current[1] < size:
+        raise FileMovedError(f"{path} was truncated while it was in use")
 
 
 def format_corruption_error(path: Path, text: str) -> str:
-    return f"--store: {path} is damaged ({text}); nothing was changed: restore a copy of it, or name another file"
+    return f"--store: {path} is corrupt ({text}); nothing was changed: restore a backup, or use another file"

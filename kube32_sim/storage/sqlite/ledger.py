@@ -1,7 +1,7 @@
-"""Which rows the file needs: those of the history, of the states that it starts from, and of what is there now.
+"""Track which log rows are still needed for current objects and retained events.
 
-An event that is forgotten needs the state before it no more; nor anybody the end of an object, once that is forgotten.
-A heartbeat is little more than its time, and needs the row that it leans on for as long as it is needed itself.
+Compacting an event releases the row of the previous state and, for a deletion, the event's own row. Heartbeat rows
+refer to a base row, which is reference-counted.
 """
 
 from __future__ import annotations
@@ -16,99 +16,96 @@ _INT63_MASK = (1 << 63) - 1
 
 
 class HeartbeatBase(NamedTuple):
-    """A row that heartbeats lean on.  alone: nobody else needs it."""
+    """A row that heartbeats refer to. `released` is true if nothing else needs it."""
 
     stored: StoredObject
     heartbeat_count: int
-    alone: bool
+    released: bool
 
 
 @dataclass(slots=True)
 class RowChanges:
-    """Rows to come and to go.  rows, total: how many there are then, and the sum of their revisions."""
+    """Rows to insert and delete, with the resulting row count (`rows`) and sum of revisions (`total`)."""
 
     written: list[Event]
     deleted: list[int]
     rows: int
     total: int
-    bases: dict[int, HeartbeatBase] = field(default_factory=dict)
-    """Those that are others then."""
+    bases: dict[int, HeartbeatBase] = field(default_factory=dict)  # only those that change
 
 
 class Ledger:
-    """rows, total: see `RowChanges`; by these a start knows that no row is missing."""
+    """Bookkeeping for the log table. The row count and the sum of revisions reveal missing rows at startup."""
 
     def __init__(self) -> None:
         self.rows = 0
         self.total = 0
         self._bases: dict[int, HeartbeatBase] = {}
 
-    def plan(self, written: Sequence[Event], forgotten: Iterable[Event]) -> RowChanges:
-        """What there is to do for events that were written and others that were forgotten; nothing is another yet."""
-        made = RowChanges(list(written), [], self.rows, self.total)
+    def plan(self, written: Sequence[Event], compacted: Iterable[Event]) -> RowChanges:
+        """Compute the row changes for written and compacted events without modifying the ledger."""
+        changes = RowChanges(list(written), [], self.rows, self.total)
         for event in written:
             if isinstance(event.stored, HeartbeatRevision):
-                self._adjust_refcount(made, event.stored.base, 1)
-        for event in forgotten:
+                self._adjust_refcount(changes, event.stored.base, 1)
+        for event in compacted:
             if event.previous is not None:
-                self._release(made, event.previous)
+                self._release(changes, event.previous)
             if event.type == "DELETED":
-                made.deleted.append(event.revision)
-        self._drop_transient_rows(made)
-        for event in made.written:
-            made.rows, made.total = made.rows + 1, (made.total + event.revision) & _INT63_MASK
-        for revision in made.deleted:
-            made.rows, made.total = made.rows - 1, (made.total - revision) & _INT63_MASK
-        return made
+                changes.deleted.append(event.revision)
+        self._drop_transient_rows(changes)
+        for event in changes.written:
+            changes.rows, changes.total = changes.rows + 1, (changes.total + event.revision) & _INT63_MASK
+        for revision in changes.deleted:
+            changes.rows, changes.total = changes.rows - 1, (changes.total - revision) & _INT63_MASK
+        return changes
 
-    def commit(self, entries: RowChanges) -> None:
-        self.rows, self.total = entries.rows, entries.total
-        for revision, base in entries.bases.items():
+    def commit(self, changes: RowChanges) -> None:
+        self.rows, self.total = changes.rows, changes.total
+        for revision, base in changes.bases.items():
             if base.heartbeat_count:
                 self._bases[revision] = base
             else:
                 self._bases.pop(revision, None)
 
-    def _adjust_refcount(self, made: RowChanges, base: StoredObject, more: int) -> None:
-        known = made.bases.get(base.revision) or self._bases.get(base.revision) or HeartbeatBase(base, 0, False)
-        made.bases[base.revision] = known._replace(heartbeat_count=known.heartbeat_count + more)
+    def _adjust_refcount(self, changes: RowChanges, base: StoredObject, delta: int) -> None:
+        entry = changes.bases.get(base.revision) or self._bases.get(base.revision) or HeartbeatBase(base, 0, False)
+        changes.bases[base.revision] = entry._replace(heartbeat_count=entry.heartbeat_count + delta)
 
-    def _release(self, made: RowChanges, stored: StoredObject) -> None:
+    def _release(self, changes: RowChanges, stored: StoredObject) -> None:
         while True:
             revision = stored.revision
-            base = made.bases.get(revision) or self._bases.get(revision)
+            base = changes.bases.get(revision) or self._bases.get(revision)
             if base is not None and base.heartbeat_count:
-                made.bases[revision] = base._replace(alone=True)
+                changes.bases[revision] = base._replace(released=True)
                 return
-            made.deleted.append(revision)
+            changes.deleted.append(revision)
             if not isinstance(stored, HeartbeatRevision):
                 return
             stored = stored.base
-            self._adjust_refcount(made, stored, -1)
-            left = made.bases[stored.revision]
-            if left.heartbeat_count or not left.alone:
+            self._adjust_refcount(changes, stored, -1)
+            entry = changes.bases[stored.revision]
+            if entry.heartbeat_count or not entry.released:
                 return
 
     @staticmethod
-    def _drop_transient_rows(made: RowChanges) -> None:
-        """Rows that would come and go at once."""
-        if made.deleted and made.written and max(made.deleted) >= made.written[0].revision:
-            both = {event.revision for event in made.written}.intersection(made.deleted)
-            made.written = [event for event in made.written if event.revision not in both]
-            made.deleted = [revision for revision in made.deleted if revision not in both]
-
-    # at the start
+    def _drop_transient_rows(changes: RowChanges) -> None:
+        """Skip rows that the same batch would both insert and delete."""
+        if changes.deleted and changes.written and max(changes.deleted) >= changes.written[0].revision:
+            transient = {event.revision for event in changes.written}.intersection(changes.deleted)
+            changes.written = [event for event in changes.written if event.revision not in transient]
+            changes.deleted = [revision for revision in changes.deleted if revision not in transient]
 
     def count_row(self, revision: int) -> None:
-        """There is a row."""
+        """Count a row that was loaded at startup."""
         self.rows, self.total = self.rows + 1, (self.total + revision) & _INT63_MASK
 
     def add_heartbeat_ref(self, base: StoredObject) -> None:
-        known = self._bases.get(base.revision) or HeartbeatBase(base, 0, True)
-        self._bases[base.revision] = known._replace(heartbeat_count=known.heartbeat_count + 1)
+        entry = self._bases.get(base.revision) or HeartbeatBase(base, 0, True)
+        self._bases[base.revision] = entry._replace(heartbeat_count=entry.heartbeat_count + 1)
 
     def retain(self, stored: StoredObject) -> None:
-        """The history or the present needs the state."""
-        known = self._bases.get(stored.revision)
-        if known is not None:
-            self._bases[stored.revision] = known._replace(alone=False)
+        """Mark a loaded row as needed by a current object or a retained event."""
+        entry = self._bases.get(stored.revision)
+        if entry is not None:
+            self._bases[stored.revision] = entry._replace(released=False)

@@ -1,15 +1,11 @@
-"""What a row of the log says: one write, in bytes that are made once and checked when they are read.
+"""Encode and verify log rows, each of which records one write.
 
-A row is (revision, about, raw, crc).  `about` is a JSON list: the kind of write, the type's place (`apps/deployments`),
-the key, the time, and then by kind
+A row is (revision, header, raw, crc). The header, stored in the column `about`, lets startup index objects without
+decoding them. It is a JSON list of the kind of write, the group-resource, the key and the time, followed by:
 
-    A, M    uid, labels, {selectable field: value}, uids of owners, whether it is being deleted, where metadata end;
-            raw is the object
-    D       nothing: the last state is the one before, under this revision
-    H       a heartbeat (`HeartbeatRevision`): revision of the base, new text, field, text in the base, how often it is
-    there
-
-Nothing is decoded at a start that is not needed to find objects.
+    A, M    the `ObjectAttributes` of the added or modified object in `raw`
+    D       nothing, because a deleted object's final state is in its previous row
+    H       a heartbeat's base revision, new timestamp, field name, base timestamp and number of occurrences
 """
 
 from __future__ import annotations
@@ -28,44 +24,44 @@ _MASK = 0xFFFFFFFF
 
 
 class CorruptRecordError(Exception):
-    """What is read is not what was written; the message says what."""
+    """A record in the file is missing or fails its integrity check."""
 
 
 def format_group_resource(group_resource: GroupResource) -> str:
     return f"{group_resource[0]}/{group_resource[1]}"
 
 
-def parse_group_resource(place: str) -> GroupResource:
-    group, _, plural = place.partition("/")
+def parse_group_resource(text: str) -> GroupResource:
+    group, _, plural = text.partition("/")
     return group, plural
 
 
-def compute_checksum(revision: int, about: bytes, raw: bytes) -> int:
-    """A checksum of a row; raises Damaged for what is no row."""
-    if type(about) is not bytes or type(raw) is not bytes:
-        raise CorruptRecordError("there is text where there should be bytes")
-    return crc32(raw, crc32(about, revision & _MASK))
+def compute_checksum(revision: int, header: bytes, raw: bytes) -> int:
+    """Return the CRC-32 of a row. Raise `CorruptRecordError` if a column has the wrong type."""
+    if type(header) is not bytes or type(raw) is not bytes:
+        raise CorruptRecordError("a BLOB column contains a value of another type")
+    return crc32(raw, crc32(header, revision & _MASK))
 
 
 def encode_row(event: Event) -> Row:
     stored, raw = event.stored, b""
-    kind, more = _EVENT_CODES[event.type], tuple[Any, ...]()
+    kind, details = _EVENT_CODES[event.type], tuple[Any, ...]()
     if kind != "D":
         if isinstance(stored, HeartbeatRevision):
             heartbeat = stored.base_heartbeat
-            kind, more = (
+            kind, details = (
                 "H",
                 (stored.base.revision, stored.text, heartbeat.field, heartbeat.text, heartbeat.occurrences),
             )
         else:
-            raw, more = stored.raw, stored.attributes()
-    about = orjson.dumps((kind, format_group_resource(stored.group_resource), stored.key, event.time, *more))
-    return stored.revision, about, raw, compute_checksum(stored.revision, about, raw)
+            raw, details = stored.raw, stored.attributes()
+    header = orjson.dumps((kind, format_group_resource(stored.group_resource), stored.key, event.time, *details))
+    return stored.revision, header, raw, compute_checksum(stored.revision, header, raw)
 
 
-def decode_row(revision: int, about: bytes, raw: bytes, crc: int) -> list[Any]:
-    """What a row is about; raises Damaged."""
-    if compute_checksum(revision, about, raw) != crc:
-        raise CorruptRecordError(f"the row of revision {revision} is damaged")
-    found: list[Any] = orjson.loads(about)
-    return found
+def decode_row(revision: int, header: bytes, raw: bytes, crc: int) -> list[Any]:
+    """Return a row's decoded header. Raise `CorruptRecordError` on a checksum mismatch."""
+    if compute_checksum(revision, header, raw) != crc:
+        raise CorruptRecordError(f"checksum mismatch at revision {revision}")
+    decoded: list[Any] = orjson.loads(header)
+    return decoded

@@ -1,6 +1,6 @@
-"""The store in memory whose writes a SQLite file keeps.
+"""Persist the in-memory store to a SQLite file, load it at startup, and roll back failed commits.
 
-Everything in the process sees a write at once; `kept`, and those who subscribed to what is kept, wait for its commit.
+Writes are visible in the process immediately. `wait_until_durable` and durable-only listeners wait for the commit.
 """
 
 from __future__ import annotations
@@ -38,30 +38,28 @@ from kube32_sim.storage.sqlite.rows import CorruptRecordError, decode_row, forma
 
 log = logging.getLogger(__name__)
 
-_MAX_CLOCK_SKEW = 60.0
-"""Seconds that clocks of machines may differ by."""
-MAX_ROLLBACK_RANGES = 1000
-"""Failures whose undone revisions are remembered, for those who still wait for one."""
+_MAX_CLOCK_SKEW = 60.0  # seconds
+MAX_ROLLBACK_RANGES = 1000  # rollbacks to remember for requests that still hold their revisions
 
 _INVERSE_EVENT_TYPES: dict[EventType, EventType] = {"ADDED": "DELETED", "MODIFIED": "MODIFIED", "DELETED": "ADDED"}
 
 
 class SqliteHeartbeatWriter(MemoryHeartbeatWriter):
-    """Over, where nothing can be written now: an ordinary write is told why."""
+    """Heartbeat writer that stops while the file is unwritable, so that a regular update reports the error."""
 
     __slots__ = ()
     _store: SqliteStore
 
-    def beat(self, text: str) -> bool:
+    def beat(self, timestamp: str) -> bool:
         try:
             self._store.journal.ensure_writable()
         except StoreUnavailableError:
             return False
-        return super().beat(text)
+        return super().beat(timestamp)
 
 
 class SqliteStore(MemoryStore):
-    """See `interface.Store`, and `MemoryStore` for the bounds of the history.  Raises StoreError."""
+    """A `MemoryStore` that is persisted to a SQLite file. Opening it may raise `StoreError`."""
 
     deferred = True
 
@@ -76,15 +74,13 @@ class SqliteStore(MemoryStore):
             clock.resume(state["time"])
         elif state["time"] > clock.now() + _MAX_CLOCK_SKEW:
             log.warning(
-                "the time in %s is %s, and this machine's is %s: until it is as late here, nothing gets older and "
-                "run-seconds wait; --clock virtual goes on from there",
+                "the time in %s is %s, but the system time is %s: ages and run-seconds do not advance until the "
+                "system time catches up; use --clock virtual to resume from the stored time",
                 file.path,
                 rfc3339(state["time"]),
                 clock.timestamp(),
             )
         self._trim(clock.now())
-
-    # durability
 
     @property
     def durable_revision(self) -> int:
@@ -97,18 +93,18 @@ class SqliteStore(MemoryStore):
     async def wait_until_durable(self, revision: int) -> None:
         if self.was_rolled_back(revision):
             raise StoreUnavailableError(
-                self.journal.health_error or "the store could not be written, and what was written is undone"
+                self.journal.health_error or "the write was rolled back because the store could not be written"
             )
         if revision > self.journal.durable_revision:
             await self.journal.wait_for_commit(revision)
 
-    async def get_or_create_private(self, name: str, make: Callable[[], bytes]) -> bytes:
+    async def get_or_create_private(self, name: str, factory: Callable[[], bytes]) -> bytes:
         if name not in self._private:
             self.journal.ensure_writable()
-            self._private[name] = make()
+            self._private[name] = factory()
             self.journal.put_private(name, self._private[name])
         value = self._private[name]
-        if self.journal.is_pending(name):  # whoever made it
+        if self.journal.is_pending(name):  # possibly created by another caller
             await self.journal.wait_for_commit()
         return value
 
@@ -121,8 +117,6 @@ class SqliteStore(MemoryStore):
     async def close(self) -> None:
         await self.journal.close()
 
-    # the past
-
     def events_since(self, group_resource: GroupResource, revision: int) -> Sequence[Event]:
         self._reject_rolled_back(revision)
         return super().events_since(group_resource, revision)
@@ -132,16 +126,14 @@ class SqliteStore(MemoryStore):
         return super()._states_at(bucket, revision)
 
     def _reject_rolled_back(self, revision: int) -> None:
-        """Nobody who knows such a revision knows what has been."""
+        """Treat a rolled-back revision as compacted, which forces the client to list again."""
         if self.was_rolled_back(revision):
             raise CompactedError(revision, self.durable_revision)
 
     def compact(self, revision: int) -> None:
-        undone = (before.start - 1 for before in self._rolled_back_ranges if revision in before)
-        super().compact(next(undone, revision))  # nobody may start a watch at what never was
+        last_valid = (revisions.start - 1 for revisions in self._rolled_back_ranges if revision in revisions)
+        super().compact(next(last_valid, revision))  # a watch must not start at a rolled-back revision
         self.journal.schedule()
-
-    # writes
 
     async def create(self, group_resource: GroupResource, key: str, obj: JsonObject) -> Change:
         self.journal.ensure_writable()
@@ -167,8 +159,8 @@ class SqliteStore(MemoryStore):
         bucket = self.bucket(group_resource)
         return SqliteHeartbeatWriter(self, bucket, bucket.objects[key], heartbeat)
 
-    def write_heartbeat(self, bucket: Bucket, stored: StoredObject, previous: StoredObject, text: str) -> Event:
-        event = super().write_heartbeat(bucket, stored, previous, text)
+    def write_heartbeat(self, bucket: Bucket, stored: StoredObject, previous: StoredObject, timestamp: str) -> Event:
+        event = super().write_heartbeat(bucket, stored, previous, timestamp)
         self.journal.write(event)
         return event
 
@@ -179,11 +171,10 @@ class SqliteStore(MemoryStore):
 
     def _drop_oldest(self) -> Event:
         event = super()._drop_oldest()
-        self.journal.forget(event)
+        self.journal.record_compaction(event)
         return event
 
     def history(self) -> JsonObject:
-        """See `journal.JournaledStore`."""
         oldest = {
             format_group_resource(group_resource): bucket.oldest
             for group_resource, bucket in self._buckets.items()
@@ -191,31 +182,25 @@ class SqliteStore(MemoryStore):
         }
         return {"oldest": oldest, "compacted": self._buckets.oldest}
 
-    # listeners
-
     def subscribe(
         self,
         listener: Listener,
-        storages: Iterable[GroupResource] | None = None,
+        group_resources: Iterable[GroupResource] | None = None,
         heartbeats: Iterable[GroupResource] = (),
         *,
-        kept: bool = False,
+        durable_only: bool = False,
     ) -> Callable[[], None]:
-        if not kept:
-            return super().subscribe(listener, storages, heartbeats)
-        return self._durable_listeners.add(listener, storages, heartbeats)
+        if not durable_only:
+            return super().subscribe(listener, group_resources, heartbeats)
+        return self._durable_listeners.add(listener, group_resources, heartbeats)
 
     def on_durable(self, events: Sequence[Event]) -> None:
-        """See `journal.JournaledStore`."""
         _notify(events, self._durable_listeners)
 
-    # undoing
-
     def was_rolled_back(self, revision: int) -> bool:
-        return any(revision in undone for undone in self._rolled_back_ranges)
+        return any(revision in revisions for revisions in self._rolled_back_ranges)
 
     def roll_back(self, events: Sequence[Event], private: Iterable[str]) -> None:
-        """See `journal.JournaledStore`."""
         for name in private:
             del self._private[name]
         if not events:
@@ -236,14 +221,14 @@ class SqliteStore(MemoryStore):
             bucket.events.pop()
             self._log_bytes -= event.retained_bytes
         current: StoredObject | None = bucket.objects.get(event.stored.key)
-        made = _inverse_event(event, current)
+        inverse = _inverse_event(event, current)
         if event.previous is not None:
             bucket.put(event.previous, current)
             self._index(event.previous, current)
         elif current is not None:
             bucket.drop(current)
             self._unindex(current)
-        return made
+        return inverse
 
 
 def _notify(events: Sequence[Event], listeners: Listeners) -> None:
@@ -255,7 +240,7 @@ def _notify(events: Sequence[Event], listeners: Listeners) -> None:
 
 
 def _load(store: SqliteStore, table: ResourceTable, file: StoreFile, ledger: Ledger) -> JsonObject:
-    """Fill an empty store; answers the state that the file is in.  Raises StoreError, and closes the file then."""
+    """Load the file into an empty store and return its state record, or close it and raise `StoreError`."""
     state = _initial_state(store) if file.fresh else _read(store, table, file, ledger)
     try:
         file.probe()
@@ -264,7 +249,9 @@ def _load(store: SqliteStore, table: ResourceTable, file: StoreFile, ledger: Led
         file.commit()
     except (sqlite3.Error, FileMovedError) as error:
         file.close()
-        raise StoreError(f"--store: {file.path} cannot be written: {error}; make room, or name another file") from error
+        raise StoreError(
+            f"--store: {file.path} cannot be written: {error}; free up disk space or use another file"
+        ) from error
     return state
 
 
@@ -275,7 +262,7 @@ def _read(store: SqliteStore, table: ResourceTable, file: StoreFile, ledger: Led
             _LogLoader(store, table, ledger, state).read(file)
             store._private = file.read_private()
             if len(store._private) != state["private"]:
-                raise CorruptRecordError("something is missing of what is kept besides objects")
+                raise CorruptRecordError("a private value is missing")
             return state
     except (CorruptRecordError, sqlite3.Error, orjson.JSONDecodeError, UnicodeDecodeError) as error:
         file.close()
@@ -288,7 +275,7 @@ def _initial_state(store: SqliteStore) -> JsonObject:
 
 
 class _LoadingBucket:
-    """A type, while it is loaded.  present: its objects so far, by key."""
+    """A bucket during loading. `present` holds the objects read so far, by key."""
 
     __slots__ = ("bucket", "known", "paths", "present")
 
@@ -305,20 +292,19 @@ class _LogLoader:
         self._store, self._table, self._ledger, self._state = store, table, ledger, state
         self._trimmed_revision: int = state["forgotten"]
         self._buckets: dict[str, _LoadingBucket] = {}
-        self._states: dict[int, StoredObject] = {}
-        """All of them, for heartbeats that lean on one."""
+        self._states: dict[int, StoredObject] = {}  # by revision, to resolve heartbeat bases
 
     def read(self, file: StoreFile) -> None:
         store, state = self._store, self._state
         store.revision = store.last_revision = state["revision"]
         store._buckets.compact(state["compacted"])
-        for revision, about, raw, crc in file.log():
-            self._load_row(revision, raw, decode_row(revision, about, raw, crc))
+        for revision, header, raw, crc in file.read_log():
+            self._load_row(revision, raw, decode_row(revision, header, raw, crc))
         ledger = self._ledger
         if (ledger.rows, ledger.total) != (state["rows"], state["total"]):
-            raise CorruptRecordError(f"there are {ledger.rows} rows where there should be {state['rows']}")
-        for place, oldest in state["oldest"].items():
-            bucket = self._get_bucket(place).bucket
+            raise CorruptRecordError(f"found {ledger.rows} rows, expected {state['rows']}")
+        for name, oldest in state["oldest"].items():
+            bucket = self._get_bucket(name).bucket
             bucket.oldest = max(bucket.oldest, oldest)
         for loaded in self._buckets.values():
             self._finish_bucket(loaded)
@@ -327,26 +313,26 @@ class _LogLoader:
             if event.previous is not None:
                 ledger.retain(event.previous)
 
-    def _load_row(self, revision: int, raw: bytes, about: list[Any]) -> None:
-        kind, name, key, time, *more = about
-        place = self._get_bucket(name)
-        previous = place.present.get(key)
+    def _load_row(self, revision: int, raw: bytes, header: list[Any]) -> None:
+        kind, name, key, time, *details = header
+        loading = self._get_bucket(name)
+        previous = loading.present.get(key)
         self._ledger.count_row(revision)
         if kind == "D":
             if previous is None:
                 raise CorruptRecordError(f"the row before revision {revision} is missing")
             stored = previous.at_revision(revision)
-            del place.present[key]
+            del loading.present[key]
         else:
             stored = (
-                self._restore_heartbeat(revision, more)
+                self._restore_heartbeat(revision, details)
                 if kind == "H"
-                else self._restore_object(place, key, revision, raw, more)
+                else self._restore_object(loading, key, revision, raw, details)
             )
-            place.present[key] = self._states[revision] = stored
+            loading.present[key] = self._states[revision] = stored
         if revision > self._trimmed_revision:
             self._append_event(
-                place.bucket, Event(_EVENT_TYPES[kind], stored, previous, time, more[1] if kind == "H" else "")
+                loading.bucket, Event(_EVENT_TYPES[kind], stored, previous, time, details[1] if kind == "H" else "")
             )
 
     def _append_event(self, bucket: Bucket, event: Event) -> None:
@@ -357,40 +343,40 @@ class _LogLoader:
         self._store._log_bytes += event.retained_bytes
 
     def _restore_object(
-        self, place: _LoadingBucket, key: str, revision: int, raw: bytes, more: list[Any]
+        self, loading: _LoadingBucket, key: str, revision: int, raw: bytes, details: list[Any]
     ) -> StoredObject:
-        facts = ObjectAttributes(*more)
-        paths = tuple(facts.fields)
-        if paths == place.paths:
-            paths = place.paths
-        elif place.known:  # an earlier version of this program knew other ones
-            paths = place.paths
-            values = place.bucket.values(orjson.loads(raw))
-            facts = facts._replace(fields=dict(zip(paths, values, strict=True)))
-        group_resource = place.bucket.group_resource
-        return StoredObject.restore(group_resource, key, revision, raw, facts, paths, self._store._decode_cache)
+        attributes = ObjectAttributes(*details)
+        paths = tuple(attributes.fields)
+        if paths == loading.paths:
+            paths = loading.paths
+        elif loading.known:  # an earlier version had different selectable fields
+            paths = loading.paths
+            values = loading.bucket.values(orjson.loads(raw))
+            attributes = attributes._replace(fields=dict(zip(paths, values, strict=True)))
+        group_resource = loading.bucket.group_resource
+        return StoredObject.restore(group_resource, key, revision, raw, attributes, paths, self._store._decode_cache)
 
-    def _restore_heartbeat(self, revision: int, more: list[Any]) -> StoredObject:
-        base, text, field, told, times = more
-        found = self._states.get(base)
-        if found is None:
+    def _restore_heartbeat(self, revision: int, details: list[Any]) -> StoredObject:
+        base, text, field, base_text, occurrences = details
+        stored = self._states.get(base)
+        if stored is None:
             raise CorruptRecordError(f"the row of revision {base} is missing")
-        self._ledger.add_heartbeat_ref(found)
-        return found.with_heartbeat(revision, Heartbeat(field, told, times), text)
+        self._ledger.add_heartbeat_ref(stored)
+        return stored.with_heartbeat(revision, Heartbeat(field, base_text, occurrences), text)
 
     def _get_bucket(self, name: str) -> _LoadingBucket:
-        found = self._buckets.get(name)
-        if found is None:
+        loading = self._buckets.get(name)
+        if loading is None:
             group_resource = parse_group_resource(name)
             known = self._table.expect(group_resource)
-            found = self._buckets[name] = _LoadingBucket(self._store.bucket(group_resource), known)
-        return found
+            loading = self._buckets[name] = _LoadingBucket(self._store.bucket(group_resource), known)
+        return loading
 
-    def _finish_bucket(self, place: _LoadingBucket) -> None:
-        """All rows are read: what is there is there."""
-        store, bucket = self._store, place.bucket
-        bucket.objects = SortedDict(place.present)
-        for stored in place.present.values():
+    def _finish_bucket(self, loading: _LoadingBucket) -> None:
+        """Install and index a bucket's objects after all rows have been read."""
+        store, bucket = self._store, loading.bucket
+        bucket.objects = SortedDict(loading.present)
+        for stored in loading.present.values():
             self._ledger.retain(stored)
             store._uids[stored.uid] = stored
             for uid in stored.owners:
@@ -415,4 +401,4 @@ def _inverse_event(event: Event, current: StoredObject | None) -> Event:
 
 
 if TYPE_CHECKING:
-    _held_to: type[Store] = SqliteStore
+    _protocol_check: type[Store] = SqliteStore
