@@ -51,7 +51,7 @@ __all__ = [
 
 @dataclass(frozen=True, slots=True)
 class Resource:
-    """Which type is meant.  Example: `Resource("apps", "v1", "deployments")`."""
+    """A resource type's group, version and plural, such as `Resource("apps", "v1", "deployments")`."""
 
     group: str
     version: str
@@ -74,30 +74,37 @@ FORKS = Resource(GROUP, VERSION, "forks")
 
 @dataclass(frozen=True, slots=True)
 class ListResult:
+    """The objects that a list returned, and the resourceVersion from which to watch."""
+
     items: list[JsonObject]
     resource_version: str
 
 
 @dataclass(frozen=True, slots=True)
 class WatchEvent:
-    """type: ADDED, MODIFIED, DELETED, BOOKMARK or ERROR (object is a Status then)."""
+    """An event of type ADDED, MODIFIED, DELETED, BOOKMARK or ERROR. For ERROR, `object` is a Status."""
 
     type: str
     object: JsonObject
 
 
 PATCHES = {"merge": "application/merge-patch+json", "strategic": "application/strategic-merge-patch+json"}
-"""Kinds of patch, and their media types."""
+"""Media types by kind of patch."""
 
 
 class UnreachableError(Exception):
-    """The server gave no answer: no connection, or one that broke.  Only clients over HTTP raise it."""
+    """The connection to the server failed, broke or timed out. Only HTTP clients raise this error."""
 
 
 class Client(Protocol):
-    """namespace is "" for cluster-scoped types (and, in list and watch, for all namespaces)."""
+    """An asynchronous Kubernetes API client that works with JSON objects.
 
-    async def get(self, resource: Resource, namespace: str, name: str) -> JsonObject: ...
+    Pass "" as the namespace for cluster-scoped resources, or to list or watch all namespaces. Failed requests raise
+    `ApiError`.
+    """
+
+    async def get(self, resource: Resource, namespace: str, name: str) -> JsonObject:
+        """Return an object by name."""
 
     async def list(
         self,
@@ -108,7 +115,7 @@ class Client(Protocol):
         field_selector: str = "",
         at: str = "",
     ) -> ListResult:
-        """at: exactly as of this resourceVersion; "": as of now."""
+        """List objects at exactly the resourceVersion `at`, or at the latest one by default."""
 
     def watch(
         self,
@@ -120,17 +127,18 @@ class Client(Protocol):
         field_selector: str = "",
         heartbeats: bool = True,
     ) -> AbstractAsyncContextManager[AsyncIterator[WatchEvent]]:
-        """Events after resource_version (as `list` answered it); ends when the server ends it.
+        """Watch for events after `resource_version` until the server closes the stream.
 
-        heartbeats: False lets events be left out that tell of a heartbeat only.
+        With `heartbeats=False`, the client may omit events that only update a heartbeat timestamp.
         """
 
     async def create(
         self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "", name: str = ""
-    ) -> JsonObject: ...
+    ) -> JsonObject:
+        """Create an object, or post `obj` to a subresource of the object `name`, and return the response."""
 
     async def update(self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "") -> JsonObject:
-        """PUT, by obj's metadata.name; with metadata.resourceVersion only if that is current (else 409)."""
+        """Replace the object named in `obj`. A stale `metadata.resourceVersion` causes a 409."""
 
     async def patch(
         self,
@@ -142,12 +150,12 @@ class Client(Protocol):
         subresource: str = "",
         kind: str = "merge",
     ) -> JsonObject:
-        """kind: `merge` or `strategic`."""
+        """Patch an object and return the result. `kind` is "merge" or "strategic"."""
 
     async def delete(
         self, resource: Resource, namespace: str, name: str, *, options: Mapping[str, Any] | None = None
     ) -> JsonObject:
-        """options: fields of DeleteOptions (gracePeriodSeconds, preconditions, propagationPolicy)."""
+        """Delete an object. `options` holds DeleteOptions fields such as gracePeriodSeconds."""
 
 
 class HeartbeatClient(ABC):

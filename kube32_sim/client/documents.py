@@ -1,8 +1,7 @@
-"""The documents of a file: what kubectl's decoder takes apart, JSON texts or YAML, as JSON values.
+"""Split a JSON or YAML stream into documents and parse them, as kubectl does.
 
-YAML becomes JSON as the API server reads it (`apimachinery.serializer.yamltext`): no dates, keys are texts, aliases
-expand to no more than it allows.  A stream is taken apart before it is parsed, so that one broken document does not
-hide the others' faults.
+YAML is converted by the API server's rules (see `apimachinery.serializer.yamltext`). Each document is parsed
+separately, so that one syntax error does not hide the errors in other documents.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ _SPACE = re.compile(r"\s*")
 
 
 class Document(NamedTuple):
-    """value: JSON, never None.  warnings: about keys that occur twice.  problem: why there is no value, else ""."""
+    """A parsed document with its duplicate-key warnings. If parsing failed, `problem` holds the error."""
 
     value: Any
     warnings: tuple[str, ...] = ()
@@ -28,13 +27,13 @@ class Document(NamedTuple):
 
 
 def parse_documents(data: bytes) -> Iterator[Document]:
-    """Those that have content, in order."""
+    """Yield the non-empty documents of a stream in order."""
     if data.startswith(_UTF16_BOMS):
         data = data.decode("utf-16", "replace").encode()
     data = data.removeprefix(_UTF8_BOM)
-    found = _parse_json_stream(data) if data.lstrip().startswith(b"{") else None
-    if found is not None:
-        yield from found
+    documents = _parse_json_stream(data) if data.lstrip().startswith(b"{") else None
+    if documents is not None:
+        yield from documents
         return
     for line, part in _split_yaml_stream(data):
         document = _parse_yaml_document(part, line)
@@ -43,7 +42,7 @@ def parse_documents(data: bytes) -> Iterator[Document]:
 
 
 def _parse_json_stream(data: bytes) -> list[Document] | None:
-    """The objects of a JSON text, one after the other; None where it is none, such as a map in YAML's braces."""
+    """Parse concatenated JSON values. Return None for anything else, such as a YAML flow mapping."""
     from kube32_sim.apimachinery.serializer import jsontext
 
     try:
@@ -61,44 +60,47 @@ def _parse_json_document(data: bytes) -> Document:
     from kube32_sim.apimachinery.serializer import field_validation, jsontext
 
     value = jsontext.loads(data)
-    repeats = jsontext.may_have_duplicate_keys(data, jsontext.check_limits(value))
+    may_have_duplicates = jsontext.may_have_duplicate_keys(data, jsontext.check_limits(value))
     return Document(
-        value, tuple(map(_format_duplicate_warning, field_validation.find_strict_errors(data, ()))) if repeats else ()
+        value,
+        tuple(map(_format_duplicate_warning, field_validation.find_strict_errors(data, ())))
+        if may_have_duplicates
+        else (),
     )
 
 
 def _find_json_spans(text: str) -> Iterator[tuple[int, int]]:
-    """From where to where each of several JSON texts goes."""
-    decoder, at = json.JSONDecoder(), _skip_whitespace(text, 0)
-    while at < len(text):
-        end = decoder.raw_decode(text, at)[1]
-        yield at, end
-        at = _skip_whitespace(text, end)
+    """Yield the start and end offsets of concatenated JSON values."""
+    decoder, offset = json.JSONDecoder(), _skip_whitespace(text, 0)
+    while offset < len(text):
+        end = decoder.raw_decode(text, offset)[1]
+        yield offset, end
+        offset = _skip_whitespace(text, end)
 
 
-def _skip_whitespace(text: str, at: int) -> int:
-    found = _SPACE.match(text, at)
-    return found.end() if found else at
+def _skip_whitespace(text: str, offset: int) -> int:
+    match = _SPACE.match(text, offset)
+    return match.end() if match else offset
 
 
 def _split_yaml_stream(data: bytes) -> Iterator[tuple[int, bytes]]:
-    """The documents of a YAML stream, and how many lines come before each."""
-    started, lines = 0, list[bytes]()
+    """Yield the line offset and the content of each document in a YAML stream."""
+    first_line, lines = 0, list[bytes]()
     for number, line in enumerate(data.splitlines(keepends=True)):
         if _DOCUMENT_MARKER.match(line):
-            yield started, _strip_directives(lines)
-            # the end of a document is none itself; what begins one may have content behind it
+            yield first_line, _strip_directives(lines)
+            # Drop a "..." line, but keep a "---" line because content may follow the marker.
             ends = line.startswith(b"...")
-            started, lines = number + ends, [] if ends else [line]
+            first_line, lines = number + ends, [] if ends else [line]
         else:
             lines.append(line)
-    yield started, _strip_directives(lines)
+    yield first_line, _strip_directives(lines)
 
 
 def _strip_directives(lines: Sequence[bytes]) -> bytes:
-    """Directives belong to the document behind them, which would be missed here, and says nothing that matters."""
-    told = [line for line in lines if line.strip() and not line.startswith(b"#")]
-    return b"" if all(line.startswith(b"%") for line in told) else b"".join(lines)
+    """Join the lines, or return b"" if they are only directives, which cannot be parsed without a document."""
+    content = [line for line in lines if line.strip() and not line.startswith(b"#")]
+    return b"" if all(line.startswith(b"%") for line in content) else b"".join(lines)
 
 
 def _parse_yaml_document(part: bytes, line: int) -> Document:
@@ -112,9 +114,9 @@ def _parse_yaml_document(part: bytes, line: int) -> Document:
 
 
 def _offset_line_numbers(text: str, lines: int) -> str:
-    """A message about a part of a text, with the line it is in the whole."""
-    return _LINE.sub(lambda found: f"line {int(found[1]) + lines}", text, count=1)
+    """Make the line number in a message relative to the whole stream."""
+    return _LINE.sub(lambda match: f"line {int(match[1]) + lines}", text, count=1)
 
 
 def _format_duplicate_warning(text: str) -> str:
-    return f"{text}; the last one counts"
+    return f"{text}; the last value is used"

@@ -1,10 +1,8 @@
-"""Several servers of one cluster as one client: when the one in use is lost, boards go on with the next.
+"""Fail over between the API server replicas of one cluster.
 
-Only replicas on one etcd are servers of one cluster.  A resourceVersion means the same to all of them, so a watch is
-taken up at the next where it ended at the last; one that has not come so far yet waits until it has.
-
-What is lost: a server that cannot be reached, that has been silent for as long as a call may take, or that could
-answer no write (or no read) for a while: that one may be cut off from etcd.
+The replicas share one etcd and therefore their resourceVersions, so a watch can resume on another replica. The client
+fails over if a server is unreachable, is silent for a whole request timeout, or keeps failing reads or writes, which
+suggests that it has lost its connection to etcd.
 """
 
 from __future__ import annotations
@@ -24,37 +22,30 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-FAILOVER_TIMEOUT = 3.0
-"""Seconds for which a server may answer that it cannot, before the next is asked."""
-OUTAGE_FAILOVER_TIMEOUT = 30.0
-"""The same where no other could either: etcd is away, and boards that go round would be more to do for all."""
+FAILOVER_TIMEOUT = 3.0  # seconds of server errors before failing over
+OUTAGE_FAILOVER_TIMEOUT = 30.0  # used if all other replicas failed too, since switching would only add load
 
 log = logging.getLogger(__name__)
 
 
 class FailoverClient:
-    """A `client.Client`.  A server is used until it is lost, then the next of the row, the first after the last.
+    """A `Client` that uses one replica until it fails, then moves on to the next in round-robin order.
 
-    A call that fails because a server is lost is made again at the next, and may so be done twice, with which boards
-    live anyway.  Where a connection breaks, the same server is asked once more before it counts as lost.  Failures are
-    those of the server that was asked last.
+    Failed calls are retried on the next replica, so a write can be applied twice; kubelets tolerate this. A broken
+    connection is first retried once on the same replica. Errors come from the last replica tried.
     """
 
     def __init__(self, clients: Sequence[HttpClient], clock: Clock) -> None:
         self._clients, self._clock = clients, clock
-        self._unavailable: set[int] = set()
-        """Since the last write that went well."""
+        self._unavailable: set[int] = set()  # replicas that failed since the last successful write
         self._switch_to(0)
 
-    def _switch_to(self, at: int) -> None:
+    def _switch_to(self, index: int) -> None:
         now = self._clock.monotonic()
-        self._index = at
+        self._index = index
         self._last_response = now
-        """When it last answered anything."""
-        self._last_success = {True: now, False: now}
-        """When it last did what it was asked: of reads, and of writes."""
-        self._failing_since: dict[bool, float] = {}
-        """Since when it does not: of reads, and of writes."""
+        self._last_success = {True: now, False: now}  # keyed by is_read
+        self._failing_since: dict[bool, float] = {}  # keyed by is_read
 
     async def __aenter__(self) -> Self:
         return self
@@ -63,81 +54,85 @@ class FailoverClient:
         for client in self._clients:
             await client.close()
 
-    # which one
-
-    async def _call(self, call: Callable[[HttpClient], Awaitable[T]], *, reads: bool = False) -> T:
+    async def _call(self, call: Callable[[HttpClient], Awaitable[T]], *, is_read: bool = False) -> T:
         broken: set[int] = set()
         for _ in range(2 * len(self._clients) - 1):
-            at, since = self._index, self._clock.monotonic()
+            index, started = self._index, self._clock.monotonic()
             try:
-                answer = await call(self._clients[at])
+                response = await call(self._clients[index])
             except (ApiError, UnreachableError) as error:
-                if not self._handle_failure(at, reads, since, error, broken):
+                if not self._handle_failure(index, is_read, started, error, broken):
                     raise
             else:
-                self._record_response(at, reads, good=True)
-                return answer
+                self._record_response(index, is_read, succeeded=True)
+                return response
         return await call(self._clients[self._index])
 
     def _handle_failure(
-        self, at: int, reads: bool, since: float, error: ApiError | UnreachableError, broken: set[int]
+        self, index: int, is_read: bool, started: float, error: ApiError | UnreachableError, broken: set[int]
     ) -> bool:
-        """Whether the call is to be made again.  since: when it was made.  broken: where a connection broke in it."""
+        """Fail over if necessary, and return whether to retry the call.
+
+        `broken` collects the replicas whose connection broke during this call.
+        """
         if isinstance(error, ApiError):
-            self._record_response(at, reads, good=error.code < 500)
+            self._record_response(index, is_read, succeeded=error.code < 500)
             if error.code < 500:
                 return False
-        if at != self._index:
-            return True  # another call has found that it is lost
+        if index != self._index:
+            return True  # another call has already failed over
         if isinstance(error, ApiError):
-            lost = self._should_fail_over(reads, since)
+            unavailable = self._should_fail_over(is_read, started)
         elif _failed_before_timeout(error):
-            lost = at in broken
-            broken.add(at)
-            if not lost:
+            unavailable = index in broken
+            broken.add(index)
+            if not unavailable:
                 return True
         else:
-            lost = self._last_response < since or self._should_fail_over(reads, since)
-        if lost:
+            unavailable = self._last_response < started or self._should_fail_over(is_read, started)
+        if unavailable:
             self._fail_over(_describe_error(error))
-        return lost
+        return unavailable
 
-    def _record_response(self, at: int, reads: bool, *, good: bool) -> None:
-        if at != self._index:
+    def _record_response(self, index: int, is_read: bool, *, succeeded: bool) -> None:
+        if index != self._index:
             return
         self._last_response = self._clock.monotonic()
-        if not good:
+        if not succeeded:
             return
-        self._last_success[reads] = self._last_response
-        self._failing_since.pop(reads, None)
-        if self._unavailable and not reads:
+        self._last_success[is_read] = self._last_response
+        self._failing_since.pop(is_read, None)
+        if self._unavailable and not is_read:
             if len(self._unavailable) == len(self._clients):
-                log.info("%s answers", self._clients[at].url)
+                log.info("%s is available again", self._clients[index].url)
             self._unavailable.clear()
 
-    def _should_fail_over(self, reads: bool, since: float) -> bool:
-        begun = self._failing_since.setdefault(reads, max(since, self._last_success[reads]))
-        nobody_could = len(self._unavailable | {self._index}) == len(self._clients)
-        return self._clock.monotonic() - begun >= (OUTAGE_FAILOVER_TIMEOUT if nobody_could else FAILOVER_TIMEOUT)
+    def _should_fail_over(self, is_read: bool, started: float) -> bool:
+        failing_since = self._failing_since.setdefault(is_read, max(started, self._last_success[is_read]))
+        all_unavailable = len(self._unavailable | {self._index}) == len(self._clients)
+        return self._clock.monotonic() - failing_since >= (
+            OUTAGE_FAILOVER_TIMEOUT if all_unavailable else FAILOVER_TIMEOUT
+        )
 
     def _fail_over(self, reason: str) -> None:
-        """The one in use, for the next; watches of it end."""
-        at, after = self._index, (self._index + 1) % len(self._clients)
-        if at not in self._unavailable:
-            self._unavailable.add(at)
+        """Switch to the next replica and close the watches on the current one."""
+        index, next_index = self._index, (self._index + 1) % len(self._clients)
+        if index not in self._unavailable:
+            self._unavailable.add(index)
             if len(self._unavailable) < len(self._clients):
-                log.warning("%s is lost: %s; going on with %s", self._clients[at].url, reason, self._clients[after].url)
-            else:
                 log.warning(
-                    "none of %d servers answers: %s; they are asked again and again", len(self._clients), reason
+                    "%s is unavailable: %s; failing over to %s",
+                    self._clients[index].url,
+                    reason,
+                    self._clients[next_index].url,
                 )
-        self._switch_to(after)
-        self._clients[at].close_watches()
-
-    # the verbs
+            else:
+                log.warning("all %d servers are unavailable: %s; retrying", len(self._clients), reason)
+        self._switch_to(next_index)
+        self._clients[index].close_watches()
 
     async def get(self, resource: Resource, namespace: str, name: str) -> JsonObject:
-        return await self._call(lambda client: client.get(resource, namespace, name), reads=True)
+        return await self._call(lambda client: client.get(resource, namespace, name), is_read=True)
 
     async def list(
         self,
@@ -149,7 +144,7 @@ class FailoverClient:
         at: str = "",
     ) -> ListResult:
         selectors = {"label_selector": label_selector, "field_selector": field_selector}
-        return await self._call(lambda client: client.list(resource, namespace, **selectors, at=at), reads=True)
+        return await self._call(lambda client: client.list(resource, namespace, **selectors, at=at), is_read=True)
 
     @asynccontextmanager
     async def watch(
@@ -162,9 +157,9 @@ class FailoverClient:
         field_selector: str = "",
         heartbeats: bool = True,
     ) -> AsyncIterator[AsyncIterator[WatchEvent]]:
-        """One that breaks just ends: it may be taken up where it ended."""
+        """Open a watch that ends without an error if the connection breaks, so that the caller can resume it."""
 
-        async def opened(client: HttpClient) -> tuple[HttpClient, AsyncIterator[WatchEvent]]:
+        async def open_watch(client: HttpClient) -> tuple[HttpClient, AsyncIterator[WatchEvent]]:
             stream = client.watch(
                 resource,
                 namespace,
@@ -176,7 +171,7 @@ class FailoverClient:
             return client, await stack.enter_async_context(stream)
 
         async with AsyncExitStack() as stack:
-            client, events = await self._call(opened, reads=True)
+            client, events = await self._call(open_watch, is_read=True)
             yield _iter_until_disconnect(events) if client is self._clients[self._index] else _empty_watch()
 
     async def create(
@@ -210,12 +205,12 @@ class FailoverClient:
 
 
 def _describe_error(error: ApiError | UnreachableError) -> str:
-    """Without what was asked: it is lost for everything."""
+    """Return an error's message without the request's method and URL."""
     return error.message if isinstance(error, ApiError) else str(error).partition(": ")[2] or str(error)
 
 
 def _failed_before_timeout(error: UnreachableError) -> bool:
-    """Whether it was known before the time for a call was over: a connection that was refused, or broke."""
+    """Return whether the connection was refused or broke, as opposed to timing out."""
     return not isinstance(error.__cause__, TimeoutError)
 
 
@@ -225,11 +220,11 @@ async def _iter_until_disconnect(events: AsyncIterator[WatchEvent]) -> AsyncIter
             yield event
     except UnreachableError as error:
         if error.__cause__ is None:
-            raise  # it said what makes no sense
+            raise  # a malformed response, not a disconnect
         log.debug("%s", error)
 
 
 async def _empty_watch() -> AsyncIterator[WatchEvent]:
-    """Of a server that was lost meanwhile."""
+    """Yield no events, for a watch whose replica failed while it was being opened."""
     return
     yield

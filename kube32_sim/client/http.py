@@ -1,6 +1,6 @@
-"""The verbs of the API over HTTP: `client.Client` for boards and commands in processes of their own.
+"""Implement `Client` over HTTP, for kubelets and commands that run in a separate process.
 
-One `HttpClient` keeps one pool of connections, without a bound: every watch holds a connection of its own.
+The connection pool is unlimited, because every watch holds a connection.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ import orjson
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim import GROUP
-from kube32_sim.apis.sim import VERSION as VERSION_OF_OWN
+from kube32_sim.apis.sim import VERSION as SIM_API_VERSION
 from kube32_sim.client import PATCHES, ListResult, Resource, UnreachableError, WatchEvent
 from kube32_sim.client.exec_credentials import Credential, ExecPluginError, load_client_certificate
 from kube32_sim.client.kubeconfig import Access
@@ -33,27 +33,31 @@ JSON = "application/json"
 log = logging.getLogger(__name__)
 
 LARGE_BODY_BYTES = 1 << 20
-_SIM_API_PREFIX = f"/apis/{GROUP}/{VERSION_OF_OWN}/"
+_SIM_API_PREFIX = f"/apis/{GROUP}/{SIM_API_VERSION}/"
 STREAM_TIMEOUT = aiohttp.ClientTimeout(total=None, connect=10)
 
 
 class HttpClient:
-    """Use as `async with HttpClient(access) as client`, or call `close`.  Must be made inside a running event loop.
+    """An API client over HTTP.
 
-    timeout: seconds that an answer may take.  Failures are ApiError where the server answered, and Unreachable where it
-    did not.  tells: log when the server stops answering, and when it answers again.  program: who writes, as
-    managedFields tell.
+    Create it inside a running event loop, and use it as an async context manager or call `close`. Requests raise
+    ApiError for an error response, and UnreachableError if there is no valid response.
+
+    Args:
+        timeout: Seconds to wait for each response, or None for no limit.
+        log_reachability: Log when the server becomes unreachable and when it recovers.
+        program: The name in the User-Agent header, which becomes the field manager.
     """
 
     def __init__(
-        self, access: Access, *, timeout: float | None = 60, tells: bool = False, program: str = "kube32-sim"
+        self, access: Access, *, timeout: float | None = 60, log_reachability: bool = False, program: str = "kube32-sim"
     ) -> None:
         self._base = access.server.rstrip("/")
         self._access = access
         self._plugin_tls: dict[bytes, ssl.SSLContext] = {}
         self._timeout = timeout
         self._watches: set[aiohttp.ClientResponse] = set()
-        self._log_reachability, self._reachable = tells, True
+        self._log_reachability, self._reachable = log_reachability, True
         headers = {"User-Agent": f"{program}/{VERSION} (kube32-sim)", "Accept": JSON}
         if access.token:
             headers["Authorization"] = f"Bearer {access.token}"
@@ -82,11 +86,11 @@ class HttpClient:
         return self._base
 
     def close_watches(self) -> None:
-        """All that are open, as if their connections had broken."""
+        """Close all open watches, as if their connections had broken."""
         for response in list(self._watches):
             response.close()
 
-    async def ask(
+    async def request(
         self,
         method: str,
         path: str,
@@ -95,7 +99,7 @@ class HttpClient:
         body: Any = None,
         media: str | None = None,
     ) -> JsonObject:
-        """Whatever there is no verb for: discovery, pages of lists, dry runs.  media: of the body, if not JSON."""
+        """Send an arbitrary request, such as discovery or a dry run. `media` is the body's type if not JSON."""
         return await self._call(method, path, query, body=body, media=media or JSON)
 
     async def get(self, resource: Resource, namespace: str, name: str) -> JsonObject:
@@ -114,11 +118,11 @@ class HttpClient:
         if at:
             query |= {"resourceVersion": at, "resourceVersionMatch": "Exact"}
         path = build_path(resource, namespace)
-        found = await self._call("GET", path, query)
-        items, metadata = found.get("items") or [], found.get("metadata")
+        result = await self._call("GET", path, query)
+        items, metadata = result.get("items") or [], result.get("metadata")
         version = metadata.get("resourceVersion") if isinstance(metadata, dict) else None
         if not isinstance(version, str) or not isinstance(items, list) or not all(map(_is_object, items)):
-            raise UnreachableError(f"GET {self._base}{path}: the answer is no list of {resource.plural}")
+            raise UnreachableError(f"GET {self._base}{path}: the response is not a list of {resource.plural}")
         return ListResult(items, version)
 
     @asynccontextmanager
@@ -132,7 +136,7 @@ class HttpClient:
         field_selector: str = "",
         heartbeats: bool = True,
     ) -> AsyncIterator[AsyncIterator[WatchEvent]]:
-        """Events as they come; a connection that breaks is Unreachable, an end by the server just the end."""
+        """Stream watch events until the server ends the watch. A broken connection raises UnreachableError."""
         query = _build_selector_query(label_selector, field_selector)
         query |= {"watch": "true", "allowWatchBookmarks": "true"}
         if resource_version:
@@ -149,7 +153,7 @@ class HttpClient:
             response.close()
 
     async def _open(self, path: str, query: Mapping[str, str]) -> aiohttp.ClientResponse:
-        """The head of an answer must come in time, its body may take for ever."""
+        """Open a streaming response, applying the timeout only to its headers."""
         try:
             async with asyncio.timeout(self._timeout):
                 return await self._send("GET", path, query, timeout=STREAM_TIMEOUT)
@@ -202,14 +206,14 @@ class HttpClient:
             response.release()
         if response.status >= 300:
             raise _parse_error(response, content)
-        answer = _parse_object(content)
-        if answer is None:
-            raise UnreachableError(f"{method} {self._base}{path}: the answer is no JSON object")
+        obj = _parse_object(content)
+        if obj is None:
+            raise UnreachableError(f"{method} {self._base}{path}: the response is not a JSON object")
         if path.startswith(_SIM_API_PREFIX) and not isinstance(
-            answer.get("kind"), str
-        ):  # others may answer with anything
-            raise UnreachableError(f"{method} {self._base}{path}: the answer is none of a simulator")
-        return answer
+            obj.get("kind"), str
+        ):  # A server other than kube32-sim may return arbitrary JSON here
+            raise UnreachableError(f"{method} {self._base}{path}: the response is not from kube32-sim")
+        return obj
 
     async def _send(
         self,
@@ -263,30 +267,30 @@ class HttpClient:
             self._plugin_tls = {credential.certificate: _create_ssl_context(access)}
         return self._plugin_tls[credential.certificate]
 
-    def _set_reachable(self, answered: bool, reason: str = "") -> None:
-        before, self._reachable = self._reachable, answered
-        if self._log_reachability and before and not answered:
-            log.warning("%s does not answer: %s; it is asked again and again", self._base, reason)
-        elif self._log_reachability and answered and not before:
-            log.info("%s answers", self._base)
+    def _set_reachable(self, reachable: bool, reason: str = "") -> None:
+        was_reachable, self._reachable = self._reachable, reachable
+        if self._log_reachability and was_reachable and not reachable:
+            log.warning("%s is unreachable: %s; retrying", self._base, reason)
+        elif self._log_reachability and reachable and not was_reachable:
+            log.info("%s is reachable again", self._base)
 
 
 def _to_payload(body: JsonObject) -> bytes | io.BytesIO:
-    """A large one goes in pieces, between which others have their turns."""
+    """Encode a request body, as a stream if it is large enough to block the event loop."""
     data = orjson.dumps(body)
     return data if len(data) < LARGE_BODY_BYTES else io.BytesIO(data)
 
 
 def _describe_error(error: Exception) -> str:
-    """What kept an answer from coming, without what only concerns the client library."""
+    """Describe a connection error without aiohttp's internal details."""
     if isinstance(error, aiohttp.ClientConnectorError) and not isinstance(error, aiohttp.ClientSSLError):
         cause = error.os_error
         return os.strerror(cause.errno) if cause.errno and cause.errno > 0 else cause.strerror or str(error)
-    return str(error) or "no answer in time"
+    return str(error) or "request timed out"
 
 
 def build_path(resource: Resource, namespace: str = "", name: str = "", subresource: str = "") -> str:
-    """`/apis/apps/v1/namespaces/default/deployments/web/scale`, with as many of the parts as are given."""
+    """Build a URL path such as `/apis/apps/v1/namespaces/default/deployments/web/scale`, omitting empty parts."""
     parts = ["apis", resource.group, resource.version] if resource.group else ["api", resource.version]
     if namespace:
         parts += ["namespaces", namespace]
@@ -308,7 +312,7 @@ async def _read(response: aiohttp.ClientResponse) -> bytes:
 
 
 async def _read_events(response: aiohttp.ClientResponse) -> AsyncIterator[WatchEvent]:
-    """One event a line; a chunk may hold many lines, or a part of one."""
+    """Parse newline-delimited watch events, regardless of chunk boundaries."""
     rest = b""
     try:
         async for chunk in response.content.iter_any():
@@ -326,12 +330,12 @@ async def _read_events(response: aiohttp.ClientResponse) -> AsyncIterator[WatchE
 def _parse_event(response: aiohttp.ClientResponse, line: bytes) -> WatchEvent:
     event = _parse_object(line)
     if event is None or not isinstance(event.get("object"), dict):
-        raise UnreachableError(f"watch of {response.url} sent a line that is no event")
+        raise UnreachableError(f"watch of {response.url} sent a malformed event")
     return WatchEvent(str(event.get("type")), event["object"])
 
 
 def _is_object(value: object) -> bool:
-    """Whether it is what every object of the API is: a map with metadata that has a name."""
+    """Return whether a value looks like an API object, that is, has a `metadata.name`."""
     metadata = value.get("metadata") if isinstance(value, dict) else None
     return isinstance(metadata, dict) and isinstance(metadata.get("name"), str)
 
@@ -345,12 +349,12 @@ def _parse_object(content: bytes) -> JsonObject | None:
 
 
 def _parse_error(response: aiohttp.ClientResponse, content: bytes) -> ApiError:
-    """The failure that an answer stands for; something between us and the server may have answered without a Status."""
+    """Convert an error response to an ApiError. The body may not be a Status if it comes from a proxy."""
     headers = [("Retry-After", response.headers["Retry-After"])] if "Retry-After" in response.headers else []
     status = _parse_object(content)
     if status is None or status.get("kind") != "Status":
         text = content[:200].decode(errors="replace").strip() or response.reason or ""
-        return ApiError(response.status, "", f"the server answered {response.status}: {text}", None, headers)
+        return ApiError(response.status, "", f"the server responded with {response.status}: {text}", None, headers)
     code = status.get("code")
     return ApiError(
         code if isinstance(code, int) and code >= 300 else response.status,

@@ -1,7 +1,7 @@
-"""Kubeconfig files: the one that `serve` writes, and how commands find the server they talk to.
+"""Read and write kubeconfig files, and determine which server a command connects to.
 
-Reading follows client-go: files of `$KUBECONFIG` are merged, the first that says something wins, and relative paths
-belong to the folder of the file they stand in.  `exec_credentials` runs exec plugins; auth-provider is rejected.
+As in client-go, the files in `$KUBECONFIG` are merged, the first definition wins, and relative paths are resolved
+against the file that contains them. Exec plugins are supported (see `exec_credentials`); auth-provider is not.
 """
 
 from __future__ import annotations
@@ -34,10 +34,10 @@ class KubeconfigError(CommandError):
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """Where a server is and how to call it.
+    """The URL, TLS settings and credentials for connecting to a server.
 
-    Certificates and keys are PEM; `ca` None: the system's authorities.  namespace: of the context, "" where not given.
-    Secrets are not shown where somebody prints it.
+    Certificates and keys are PEM-encoded. If `ca` is None, the system's CAs are used. `namespace` is the context's
+    default namespace, or "". Secrets are omitted from the repr.
     """
 
     server: str
@@ -54,10 +54,11 @@ class Access:
 
 
 def build_kubeconfig(access: Access) -> JsonObject:
+    """Build a kubeconfig with a single cluster, user and context."""
     cluster: JsonObject = {"server": access.server}
     if access.ca is not None:
         cluster["certificate-authority-data"] = base64.b64encode(access.ca).decode()
-    elif access.server.startswith("http://"):  # there is no TLS to verify, but some clients want to be told: Node's
+    elif access.server.startswith("http://"):  # the Node.js client requires this for plain HTTP
         cluster["insecure-skip-tls-verify"] = True
     if access.insecure:
         cluster["insecure-skip-tls-verify"] = True
@@ -83,29 +84,30 @@ def build_kubeconfig(access: Access) -> JsonObject:
 
 
 def absolute_path(path: Path) -> Path:
-    """From the root on, without `..`; a link at its end stays one."""
+    """Return an absolute path without `..`, preserving a symlink in the last component."""
     path = path.expanduser().absolute()
     return path.parent.resolve() / path.name if ".." in path.parts else path
 
 
 def write_kubeconfig(path: Path, access: Access) -> Path:
-    """Write the kubeconfig of a running simulator, readable by its owner only; answers the full path.
+    """Write a simulator's kubeconfig with mode 0600 and return its absolute path.
 
-    A file that holds somebody else's clusters is left alone, as is what is no file: KubeconfigError.
+    Raises:
+        KubeconfigError: The path contains other clusters, is not a regular file, or cannot be written.
     """
     import yaml
 
     path = absolute_path(path)
     if kind := special_file_type(path):
-        raise KubeconfigError(f"the kubeconfig {path} would be {kind}; name a file with --kubeconfig")
-    before = read_server_url(path)
-    if before not in ("", access.server):
-        log.warning("%s pointed to %s before; who uses it talks to %s from now on", path, before, access.server)
+        raise KubeconfigError(f"the kubeconfig {path} is {kind}; specify a regular file with --kubeconfig")
+    old_server = read_server_url(path)
+    if old_server not in ("", access.server):
+        log.warning("overwriting %s, which pointed to %s; it now points to %s", path, old_server, access.server)
     text = yaml.safe_dump(build_kubeconfig(access), sort_keys=False)
     try:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         # Renamed into place, so that a reader never sees half a file; mkstemp makes it 0600.
-        target = Path(os.path.realpath(path))  # a link stays one
+        target = Path(os.path.realpath(path))  # do not replace a symlink
         handle, temporary = tempfile.mkstemp(dir=target.parent, prefix=f".{target.name}.")
         try:
             with os.fdopen(handle, "w") as file:
@@ -122,7 +124,7 @@ def write_kubeconfig(path: Path, access: Access) -> Path:
 
 
 def read_server_url(path: Path) -> str:
-    """The simulator that the file points to, "" where there is none; KubeconfigError where it holds other clusters."""
+    """Return the simulator's URL from a kubeconfig, or "". Raises KubeconfigError if it has other clusters."""
     path = path.expanduser()
     if not path.exists():
         return ""
@@ -130,7 +132,7 @@ def read_server_url(path: Path) -> str:
     foreign = [name for name in clusters if name != CONTEXT_NAME]
     if foreign:
         raise KubeconfigError(
-            f"the kubeconfig {path} holds other clusters ({', '.join(foreign)}) and is not overwritten; "
+            f"the kubeconfig {path} holds other clusters ({', '.join(foreign)}) and will not be overwritten; "
             "choose another file with --kubeconfig"
         )
     return str(clusters.get(CONTEXT_NAME, {}).get("server") or "")
@@ -152,7 +154,7 @@ def find_access(
     if not present and not listed:
         raise KubeconfigError(
             f"there is no kubeconfig {' or '.join(map(str, paths))}: is a simulator running? "
-            "--server or --kubeconfig name another cluster"
+            "Use --server or --kubeconfig to select another cluster"
         )
     return read_access(present or paths[:1], context, server)
 
@@ -160,23 +162,24 @@ def find_access(
 def find_servers(
     servers: Sequence[str], kubeconfigs: Sequence[str], environ: Mapping[str, str] = os.environ, *, context: str = ""
 ) -> list[Access]:
-    """Several servers of one cluster: each of `--server`, with commas between them too, or of `--kubeconfig`.
+    """Return the distinct replicas named by `--server` or `--kubeconfig`, or else the default server.
 
-    One that is named twice is one; without any it is `find_access`.  OptionError: there is a comma too much.
+    Raises:
+        OptionError: A comma-separated server list has an empty entry.
     """
-    urls = [url.strip() for given in servers if given for url in given.split(",")]
+    urls = [url.strip() for value in servers if value for url in value.split(",")]
     if not all(urls):
         raise OptionError(f"--server: {','.join(servers)!r} has an empty address between its commas")
-    found = [find_access(url, "", environ, context=context) for url in urls]
-    found = found or [find_access("", path, environ, context=context) for path in kubeconfigs or [""]]
-    different: dict[str, Access] = {}
-    for access in found:
-        different.setdefault(access.server.rstrip("/"), access)
-    return list(different.values())
+    replicas = [find_access(url, "", environ, context=context) for url in urls]
+    replicas = replicas or [find_access("", path, environ, context=context) for path in kubeconfigs or [""]]
+    by_url: dict[str, Access] = {}
+    for access in replicas:
+        by_url.setdefault(access.server.rstrip("/"), access)
+    return list(by_url.values())
 
 
 def _access_from_url(url: str) -> Access:
-    """Name and password of a URL go their own way: the URL is shown in messages."""
+    """Move any username and password out of a URL, because the URL appears in messages."""
     scheme, _, rest = url.partition("://")
     authority, slash, path = rest.partition("/")
     user, at, host = authority.rpartition("@")
@@ -199,37 +202,37 @@ def read_access(paths: list[Path], context_name: str = "", server: str = "") -> 
         ExecPluginError: The plugin did not return a credential.
     """
     documents = [(path, _load(path)) for path in paths]
-    where = os.pathsep.join(str(path) for path in paths)
+    source = os.pathsep.join(str(path) for path in paths)
     current = context_name or next(
         (name for _, document in documents if (name := document.get("current-context"))), None
     )
     if not isinstance(current, str):
-        raise KubeconfigError(f"the kubeconfig {where} has no current-context; select one with --context")
-    _, context = _find_entry(documents, "contexts", "context", current, where)
-    home, cluster = _find_entry(documents, "clusters", "cluster", context.get("cluster"), where)
-    user_home, user = (
-        _find_entry(documents, "users", "user", context.get("user"), where) if context.get("user") else (home, {})
+        raise KubeconfigError(f"the kubeconfig {source} has no current-context; select one with --context")
+    _, context = _find_entry(documents, "contexts", "context", current, source)
+    base_dir, cluster = _find_entry(documents, "clusters", "cluster", context.get("cluster"), source)
+    user_dir, user = (
+        _find_entry(documents, "users", "user", context.get("user"), source) if context.get("user") else (base_dir, {})
     )
     for key, used_for in UNSUPPORTED_FIELDS.items():
         if key in user or key in cluster:
-            raise KubeconfigError(f"the kubeconfig {where} uses {key} {used_for}, which is not supported")
+            raise KubeconfigError(f"the kubeconfig {source} uses {key} {used_for}, which is not supported")
     if not isinstance(cluster.get("server"), str):
-        raise KubeconfigError(f"the kubeconfig {where} has no server for its cluster")
+        raise KubeconfigError(f"the kubeconfig {source} has no server for its cluster")
     insecure = cluster.get("insecure-skip-tls-verify") or False
     if not isinstance(insecure, bool):
-        raise KubeconfigError(f"the kubeconfig {where}: insecure-skip-tls-verify is neither true nor false")
+        raise KubeconfigError(f"the kubeconfig {source}: insecure-skip-tls-verify must be true or false")
     access = Access(
         server=cluster["server"],
-        token=_get_string(user, "token", where)
-        or _decode_token(_read_data_or_file(user, "tokenFile", user_home) or b"", where),
-        ca=_read_data_or_file(cluster, "certificate-authority", home),
+        token=_get_string(user, "token", source)
+        or _decode_token(_read_data_or_file(user, "tokenFile", user_dir) or b"", source),
+        ca=_read_data_or_file(cluster, "certificate-authority", base_dir),
         insecure=insecure,
-        server_name=_get_string(cluster, "tls-server-name", where),
-        client_certificate=_read_data_or_file(user, "client-certificate", user_home),
-        client_key=_read_data_or_file(user, "client-key", user_home),
-        username=_get_username(user, where),
-        password=_get_string(user, "password", where),
-        namespace=_get_string(context, "namespace", where),
+        server_name=_get_string(cluster, "tls-server-name", source),
+        client_certificate=_read_data_or_file(user, "client-certificate", user_dir),
+        client_key=_read_data_or_file(user, "client-key", user_dir),
+        username=_get_username(user, source),
+        password=_get_string(user, "password", source),
+        namespace=_get_string(context, "namespace", source),
     )
     if server:
         scheme = access.server.partition("://")[0]
@@ -241,17 +244,17 @@ def read_access(paths: list[Path], context_name: str = "", server: str = "") -> 
     if user.get("exec") is None or access.token or access.username or access.client_certificate:
         return access
     cluster_info = build_kubeconfig(access)["clusters"][0]["cluster"]
-    extensions = _index_entries(cluster, "extensions", "extension", Path(where))
+    extensions = _index_entries(cluster, "extensions", "extension", Path(source))
     if extension := extensions.get("client.authentication.k8s.io/exec"):
         cluster_info["config"] = extension
-    plugin = ExecPlugin(_read_exec_config(user["exec"], user_home, where), cluster_info)
+    plugin = ExecPlugin(_read_exec_config(user["exec"], user_dir, source), cluster_info)
     plugin.run()  # Fail early, and let an interactive login finish before request timeouts apply.
     return replace(access, exec_plugin=plugin)
 
 
-def _read_exec_config(config: object, directory: Path, where: str) -> JsonObject:
+def _read_exec_config(config: object, directory: Path, source: str) -> JsonObject:
     """Validate a user's `exec` section and resolve a relative command against the kubeconfig's directory."""
-    prefix = f"the kubeconfig {where}: exec"
+    prefix = f"the kubeconfig {source}: exec"
     if not isinstance(config, dict):
         raise KubeconfigError(f"{prefix} must be a mapping")
     for name in ("command", "apiVersion"):
@@ -272,31 +275,31 @@ def _read_exec_config(config: object, directory: Path, where: str) -> JsonObject
 
 UNSUPPORTED_FIELDS = {
     "auth-provider": "for credentials",
-    "as": "to act as somebody else",
-    "as-uid": "to act as somebody else",
-    "as-groups": "to act as somebody else",
+    "as": "for impersonation",
+    "as-uid": "for impersonation",
+    "as-groups": "for impersonation",
     "proxy-url": "to reach the server",
 }
 
 
-def _get_string(entry: JsonObject, field: str, where: str) -> str:
+def _get_string(entry: JsonObject, field: str, source: str) -> str:
     value = entry.get(field)
     if value is not None and not isinstance(value, str):
-        raise KubeconfigError(f"the kubeconfig {where}: {field} is no text")
+        raise KubeconfigError(f"the kubeconfig {source}: {field} must be a string")
     return value or ""
 
 
-def _decode_token(content: bytes, where: str) -> str:
+def _decode_token(content: bytes, source: str) -> str:
     try:
         return content.decode("ascii").strip()
     except UnicodeDecodeError:
-        raise KubeconfigError(f"the kubeconfig {where}: there is no token in its tokenFile") from None
+        raise KubeconfigError(f"the kubeconfig {source}: tokenFile does not contain a valid token") from None
 
 
-def _get_username(user: JsonObject, where: str) -> str:
-    name = _get_string(user, "username", where)
+def _get_username(user: JsonObject, source: str) -> str:
+    name = _get_string(user, "username", source)
     if ":" in name:
-        raise KubeconfigError(f"the kubeconfig {where}: username has a colon, which cannot be sent")
+        raise KubeconfigError(f"the kubeconfig {source}: username must not contain a colon")
     return name
 
 
@@ -317,32 +320,32 @@ def _load(path: Path) -> JsonObject:
 
 
 def _index_entries(document: JsonObject, section: str, key: str, path: Path) -> dict[str, JsonObject]:
-    """The named entries of `clusters`, `users` or `contexts`."""
-    found: dict[str, JsonObject] = {}
+    """Index the entries of a section such as `clusters` by name."""
+    by_name: dict[str, JsonObject] = {}
     entries = document.get(section) or []
     if not isinstance(entries, list):
-        raise KubeconfigError(f"{path} is not a kubeconfig: {section} is no list")
+        raise KubeconfigError(f"{path} is not a kubeconfig: {section} must be a list")
     for entry in entries:
         if isinstance(entry, dict) and isinstance(entry.get("name"), str):
             value = entry.get(key)
-            found.setdefault(entry["name"], value if isinstance(value, dict) else {})
-    return found
+            by_name.setdefault(entry["name"], value if isinstance(value, dict) else {})
+    return by_name
 
 
 def _find_entry(
-    documents: list[tuple[Path, JsonObject]], section: str, key: str, name: Any, where: str
+    documents: list[tuple[Path, JsonObject]], section: str, key: str, name: Any, source: str
 ) -> tuple[Path, JsonObject]:
     if not isinstance(name, str):
-        raise KubeconfigError(f"the kubeconfig {where}: {name!r} is no name of a {key}")
+        raise KubeconfigError(f"the kubeconfig {source}: {name!r} is not a valid {key} name")
     for path, document in documents:
         entry = _index_entries(document, section, key, path).get(name)
         if entry is not None:
             return path.parent, entry
-    raise KubeconfigError(f"the kubeconfig {where} has no {key} {name!r}")
+    raise KubeconfigError(f"the kubeconfig {source} has no {key} {name!r}")
 
 
-def _read_data_or_file(entry: JsonObject, field: str, home: Path) -> bytes | None:
-    """Content given in the file itself (`FIELD-data`) or as the name of another file."""
+def _read_data_or_file(entry: JsonObject, field: str, base_dir: Path) -> bytes | None:
+    """Return the decoded `FIELD-data` value, or else the content of the file that `FIELD` names."""
     inline = entry.get(f"{field}-data")
     if inline:
         try:
@@ -351,7 +354,7 @@ def _read_data_or_file(entry: JsonObject, field: str, home: Path) -> bytes | Non
             raise KubeconfigError(f"{field}-data in the kubeconfig is not base64") from None
     if not entry.get(field):
         return None
-    path = home / Path(str(entry[field])).expanduser()
+    path = base_dir / Path(str(entry[field])).expanduser()
     try:
         return path.read_bytes()
     except OSError as error:

@@ -1,7 +1,6 @@
 """Load manifests from files, directories, standard input, text or dictionaries, as kubectl does.
 
-An object needs no more here than a version, a kind and a name; `features.preview.objects` says what the API server
-makes of it, and `documents` what a file holds.
+Only apiVersion, kind and name are checked here. `features.preview.objects` applies the API server's validation.
 """
 
 from __future__ import annotations
@@ -17,8 +16,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.documents import parse_documents
 from kube32_sim.options import CommandError
 
-EXTENSIONS = (".json", ".yaml", ".yml")
-"""Of the files of a directory; a file named itself may be called anything."""
+EXTENSIONS = (".json", ".yaml", ".yml")  # only used to filter the files in a directory
 
 _STDIN = "-"
 _STDIN_DISPLAY_NAME = "standard input"
@@ -31,10 +29,12 @@ class ManifestError(CommandError):
 
 @dataclass(frozen=True, slots=True)
 class Manifest:
-    """An object with apiVersion, kind and metadata, which has a name or a generateName.
+    """An object that has an apiVersion, a kind, and a name or generateName.
 
-    source: where it stands, `app.yaml, document 2` or `app.yaml, document 2, items[0]`.  namespace: its own, or else
-    the default one; means nothing for kinds without namespaces.  warnings: about the text it was read from.
+    Attributes:
+        source: Its location, such as `app.yaml, document 2, items[0]`.
+        namespace: Its own namespace or the default one. Irrelevant for cluster-scoped kinds.
+        warnings: Warnings from parsing its document.
     """
 
     obj: JsonObject
@@ -65,40 +65,44 @@ class Manifest:
 
     @property
     def title(self) -> str:
-        """How messages name the object: `app.yaml, document 2 (Deployment web)`."""
+        """The object's label in messages, such as `app.yaml, document 2 (Deployment web)`."""
         return f"{self.source} ({self.kind} {self.name})"
 
 
 def read_manifests(
     paths: Sequence[str], default_namespace: str = "default", stdin: BinaryIO | None = None
 ) -> list[Manifest]:
-    """The objects of files, in order; lists are taken apart, and documents without content left out.
+    """Read manifests in order, flattening lists and skipping empty documents.
 
-    paths: files, directories (their *.json, *.yaml and *.yml by name, not those further down) and `-` for stdin.
-    stdin: read in place of the process's own.  Raises ManifestError with a line for everything that is wrong.
+    Args:
+        paths: Files, directories (not searched recursively), or `-` for standard input.
+        stdin: A stream to read instead of standard input.
+
+    Raises:
+        ManifestError: Some input is unreadable or invalid. The message has one line per problem.
     """
-    reading = _ManifestReader(default_namespace, stdin)
+    reader = _ManifestReader(default_namespace, stdin)
     for path in paths:
-        reading.add_path(path)
-    if reading.problems:
-        raise ManifestError("\n".join(reading.problems))
-    return reading.manifests
+        reader.add_path(path)
+    if reader.problems:
+        raise ManifestError("\n".join(reader.problems))
+    return reader.manifests
 
 
 def parse_manifests(values: Iterable[tuple[Any, str]], default_namespace: str = "default") -> list[Manifest]:
-    """The objects of (value, source) pairs; the rest is as with `read_manifests`."""
-    reading = _ManifestReader(default_namespace, None)
+    """Build manifests from parsed (value, source) pairs, with the same checks as `read_manifests`."""
+    reader = _ManifestReader(default_namespace, None)
     for value, source in values:
-        reading.add_value(value, source)
-    if reading.problems:
-        raise ManifestError("\n".join(reading.problems))
-    return reading.manifests
+        reader.add_value(value, source)
+    if reader.problems:
+        raise ManifestError("\n".join(reader.problems))
+    return reader.manifests
 
 
 def _expand_path(path: str) -> list[str]:
-    """The files that a path stands for."""
+    """Return the sorted manifest files of a directory, or the path itself if it is not a directory."""
     if path.startswith(("http://", "https://")):
-        raise ManifestError(f"{path}: nothing is fetched; try curl -sSL {path} | kube32-sim preview -f -")
+        raise ManifestError(f"{path}: URLs are not supported; try curl -sSL {path} | kube32-sim preview -f -")
     if path == _STDIN or not os.path.isdir(path):
         return [path]
     try:
@@ -107,13 +111,13 @@ def _expand_path(path: str) -> list[str]:
     except OSError as error:
         raise ManifestError(f"{path}: {error.strerror}") from None
     if not names:
-        raise ManifestError(f"{path}: no manifests in this directory, none that end in {', '.join(EXTENSIONS)}")
+        raise ManifestError(f"{path}: no manifests in this directory; expected files ending in {', '.join(EXTENSIONS)}")
     return [os.path.join(path, name) for name in names]
 
 
 @dataclass(slots=True)
 class _ManifestReader:
-    """What has been read so far, and what is wrong with it."""
+    """Collector of manifests and errors across several inputs."""
 
     namespace: str
     stdin: BinaryIO | None
@@ -130,16 +134,16 @@ class _ManifestReader:
         for file in files:
             try:
                 data = self._read_file(file)
-            except (OSError, ValueError) as error:  # a ValueError: NUL in a path
-                called = _STDIN_DISPLAY_NAME if file == _STDIN else file
-                self.problems.append(f"{called}: {getattr(error, 'strerror', None) or error}")
+            except (OSError, ValueError) as error:  # a NUL in the path raises ValueError
+                display_name = _STDIN_DISPLAY_NAME if file == _STDIN else file
+                self.problems.append(f"{display_name}: {getattr(error, 'strerror', None) or error}")
             else:
                 self._add_documents(_STDIN_DISPLAY_NAME if file == _STDIN else file, data)
 
     def _read_file(self, file: str) -> bytes:
         if file != _STDIN:
-            with open(file, "rb") as opened:
-                return opened.read()
+            with open(file, "rb") as stream:
+                return stream.read()
         if self.stdin_read:
             raise ValueError("can be read only once")
         self.stdin_read = True
@@ -147,19 +151,19 @@ class _ManifestReader:
             raise ManifestError("standard input is closed")
         return (self.stdin or sys.stdin.buffer).read()
 
-    def _add_documents(self, called: str, data: bytes) -> None:
+    def _add_documents(self, display_name: str, data: bytes) -> None:
         for number, document in enumerate(parse_documents(data), 1):
-            source = f"{called}, document {number}"
+            source = f"{display_name}, document {number}"
             if document.problem:
                 self.problems.append(f"{source}: {document.problem}")
             else:
                 self.add_value(document.value, source, document.warnings)
 
     def add_value(self, value: Any, source: str, warnings: tuple[str, ...] = ()) -> None:
-        """warnings: of the whole document; those of a list go with its first item."""
-        wrong = list(_validate_object(value))
-        if wrong:
-            self.problems += [f"{source}: {text}" for text in wrong]
+        """Add an object or the items of a list. A list's warnings are attached to its first item."""
+        problems = list(_validate_object(value))
+        if problems:
+            self.problems += [f"{source}: {text}" for text in problems]
         elif not _is_list(value):
             namespace = value["metadata"].get("namespace") or self.namespace
             self.manifests.append(Manifest(value, source, namespace, warnings))
@@ -170,36 +174,33 @@ class _ManifestReader:
                 )
 
 
-# objects
-
-
 def _is_list(value: JsonObject) -> bool:
-    """A List of anything, or the list of a kind such as PodList; other kinds may end that way too."""
+    """Return whether an object is a List or a typed list such as PodList."""
     return bool(value["kind"] == "List" or (value["kind"].endswith("List") and "items" in value))
 
 
-def _inherit_type_meta(item: Any, of: JsonObject) -> Any:
-    """An item of a kind's list need not say its kind."""
-    if not isinstance(item, dict) or "kind" in item or "apiVersion" in item or of["kind"] == "List":
+def _inherit_type_meta(item: Any, parent: JsonObject) -> Any:
+    """Fill in the missing apiVersion and kind of an item of a typed list."""
+    if not isinstance(item, dict) or "kind" in item or "apiVersion" in item or parent["kind"] == "List":
         return item
-    return {"apiVersion": of["apiVersion"], "kind": of["kind"].removesuffix("List"), **item}
+    return {"apiVersion": parent["apiVersion"], "kind": parent["kind"].removesuffix("List"), **item}
 
 
 def _validate_object(value: Any) -> Iterator[str]:
-    """Why a value is no object that could be in a cluster."""
+    """Yield the reasons why a value is not a valid manifest."""
     if not isinstance(value, dict):
         yield f"must be an object, not {_describe_type(value)}"
         return
     unset = [name for name in ("apiVersion", "kind") if value.get(name) in (None, "")]
     yield from (f"{name} not set" for name in unset)
-    texts = [name for name in ("apiVersion", "kind") if name not in unset and not isinstance(value[name], str)]
-    yield from (f"{name} must be a string, not {_describe_type(value[name])}" for name in texts)
-    if unset or texts:
+    mistyped = [name for name in ("apiVersion", "kind") if name not in unset and not isinstance(value[name], str)]
+    yield from (f"{name} must be a string, not {_describe_type(value[name])}" for name in mistyped)
+    if unset or mistyped:
         return
     if value["apiVersion"].count("/") > 1:
         yield f"apiVersion: unexpected GroupVersion string: {value['apiVersion']}"
     if value["kind"] == _KUSTOMIZATION:
-        yield "a Kustomization is no manifest; try kubectl kustomize DIRECTORY | kube32-sim preview -f -"
+        yield "a Kustomization is not a manifest; try kubectl kustomize DIRECTORY | kube32-sim preview -f -"
     elif _is_list(value):
         if not isinstance(value.get("items"), list | None):
             yield f"items must be an array, not {_describe_type(value['items'])}"
@@ -213,10 +214,10 @@ def _validate_metadata(metadata: Any) -> Iterator[str]:
     if not isinstance(metadata, dict):
         yield f"metadata must be an object, not {_describe_type(metadata)}"
         return
-    texts = ("name", "generateName", "namespace")
-    wrong = [name for name in texts if not isinstance(metadata.get(name), str | None)]
-    yield from (f"metadata.{name} must be a string, not {_describe_type(metadata[name])}" for name in wrong)
-    if not wrong and not metadata.get("name") and not metadata.get("generateName"):
+    fields = ("name", "generateName", "namespace")
+    mistyped = [name for name in fields if not isinstance(metadata.get(name), str | None)]
+    yield from (f"metadata.{name} must be a string, not {_describe_type(metadata[name])}" for name in mistyped)
+    if not mistyped and not metadata.get("name") and not metadata.get("generateName"):
         yield "metadata.name not set"
 
 
@@ -230,22 +231,22 @@ def _describe_type(value: Any) -> str:
 
 
 Manifests = Mapping[str, Any] | str | Path | Sequence[Mapping[str, Any] | str | Path]
-"""A text with line breaks, or that begins with a brace, is YAML or JSON; any other text is a path."""
+"""Objects, paths or text. A string is parsed as YAML or JSON if it has a newline or starts with a brace."""
 
 
-def load_objects(given: Manifests) -> Iterator[JsonObject]:
-    """In order; Lists are taken apart.  ValueError says what is wrong, and where."""
-    if isinstance(given, Mapping):
-        yield from _flatten(dict(given))
-    elif isinstance(given, str | Path):
-        yield from _load_text(given) if _is_inline(given) else _load_path(given)
+def load_objects(source: Manifests) -> Iterator[JsonObject]:
+    """Yield the objects in order, flattening Lists. Raises ValueError with the location of invalid input."""
+    if isinstance(source, Mapping):
+        yield from _flatten(dict(source))
+    elif isinstance(source, str | Path):
+        yield from _load_text(source) if _is_inline(source) else _load_path(source)
     else:
-        for one in given:
-            yield from load_objects(one)
+        for item in source:
+            yield from load_objects(item)
 
 
-def _is_inline(given: str | Path) -> bool:
-    return isinstance(given, str) and ("\n" in given or given.lstrip().startswith("{"))
+def _is_inline(source: str | Path) -> bool:
+    return isinstance(source, str) and ("\n" in source or source.lstrip().startswith("{"))
 
 
 def _flatten(obj: JsonObject) -> Iterator[JsonObject]:
@@ -264,16 +265,16 @@ def _load_text(text: str | Path) -> Iterator[JsonObject]:
         if document.problem:
             raise ValueError(f"document {number}: {document.problem}")
         if not isinstance(document.value, dict):
-            raise ValueError(f"document {number} is no object")
+            raise ValueError(f"document {number} is not an object")
         yield from _flatten(document.value)
 
 
 def _load_path(path: str | Path) -> Iterator[JsonObject]:
     if str(path) == "-":
-        raise ValueError("nothing is read from standard input: give the text itself, or a path")
+        raise ValueError("standard input is not supported; pass the manifest text or a path")
     try:
-        found = read_manifests([str(path)])
+        manifests = read_manifests([str(path)])
     except ManifestError as error:
         raise ValueError(str(error)) from None
-    for manifest in found:
+    for manifest in manifests:
         yield manifest.obj

@@ -1,4 +1,4 @@
-"""What is meant by `deployment/web`, `pods`, `blinkies.example.com/hall`: as kubectl reads it."""
+"""Parse kubectl-style references such as `deployment/web`, `pods` or `blinkies.example.com/hall`."""
 
 from __future__ import annotations
 
@@ -12,7 +12,10 @@ DEFAULT_NAMESPACE = "default"
 
 
 class Reference(NamedTuple):
-    """name: "" for all of the type.  namespace: "" of cluster-scoped types, and for all namespaces."""
+    """A reference to one object, or to all objects of a type if `name` is "".
+
+    `namespace` is "" for a cluster-scoped type or for all namespaces.
+    """
 
     resource_type: ResourceType
     namespace: str
@@ -24,7 +27,7 @@ class Reference(NamedTuple):
 
     @property
     def text(self) -> str:
-        """`deployment/web in default`."""
+        """The reference as shown in messages, such as `deployment/web in default`."""
         kind = f"{self.resource_type.singular}/{self.name}" if self.name else self.resource_type.plural
         if not self.resource_type.namespaced:
             return kind
@@ -32,41 +35,44 @@ class Reference(NamedTuple):
 
 
 def find_type(table: ResourceTable, text: str) -> ResourceType:
-    """The type of a plural, singular, kind or short name, with `.GROUP` or `.VERSION.GROUP` where wanted.
+    """Resolve a plural, singular, kind or short name, with an optional `.GROUP` or `.VERSION.GROUP` suffix.
 
-    Of several groups the one that comes first in the table, as discovery lists them.  ValueError: there is none.
+    If several groups match, the first in discovery order wins. Raises ValueError if none does.
     """
-    wanted = text.lower()
-    rows = [resource_type for resource_type in table if resource_type.stored or resource_type.verbs]
-    for resource_type in rows:
+    query = text.lower()
+    resource_types = [resource_type for resource_type in table if resource_type.stored or resource_type.verbs]
+    for resource_type in resource_types:
         names = {resource_type.plural, resource_type.singular, resource_type.kind.lower(), *resource_type.short_names}
-        word, dot, rest = wanted.partition(".")
+        word, dot, rest = query.partition(".")
         if word in names and (
             not dot
             or rest in (resource_type.group, f"{resource_type.version}.{resource_type.group}", resource_type.version)
         ):
             return resource_type
-    near = get_close_matches(
-        wanted,
-        sorted({resource_type.plural for resource_type in rows} | {resource_type.singular for resource_type in rows}),
+    suggestions = get_close_matches(
+        query,
+        sorted(
+            {resource_type.plural for resource_type in resource_types}
+            | {resource_type.singular for resource_type in resource_types}
+        ),
         n=1,
     )
-    hint = f"; did you mean {near[0]!r}?" if near else ""
-    raise ValueError(f"there is no type {text!r} in this cluster{hint}")
+    hint = f"; did you mean {suggestions[0]!r}?" if suggestions else ""
+    raise ValueError(f"unknown resource type {text!r}{hint}")
 
 
 def parse_reference(table: ResourceTable, text: str, namespace: str = DEFAULT_NAMESPACE) -> Reference:
-    """`TYPE/NAME`, or `TYPE` for all of it."""
+    """Parse `TYPE/NAME`, or `TYPE` for all objects of a type."""
     kind, slash, name = text.partition("/")
     if not kind or (slash and not name) or "/" in name:
-        raise ValueError(f"{text!r} names no object: write it like deployment/web, or pods for all of them")
+        raise ValueError(f"{text!r} does not name an object: use TYPE/NAME, or TYPE for all objects")
     resource_type = find_type(table, kind)
     return Reference(resource_type, namespace if resource_type.namespaced else "", name)
 
 
 def parse_object_reference(table: ResourceTable, text: str, namespace: str = DEFAULT_NAMESPACE) -> Reference:
-    """The same where one object is needed."""
+    """Parse `TYPE/NAME`, raising ValueError if the name is missing."""
     reference = parse_reference(table, text, namespace)
     if not reference.name:
-        raise ValueError(f"{text!r} names no object: write it like {reference.resource_type.singular}/NAME")
+        raise ValueError(f"{text!r} does not name an object: use {reference.resource_type.singular}/NAME")
     return reference

@@ -1,4 +1,4 @@
-"""Carries out what a loop decided: the one place where actions become calls of the API."""
+"""Apply a controller's actions as API calls."""
 
 from __future__ import annotations
 
@@ -12,32 +12,34 @@ from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.client import Client, Resource
 from kube32_sim.client.runtime.controller import Action, Create, Delete, Emit, Patch, Update
 
-ActionKey = tuple[Resource, str, str]
-"""(type, namespace, subresource) of what is created, or `delete`."""
+ActionKey = tuple[Resource, str, str]  # resource, namespace, and the created subresource or "delete"
 
-YIELD_EVERY = 8
-"""Actions of one plan done before others get their turn: a client in this process answers without ever waiting."""
+YIELD_EVERY = 8  # actions between yields; the in-process client may never yield by itself
 
 
 class Recorder(Protocol):
+    """A sink for the Kubernetes events that controllers emit."""
+
     def record(self, emit: Emit) -> None: ...
 
 
 async def apply(actions: Iterable[Action], client: Client, recorder: Recorder) -> bool:
-    """Do these things in order.  Answers whether the world was other than the loop believed (then look again).
+    """Apply actions in order, and return whether the controller saw stale state and must reconcile again.
 
-    Raises ApiError where something is refused.  A refused Create is raised when everything else has been done, for what
-    a loop tells of an object is true whether its pods come or not; only further Creates of the same type, which would
-    fare alike, are left out.  So is a refused Delete that others do not count on.  Anything else that is refused ends
-    the plan: what follows counts on it.
+    A failed Create only skips later Creates of the same resource in that namespace, so status updates still happen. Its
+    error is raised at the end, as is that of a Delete with `continue_on_error`. Any other failure is raised
+    immediately, because later actions may depend on it.
+
+    Raises:
+        ApiError: An action was rejected.
     """
     with caused_by(None):
         return await _apply(actions, client, recorder)
 
 
 async def _apply(actions: Iterable[Action], client: Client, recorder: Recorder) -> bool:
-    surprised = False
-    refusals: dict[ActionKey, ApiError] = {}
+    stale = False
+    failures: dict[ActionKey, ApiError] = {}
     for number, action in enumerate(actions, 1):
         if number % YIELD_EVERY == 0:
             await yield_to_loop()
@@ -47,25 +49,25 @@ async def _apply(actions: Iterable[Action], client: Client, recorder: Recorder) 
         CURRENT_CAUSE.set(action.cause)
         if isinstance(action, Create):
             key = (action.resource, action.namespace, action.subresource)
-            if key not in refusals:
+            if key not in failures:
                 try:
-                    surprised |= await _create(action, client, recorder)
+                    stale |= await _create(action, client, recorder)
                 except ApiError as error:
-                    refusals[key] = error
+                    failures[key] = error
         elif isinstance(action, Delete):
             try:
-                surprised |= await _delete(action, client)
+                stale |= await _delete(action, client)
             except ApiError as error:
                 if not action.continue_on_error:
                     raise
-                refusals.setdefault((action.resource, action.namespace, "delete"), error)
+                failures.setdefault((action.resource, action.namespace, "delete"), error)
         elif isinstance(action, Update):
             await client.update(action.resource, action.namespace, action.obj, subresource=action.subresource)
         elif isinstance(action, Patch):
-            await _patch(action, client, next(iter(refusals.values()), None))
-    for refusal in refusals.values():
-        raise refusal
-    return surprised
+            await _patch(action, client, next(iter(failures.values()), None))
+    for failure in failures.values():
+        raise failure
+    return stale
 
 
 async def _create(action: Create, client: Client, recorder: Recorder) -> bool:
@@ -76,29 +78,29 @@ async def _create(action: Create, client: Client, recorder: Recorder) -> bool:
     except ApiError as error:
         if error.reason == "AlreadyExists":
             return True
-        if action.refused is not None:
-            recorder.record(_format_event(action.refused, action.obj["metadata"].get("name", ""), error.message))
+        if action.failed is not None:
+            recorder.record(_format_event(action.failed, action.obj["metadata"].get("name", ""), error.message))
         raise
     if action.succeeded is not None:
         recorder.record(_format_event(action.succeeded, created.get("metadata", {}).get("name", ""), ""))
     return False
 
 
-async def _patch(action: Patch, client: Client, refusal: ApiError | None) -> None:
+async def _patch(action: Patch, client: Client, failure: ApiError | None) -> None:
     patch = action.patch
-    if refusal is not None and action.failure_patch is not None:
-        patch = _substitute_error(action.failure_patch, refusal.message)
+    if failure is not None and action.failure_patch is not None:
+        patch = _substitute_error(action.failure_patch, failure.message)
     if patch:
         await client.patch(action.resource, action.namespace, action.name, patch, subresource=action.subresource)
 
 
 def _substitute_error(value: Any, error: str) -> Any:
-    """A JSON value with the error filled into its texts."""
+    """Replace `{error}` in every string of a JSON value."""
     if isinstance(value, str):
         return value.replace("{error}", error)
     if isinstance(value, dict):
-        return {key: _substitute_error(one, error) for key, one in value.items()}
-    return [_substitute_error(one, error) for one in value] if isinstance(value, list) else value
+        return {key: _substitute_error(item, error) for key, item in value.items()}
+    return [_substitute_error(item, error) for item in value] if isinstance(value, list) else value
 
 
 def _format_event(emit: Emit, name: str, error: str) -> Emit:

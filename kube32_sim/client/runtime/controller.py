@@ -1,8 +1,7 @@
-"""What a loop may do, as data.
+"""Define the controller interface and the actions that controllers return.
 
-A loop decides (`plan`, pure) and says what should happen as a list of actions; the runner applies them through a
-`Client`, in order.  A test of a loop is therefore `assert plan(given).actions == (...)`.  Why something is to be done
-(`cause`) does not make it another action.
+`reconcile` makes no API calls. It returns actions, which the runner applies in order, so a test can simply compare them
+with the expected ones. An action's `cause` is ignored in comparisons.
 """
 
 from __future__ import annotations
@@ -20,20 +19,19 @@ from kube32_sim.client.runtime.lister import Event
 
 @dataclass(frozen=True, slots=True)
 class Create:
-    """Create an object.  An AlreadyExists answer is not an error: another pass will see the object.
+    """An action that creates an object. AlreadyExists triggers another reconciliation instead of an error.
 
-    A refusal ends the creation of further objects of the type, but nothing else that is planned (see `apply`).
-
-    succeeded, refused: events that tell how it went; `{name}` in the message stands for the name the object got,
-    `{error}` for the message of the refusal.
-    subresource, name: to create a subresource (`binding`) of the object of that name.
+    Attributes:
+        succeeded: Event to record on success. `{name}` in its message is replaced with the object's name.
+        failed: Event to record on failure. `{error}` is replaced with the error message.
+        subresource: A subresource to create, such as `binding`, on the object `name`.
     """
 
     resource: Resource
     namespace: str
     obj: JsonObject
     succeeded: Emit | None = None
-    refused: Emit | None = None
+    failed: Emit | None = None
     subresource: str = ""
     name: str = ""
     cause: Cause | None = field(default=None, compare=False)
@@ -41,9 +39,9 @@ class Create:
 
 @dataclass(frozen=True, slots=True)
 class Delete:
-    """Delete one object, only if it still has this uid.  Gone already is not an error.
+    """An action that deletes an object if it still has the given UID. NotFound is ignored.
 
-    continue_on_error: what follows is done though this is refused.
+    With `continue_on_error`, later actions are applied even if this one fails.
     """
 
     resource: Resource
@@ -58,7 +56,7 @@ class Delete:
 
 @dataclass(frozen=True, slots=True)
 class Update:
-    """PUT a changed object (it carries the resourceVersion that was observed; a conflict means: look again)."""
+    """An action that replaces an object, provided that its resourceVersion is still current."""
 
     resource: Resource
     namespace: str
@@ -69,10 +67,10 @@ class Update:
 
 @dataclass(frozen=True, slots=True)
 class Patch:
-    """Merge patch of one object or its subresource.
+    """An action that merge-patches an object or a subresource. An empty patch is skipped.
 
-    failure_patch: the patch to make instead where a Create or Delete before it was refused; `{error}` in its texts
-    stands for the message of the refusal.  An empty patch is not made.
+    If an earlier Create or Delete failed, `failure_patch` is used instead, with `{error}` in its strings replaced by
+    the error message.
     """
 
     resource: Resource
@@ -88,22 +86,24 @@ _REFERENCE_FIELDS = ("namespace", "name", "uid", "resourceVersion")
 
 
 def object_reference(api_version: str, kind: str, obj: JsonObject, field_path: str = "") -> JsonObject:
-    """The ObjectReference by which events name an object; field_path: of a part of it, such as a container."""
+    """Build an event's ObjectReference. `field_path` selects a part of the object, such as a container."""
     metadata = obj["metadata"]
-    named = {
+    reference = {
         "apiVersion": api_version,
         "kind": kind,
         **{key: metadata[key] for key in _REFERENCE_FIELDS if key in metadata},
     }
-    return named | {"fieldPath": field_path} if field_path else named
+    return reference | {"fieldPath": field_path} if field_path else reference
 
 
 @dataclass(frozen=True, slots=True)
 class Emit:
-    """Record an event about an object.  Repeats raise the count of the one that is there.
+    """An action that records an event. Repeats increment the count of the existing event.
 
-    about: ObjectReference fields (apiVersion, kind, namespace, name, uid, resourceVersion, fieldPath).
-    type: Normal or Warning.  component: source.component, such as `deployment-controller`.
+    Attributes:
+        about: The ObjectReference of the involved object.
+        type: Normal or Warning.
+        component: The event's source, such as `deployment-controller`.
     """
 
     about: JsonObject
@@ -118,24 +118,24 @@ Action = Create | Delete | Update | Patch | Emit
 
 @dataclass(frozen=True, slots=True)
 class ReconcileResult:
-    """What to do for one key, and when to look at it again though nothing changes (seconds since 1970)."""
+    """The actions for one key, and optionally the Unix time at which to reconcile it again."""
 
     actions: tuple[Action, ...] = ()
     requeue_at: float | None = None
 
 
 class Lister(Protocol):
-    """What loops see: the current objects, through indexes.  Shared and without apiVersion/kind: never change them."""
+    """Indexed read access to current objects. They omit apiVersion and kind, and must not be modified."""
 
     def get(self, resource: Resource, namespace: str, name: str) -> JsonObject | None: ...
 
     def list(self, resource: Resource, namespace: str = "") -> Sequence[JsonObject]: ...
 
     def owned(self, resource: Resource, uid: str) -> Sequence[JsonObject]:
-        """Objects of a type that name this uid among their ownerReferences."""
+        """Return the objects of a resource that have an ownerReference with this UID."""
 
     def by_field(self, resource: Resource, field: str, value: str) -> Sequence[JsonObject]:
-        """Through a field index, such as pods by `spec.nodeName`."""
+        """Look up objects in a field index, such as pods by `spec.nodeName`."""
 
 
 class Controller(Protocol):
@@ -144,8 +144,8 @@ class Controller(Protocol):
     Keys are the `namespace/name` of the reconciled object, or `name` if it is cluster-scoped.
 
     Attributes:
-        name: Name of the loop in `--controllers`.
-        watches: Resources whose changes trigger the loop.
+        name: Name of the controller in `--controllers`.
+        watches: Resources whose changes trigger reconciliation.
         heartbeats: Watched resources whose heartbeats are passed to `handle_heartbeat`.
     """
 
@@ -162,7 +162,7 @@ class Controller(Protocol):
         """Return the actions that reconcile one key, without applying them."""
 
     def owned_by(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
-        """Return the arguments that `plan` will pass to `Lister.owned`, so that the runner can prefetch in batches."""
+        """Return the arguments that `reconcile` will pass to `Lister.owned`, so that the runner can prefetch."""
         return None
 
     def handle_heartbeat(self, event: Event) -> bool:
@@ -175,7 +175,7 @@ class Controller(Protocol):
 
 
 class SweepingController(Controller):
-    """A loop that tracks its own pending keys. Changes to watched resources only trigger a pass."""
+    """A controller that tracks its own pending keys. Changes to watched resources only trigger a pass."""
 
     def keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         return ()

@@ -1,13 +1,11 @@
-"""Which of several replicas runs the loops: a Lease that one holds, by the rules of client-go's `leaderelection`.
+"""Elect the replica that runs the controllers, following client-go's `leaderelection`.
 
-A candidate takes the Lease when nobody holds it, or when it has seen no change of it for as long as it lasts: by its
-own clock, from the moment in which it saw the last one, so whose clock says what does not matter.  The leader renews
-it; who cannot for too long, or sees that another has it, stops what it does and stands again.  At the end it lets go,
-so that another can begin at once.
+A candidate acquires the Lease if it is free, or if it has not changed for a whole lease duration on the candidate's own
+clock, so clock skew does not matter. A leader that loses the Lease or cannot renew it in time stops its work and
+becomes a candidate again. On shutdown, it releases the Lease so that another replica can take over immediately.
 
-A leader that was stopped in the middle of something, and wakes up when its time is over, must not write any more.  The
-Lease cannot see to that; the term does, which is stored with it and goes with each of the leader's writes
-(`storage/fencing`).
+A Lease alone cannot stop a paused leader from writing after its term. Every write of the leader therefore carries its
+term, which the store checks (see `storage.fencing`).
 """
 
 from __future__ import annotations
@@ -33,22 +31,17 @@ log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
-BORROWER_SUFFIX = "_borrows"
-"""The end of the identity of who has the lease for one piece of work."""
-_MAX_BORROW_ATTEMPTS = 10
-"""To take it from a leader that renews it."""
-RELEASE_TIMEOUT = 2.0
-"""Patience for letting go at the end; a lease that is not let go runs out."""
-MAX_START_FAILURES = 3
-"""Terms in a row that could not begin, after which others have their turn."""
+BORROWER_SUFFIX = "_borrows"  # marks the identity of a holder that takes the Lease for a single operation
+_MAX_BORROW_ATTEMPTS = 10  # an attempt can conflict with the leader's renewal
+RELEASE_TIMEOUT = 2.0  # seconds; an unreleased Lease simply expires
+MAX_START_FAILURES = 3  # consecutive failures before backing off in favor of other replicas
 _JITTER_STEPS = 1000
-_EPSILON = 0.01
-"""Seconds after which a lease that has run out is surely seen as such."""
+_EPSILON = 0.01  # seconds to wait past a Lease's expiry
 
 
 @dataclass(frozen=True, slots=True)
 class LeaderElectionConfig:
-    """The Lease, and client-go's three durations (seconds); `election` says what they must be to each other."""
+    """The Lease's namespace and name, and client-go's three durations in seconds."""
 
     namespace: str = "kube-system"
     name: str = "kube32-sim"
@@ -59,7 +52,7 @@ class LeaderElectionConfig:
 
 @dataclass(frozen=True, slots=True)
 class LeaderElectionRecord:
-    """What a Lease says.  holder: "" where nobody has it.  version: the resourceVersion of the Lease."""
+    """The content of a Lease. `holder` is "" if it is free, and `version` is its resourceVersion."""
 
     holder: str
     duration: int
@@ -95,7 +88,7 @@ EMPTY_RECORD = LeaderElectionRecord("", 0, "", "", 0)
 
 
 class LeaderCallbacks(Protocol):
-    """What only the leader does.  Each term has its own."""
+    """The work that only the leader runs. Each term gets a new instance."""
 
     async def start(self) -> None: ...
 
@@ -103,37 +96,40 @@ class LeaderCallbacks(Protocol):
 
 
 class LeaderElector:
-    """One candidate.  leading: whether it is the leader.  leader: who is, as far as it knows."""
+    """One replica's participation in a leader election.
+
+    Args:
+        identity: A holder identity that no other candidate ever uses.
+        callbacks_factory: Creates the callbacks for each term.
+        report: Receives a message when this replica starts or stops leading.
+    """
 
     def __init__(
         self,
         client: Client,
         clock: Clock,
         ids: IdGenerator,
-        rules: LeaderElectionConfig,
+        config: LeaderElectionConfig,
         identity: str,
-        duties: Callable[[], Awaitable[LeaderCallbacks]],
-        tell: Callable[[str], None] = log.info,
+        callbacks_factory: Callable[[], Awaitable[LeaderCallbacks]],
+        report: Callable[[str], None] = log.info,
     ) -> None:
-        """identity: nobody else's, ever.  duties: makes those of a term.  tell: told that we lead, or do no more."""
         self._client = client
         self._clock = clock
         self._ids = ids
-        self._config = rules
+        self._config = config
         self.identity = identity
         self._borrower = identity.endswith(BORROWER_SUFFIX)
         self._error_logged = False
-        self._callbacks_factory = duties
-        self._report = tell
+        self._callbacks_factory = callbacks_factory
+        self._report = report
         self._observed_record = EMPTY_RECORD
         self._observed_time = clock.monotonic()
         self._reported_leader = ""
-        """Who was told of as the leader last."""
         self._signal = clock.signal()
         self._task: asyncio.Task[None] | None = None
         self._terms = 0
-        self._failures = 0
-        """Terms in a row that could not begin."""
+        self._failures = 0  # consecutive terms that failed to start
         self.is_leader = False
 
     @property
@@ -142,7 +138,7 @@ class LeaderElector:
 
     @property
     def _term(self) -> str:
-        """The present one, or the last."""
+        """The identifier of the current or most recent term."""
         return f"{self.identity} {self._terms}"
 
     def start(self) -> None:
@@ -150,20 +146,17 @@ class LeaderElector:
         self._task = self._clock.spawn(self._run(), f"candidate for {self._config.name}")
 
     async def stop(self) -> None:
-        """Stop what the leader does, then let others have it at once."""
+        """Stop the leader's work and release the Lease."""
         if self._task is None:
             return
         self._task.cancel()
         await asyncio.gather(self._task, return_exceptions=True)
         self._task = None
-        if self._terms:  # it may be ours though no answer has told so yet
+        if self._terms:  # an acquisition may have succeeded even though its response never arrived
             await self._release()
 
     def handle_lease_update(self, lease: JsonObject) -> None:
-        """The Lease has been written: let go, or taken from us, it is looked at now and not some time later.
-
-        Another's lasts from this moment on.
-        """
+        """Record another holder's renewal, and wake up immediately if the Lease was released or taken over."""
         record = LeaderElectionRecord.from_lease(lease)
         if record.holder != self.identity and record != self._observed_record:
             self._observe(record)
@@ -185,17 +178,19 @@ class LeaderElector:
                 await self._back_off()
 
     async def _back_off(self) -> None:
-        """Others may be able to do what we cannot."""
+        """Release the Lease and wait for one lease duration, so that another replica can try to lead."""
         seconds = self._config.lease_duration
-        log.warning("%d terms of %s could not begin: others may, for %d s", self._failures, self._config.name, seconds)
+        log.warning(
+            "failed %d times to start leading %s; backing off for %d s", self._failures, self._config.name, seconds
+        )
         self._failures = 0
         await self._release()
         await self._clock.sleep(seconds)
 
     def _seconds_until_expiry(self) -> float:
-        """Seconds until the lease of whoever holds it runs out: it is not free for longer than it takes to ask."""
-        left = self._observed_time + self._observed_record.duration - self._clock.monotonic()
-        return left + _EPSILON if self._observed_record.holder and left > 0 else math.inf
+        """Return the seconds until the observed Lease expires, or infinity if it is free or has expired."""
+        remaining = self._observed_time + self._observed_record.duration - self._clock.monotonic()
+        return remaining + _EPSILON if self._observed_record.holder and remaining > 0 else math.inf
 
     async def _pause(self, seconds: float) -> None:
         cancel = self._clock.call_at(self._clock.now() + seconds, self._signal.set)
@@ -204,21 +199,19 @@ class LeaderElector:
         finally:
             cancel()
 
-    # for one piece of work
-
     async def borrow(self, work: Callable[[], Awaitable[T]]) -> T:
-        """Take the lease at once, whoever leads, and keep it while `work` is done; then anybody may have it.
+        """Take the Lease from the current leader, run `work` while that leader is fenced off, and release it.
 
-        Who led is deposed, and writes nothing more meanwhile.  Raises StoreUnavailableError where the lease cannot be
-        had, or is lost before the work is done.
+        Raises:
+            StoreUnavailableError: The Lease could not be acquired, or was lost before `work` finished.
         """
-        done: list[T] = []
+        results: list[T] = []
 
         async def run() -> None:
-            done.append(await work())
+            results.append(await work())
 
         await self._clock.spawn(self._run_borrowed(run), f"borrowing the lease {self._config.name}")
-        return done[0]
+        return results[0]
 
     async def _run_borrowed(self, run: Callable[[], Coroutine[Any, Any, None]]) -> None:
         for _ in range(_MAX_BORROW_ATTEMPTS):
@@ -226,11 +219,11 @@ class LeaderElector:
                 break
         else:
             raise StoreUnavailableError(
-                f"the lease {self._config.name} cannot be had now ({self.leader or 'nobody'} has it)"
+                f"cannot acquire the lease {self._config.name} (held by {self.leader or 'nobody'})"
             )
         self.is_leader = True
         with fence_writes(self._term):
-            task = self._clock.spawn(run(), f"what borrows the lease {self._config.name}")
+            task = self._clock.spawn(run(), f"work under the borrowed lease {self._config.name}")
         task.add_done_callback(lambda _: self._signal.set())
         try:
             await self._renew(task)
@@ -240,16 +233,14 @@ class LeaderElector:
             await asyncio.gather(task, return_exceptions=True)
             await self._release()
         if task.cancelled():
-            raise StoreUnavailableError(f"the lease {self._config.name} was lost before all was done")
+            raise StoreUnavailableError(f"the lease {self._config.name} was lost before the operation finished")
         task.result()
 
-    # leading
-
     async def _lead(self) -> None:
-        """As long as the lease is ours: with the duties under way."""
+        """Run the leader's callbacks for as long as this replica holds the Lease."""
         self._report(f"{self.identity} became leader")
         self.is_leader = True
-        with fence_writes(self._term):  # what is started now, and all that this starts, writes under it
+        with fence_writes(self._term):  # the task and its descendants inherit the term
             term = self._clock.spawn(self._run_callbacks(), f"term of {self._config.name}")
         try:
             await self._renew(term)
@@ -260,57 +251,57 @@ class LeaderElector:
             self._report(f"{self.identity} stopped leading")
 
     async def _run_callbacks(self) -> None:
-        """The duties, from their start until this is cancelled."""
-        duties: LeaderCallbacks | None = None
+        """Start the leader's callbacks, and stop them on cancellation or failure."""
+        callbacks: LeaderCallbacks | None = None
         try:
-            duties = await self._callbacks_factory()
-            await duties.start()
+            callbacks = await self._callbacks_factory()
+            await callbacks.start()
             self._failures = 0
             await self._clock.signal().wait()
         except ApiError as error:
             self._failures += 1
-            log.warning("the term of %s cannot begin: %s", self._config.name, error.message)
+            log.warning("failed to start leading %s: %s", self._config.name, error.message)
         except Exception:
             self._failures += 1
-            log.exception("the term of %s ended by accident", self._config.name)
+            log.exception("unexpected error while leading %s", self._config.name)
         finally:
-            if duties is not None:
-                await self._stop_callbacks(duties)
+            if callbacks is not None:
+                await self._stop_callbacks(callbacks)
 
-    async def _stop_callbacks(self, duties: LeaderCallbacks) -> None:
+    async def _stop_callbacks(self, callbacks: LeaderCallbacks) -> None:
         try:
-            await duties.stop()
+            await callbacks.stop()
         except Exception:
-            log.exception("the end of a term of %s is not as it should be", self._config.name)
+            log.exception("failed to stop the leader's work for %s", self._config.name)
 
     async def _renew(self, term: asyncio.Task[None]) -> None:
-        """Renew the lease until that fails for too long, another has it, or the term has ended by itself."""
-        rules, renewed = self._config, self._clock.monotonic()
+        """Renew the Lease until the renew deadline passes, the Lease is lost, or `term` finishes."""
+        config, renewed = self._config, self._clock.monotonic()
         while not term.done():
-            await self._pause(rules.retry_period)
+            await self._pause(config.retry_period)
             now = self._clock.monotonic()
-            left = rules.renew_deadline - (now - renewed)
-            if await self._try_acquire_or_renew(max(left, 0.0) or rules.retry_period):
+            remaining = config.renew_deadline - (now - renewed)
+            if await self._try_acquire_or_renew(max(remaining, 0.0) or config.retry_period):
                 renewed = now
             elif self._observed_record.holder != self.identity:
-                log.warning("%s is the leader now: %s", self._observed_record.holder or "nobody", rules.name)
+                log.warning(
+                    "lost leadership: %s now holds the lease %s", self._observed_record.holder or "nobody", config.name
+                )
                 return
-            elif self._clock.monotonic() - renewed >= rules.renew_deadline:
-                log.warning("the lease %s could not be renewed within %g s", rules.name, rules.renew_deadline)
+            elif self._clock.monotonic() - renewed >= config.renew_deadline:
+                log.warning("the lease %s could not be renewed within %g s", config.name, config.renew_deadline)
                 return
-
-    # the lease
 
     async def _try_acquire_or_renew(self, timeout: float) -> bool:
-        """Take the lease or renew it; whether it is ours.  timeout: seconds of real time."""
+        """Try to acquire or renew the Lease within `timeout` real seconds, and return whether that succeeded."""
         try:
             async with asyncio.timeout(timeout):
                 ours = await self._acquire_or_renew()
         except TimeoutError:
-            self._log_error_once(f"no answer within {timeout:.1f} s")
+            self._log_error_once(f"no response within {timeout:.1f} s")
         except ApiError as error:
-            if error.reason in ("Conflict", "AlreadyExists"):  # another was quicker
-                log.debug("the lease %s: %s", self._config.name, error.message)
+            if error.reason in ("Conflict", "AlreadyExists"):  # lost the race to another candidate
+                log.debug("failed to update the lease %s: %s", self._config.name, error.message)
             else:
                 self._log_error_once(error.message)
         else:
@@ -319,14 +310,14 @@ class LeaderElector:
         return False
 
     def _log_error_once(self, reason: str) -> None:
-        """Once, until it is well again: it is tried every few seconds."""
+        """Log the first error as a warning, and further errors at debug level until an attempt succeeds."""
         level = logging.DEBUG if self._error_logged else logging.WARNING
-        log.log(level, "the lease %s: %s", self._config.name, reason)
+        log.log(level, "failed to update the lease %s: %s", self._config.name, reason)
         self._error_logged = True
 
     async def _acquire_or_renew(self) -> bool:
         now = rfc3339_micro(self._clock.now())
-        wanted = LeaderElectionRecord(self.identity, self._config.lease_duration, now, now, 0)
+        desired = LeaderElectionRecord(self.identity, self._config.lease_duration, now, now, 0)
         try:
             lease = await self._client.get(LEASES, self._config.namespace, self._config.name)
         except ApiError as error:
@@ -335,49 +326,53 @@ class LeaderElector:
             if self.is_leader:
                 self._observe(EMPTY_RECORD)
                 return False
-            lease = {"metadata": {"name": self._config.name}, "spec": wanted.spec()}
+            lease = {"metadata": {"name": self._config.name}, "spec": desired.spec()}
             with self._term_context():
-                made = await self._client.create(LEASES, self._config.namespace, lease)
-            self._observe(LeaderElectionRecord.from_lease(made))
+                written = await self._client.create(LEASES, self._config.namespace, lease)
+            self._observe(LeaderElectionRecord.from_lease(written))
             return True
         old = LeaderElectionRecord.from_lease(lease)
         if old != self._observed_record:
             self._observe(old)
         ours = old.holder == self.identity
         if self.is_leader and not ours:
-            return False  # though nobody may have it: others may have led meanwhile, and our term is over
+            return False  # even if the Lease is free, another replica may have led in the meantime
         if ours:
-            wanted = replace(wanted, acquire_time=old.acquire_time, transitions=old.transitions)
+            desired = replace(desired, acquire_time=old.acquire_time, transitions=old.transitions)
         elif self._is_held(old):
             return False
         else:
-            wanted = replace(wanted, transitions=old.transitions + 1)
+            desired = replace(desired, transitions=old.transitions + 1)
         with self._term_context():
-            await self._write(lease, wanted)
+            await self._write(lease, desired)
         return True
 
     def _is_held(self, record: LeaderElectionRecord) -> bool:
-        """Whether somebody else has the lease, and we cannot take it from him."""
+        """Return whether another holder's Lease is still valid. A borrower can preempt a regular leader."""
         if not record.holder or (self._borrower and not self.is_leader and not record.holder.endswith(BORROWER_SUFFIX)):
             return False
         return self._clock.monotonic() < self._observed_time + record.duration
 
     def _term_context(self) -> AbstractContextManager[None]:
-        """Who does not lead yet begins a term with the write of the Lease."""
+        """Return a context in which writing the Lease starts a new term, unless this replica already leads."""
         if self.is_leader:
             return nullcontext()
         self._terms += 1
         return acquire_term(self._term)
 
     async def _write(self, lease: JsonObject, record: LeaderElectionRecord) -> None:
-        """In the place of what was read; a Conflict where that is not what is stored any more."""
-        made = await self._client.update(LEASES, self._config.namespace, {**lease, "spec": record.spec()})
-        self._observe(LeaderElectionRecord.from_lease(made))
+        """Update the Lease, raising a Conflict if it has changed since it was read."""
+        written = await self._client.update(LEASES, self._config.namespace, {**lease, "spec": record.spec()})
+        self._observe(LeaderElectionRecord.from_lease(written))
 
     def _observe(self, record: LeaderElectionRecord) -> None:
         self._observed_record, self._observed_time = record, self._clock.monotonic()
-        news = record.holder not in ("", self._reported_leader, self.identity)  # that we lead is told when we begin
-        if news and not self._borrower:
+        is_new_leader = record.holder not in (
+            "",
+            self._reported_leader,
+            self.identity,
+        )  # _lead() reports our own election
+        if is_new_leader and not self._borrower:
             log.info("new leader elected: %s", record.holder)
         self._reported_leader = record.holder
 
@@ -387,12 +382,12 @@ class LeaderElector:
                 while not await self._try_release():
                     pass
         except TimeoutError:
-            log.warning("the lease %s is not let go, and runs out: no answer", self._config.name)
+            log.warning("failed to release the lease %s, so it will expire: request timed out", self._config.name)
         except ApiError as error:
-            log.warning("the lease %s is not let go, and runs out: %s", self._config.name, error.message)
+            log.warning("failed to release the lease %s, so it will expire: %s", self._config.name, error.message)
 
     async def _try_release(self) -> bool:
-        """Whether it is ours no more.  The renewal that was under way when we were stopped may have come between."""
+        """Release the Lease if we hold it. Return false on a conflict, such as with our own last renewal."""
         now = rfc3339_micro(self._clock.now())
         lease = await self._client.get(LEASES, self._config.namespace, self._config.name)
         if LeaderElectionRecord.from_lease(lease).holder != self.identity:

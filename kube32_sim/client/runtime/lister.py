@@ -1,4 +1,4 @@
-"""What loops read: the store, seen by resource instead of by storage (`actions.View`), and word of its changes."""
+"""Give controllers read access to the store and notify them of changes."""
 
 from __future__ import annotations
 
@@ -9,14 +9,17 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.client import Resource
 
-YIELD_EVERY = 128
-"""Objects decoded before others get their turn (see `StoreLister.read`)."""
+YIELD_EVERY = 128  # objects decoded between yields to the event loop
 
 
 class Event(Protocol):
-    """One change.  stored: the state after it (for DELETED the last one); previous: the state before, or None.
+    """A change in the store.
 
-    heartbeat: its time, where only that is another.  time: when it took place (seconds since 1970).
+    Attributes:
+        stored: The new state, or the last state for DELETED.
+        previous: The state before the change, or None.
+        heartbeat: The new timestamp, if nothing else has changed.
+        time: The Unix time of the change.
     """
 
     @property
@@ -32,7 +35,7 @@ class Event(Protocol):
 
 
 class Store(Protocol):
-    """The part of a store that a view needs (see `storage.interface`)."""
+    """The subset of `storage.interface.Store` that a lister needs."""
 
     def get(self, group_resource: GroupResource, key: str) -> Any | None: ...
     def list(self, group_resource: GroupResource, namespace: str = "") -> Sequence[Any]: ...
@@ -41,7 +44,7 @@ class Store(Protocol):
     def subscribe(
         self,
         listener: Callable[[Any], None],
-        storages: Iterable[GroupResource] | None = None,
+        group_resources: Iterable[GroupResource] | None = None,
         heartbeats: Iterable[GroupResource] = (),
     ) -> Callable[[], None]: ...
 
@@ -51,7 +54,7 @@ def to_group_resource(resource: Resource) -> GroupResource:
 
 
 class StoreLister:
-    """Objects are shared and without apiVersion and kind: never change them."""
+    """A `Lister` backed by the store. The returned objects are shared and must not be modified."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -68,9 +71,9 @@ class StoreLister:
         return [stored.object() for stored in self._store.by_owner(uid) if stored.group_resource == group_resource]
 
     async def read(self, resource: Resource, uid: str) -> StoreLister:
-        """A view that has decoded what `owned` will answer; for thousands of objects that takes long, so step by step.
+        """Decode an owner's objects in batches, yielding to the event loop, and return a lister that caches them.
 
-        It is as current as this one: what has changed since is decoded when it is asked for.
+        The returned lister stays current: it decodes objects that have since changed on demand.
         """
         group_resource = to_group_resource(resource)
         owned = [stored for stored in self._store.by_owner(uid) if stored.group_resource == group_resource]
@@ -87,21 +90,21 @@ class StoreLister:
         return [stored.object() for stored in self._store.by_field(to_group_resource(resource), field, value)]
 
     def stored(self, resource: Resource) -> Sequence[Any]:
-        """All objects of a type, undecoded."""
+        """Return all objects of a resource without decoding them."""
         return self._store.list(to_group_resource(resource))
 
     def subscribe(
         self, resources: Iterable[Resource], listener: Callable[[Event], None], heartbeats: Iterable[Resource] = ()
     ) -> Callable[[], None]:
-        """Call `listener(event)` at every change of these types, before the write returns; answers how to stop.
+        """Call `listener` synchronously for each change to `resources`, and return an unsubscribe function.
 
-        heartbeats: the types at whose heartbeats too.
+        Heartbeat-only changes are delivered only for the resources in `heartbeats`.
         """
         return self._store.subscribe(listener, map(to_group_resource, resources), map(to_group_resource, heartbeats))
 
 
 class _PrefetchedLister(StoreLister):
-    """See `StoreLister.read`.  decoded: by revision."""
+    """A lister that caches the decoded object revisions from `StoreLister.read`."""
 
     def __init__(self, store: Store, decoded: dict[Any, JsonObject]) -> None:
         super().__init__(store)

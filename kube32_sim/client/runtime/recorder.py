@@ -1,7 +1,7 @@
-"""Events as `kubectl describe` shows them: recorded without ever keeping the caller waiting, repeats counted.
+"""Record Kubernetes Events without blocking the caller.
 
-The same thing said again about the same object raises the count of the event that is there.  Writes go through the
-client, one after the other, in the order in which things were recorded.
+A repeated event increments the count of the existing Event object. Events are written one at a time, in the order in
+which they were recorded.
 """
 
 from __future__ import annotations
@@ -23,14 +23,10 @@ from kube32_sim.storage.interface import StoreUnavailableError
 log = logging.getLogger(__name__)
 
 
-TTL = 3600.0
-"""Seconds after its last repeat that an event is kept."""
-MAX_CACHED_EVENTS = 20_000
-"""Events of which the recorder knows that they are there: so many things can be told again and again as one event."""
-MAX_QUEUED_EVENTS = 20_000
-"""Writes that may wait; what is recorded beyond them is dropped."""
-YIELD_EVERY = 16
-"""Events written before others get their turn."""
+TTL = 3600.0  # seconds that an event is retained after its last occurrence
+MAX_CACHED_EVENTS = 20_000  # events remembered for deduplication
+MAX_QUEUED_EVENTS = 20_000  # further events are dropped
+YIELD_EVERY = 16  # events written between yields to the event loop
 MAX_NAME_LENGTH = 253
 
 EventKey = tuple[str, ...]
@@ -38,32 +34,32 @@ EventKey = tuple[str, ...]
 
 @dataclass(slots=True, eq=False)
 class _Entry:
-    """One Event object.  first, last: seconds since 1970.  stored: it has been created."""
+    """Cached state of one Event object. Times are Unix timestamps."""
 
     key: EventKey
     emit: Emit
     name: str
-    first: float
-    last: float
+    first_seen: float
+    last_seen: float
     count: int = 1
     stored: bool = False
     queued: bool = False
 
 
 def _event_key(emit: Emit) -> EventKey:
-    """What makes two events the same: everything but when, and at which revision of the object."""
-    about = emit.about
-    parts = (str(about.get(name, "")) for name in ("kind", "namespace", "name", "uid", "fieldPath"))
+    """Return the deduplication key, which excludes the time and the object's resourceVersion."""
+    involved = emit.about
+    parts = (str(involved.get(name, "")) for name in ("kind", "namespace", "name", "uid", "fieldPath"))
     return (*parts, emit.type, emit.reason, emit.message, emit.component)
 
 
 def _event_namespace(emit: Emit) -> str:
-    """Events about cluster-scoped objects are kept in the namespace default."""
+    """Return the involved object's namespace, or `default` if the object is cluster-scoped."""
     return str(emit.about.get("namespace") or "default")
 
 
-def build_event(emit: Emit, name: str, first: float, last: float, count: int, host: str = "") -> JsonObject:
-    """The core/v1 Event.  host: of the kubelet that tells it."""
+def build_event(emit: Emit, name: str, first_seen: float, last_seen: float, count: int, host: str = "") -> JsonObject:
+    """Build a core/v1 Event. `host` is the node name if a kubelet reports the event."""
     source = {"component": emit.component, "host": host} if host else {"component": emit.component}
     return {
         "apiVersion": "v1",
@@ -73,8 +69,8 @@ def build_event(emit: Emit, name: str, first: float, last: float, count: int, ho
         "reason": emit.reason,
         "message": emit.message,
         "source": source,
-        "firstTimestamp": rfc3339(first),
-        "lastTimestamp": rfc3339(last),
+        "firstTimestamp": rfc3339(first_seen),
+        "lastTimestamp": rfc3339(last_seen),
         "count": count,
         "type": emit.type,
         "reportingComponent": emit.component,
@@ -83,22 +79,28 @@ def build_event(emit: Emit, name: str, first: float, last: float, count: int, ho
 
 
 class EventRecorder:
-    """host: the node whose kubelet records, or "" for a control loop.
+    """Background writer that deduplicates events.
 
-    others: components whose events another client writes, each with its client.
+    Args:
+        host: Node name if the recorder belongs to a kubelet.
+        component_clients: Clients to use instead of `client` for the events of specific components.
     """
 
     def __init__(
-        self, client: Client, clock: Clock, host: str = "", others: Mapping[str, Client] = MappingProxyType({})
+        self,
+        client: Client,
+        clock: Clock,
+        host: str = "",
+        component_clients: Mapping[str, Client] = MappingProxyType({}),
     ) -> None:
         self._client = client
-        self._component_clients = others
+        self._component_clients = component_clients
         self._clock = clock
         self._host = host
         self._entries: OrderedDict[EventKey, _Entry] = OrderedDict()
         self._queue: deque[_Entry] = deque()
         self._signal = clock.signal()
-        self._stamp = 0
+        self._last_suffix = 0
         self._dropped = 0
         self._lost = 0
         self._task: asyncio.Task[None] | None = None
@@ -107,20 +109,20 @@ class EventRecorder:
         self._task = self._clock.spawn(self._run(), "event recorder")
 
     async def stop(self) -> None:
-        """Stop; what is not written yet is lost."""
+        """Stop the writer and discard unwritten events."""
         if self._task is not None:
             self._task.cancel()
             await asyncio.gather(self._task, return_exceptions=True)
             self._task = None
 
     def record(self, emit: Emit) -> None:
-        """Take note of an event.  Never waits and never fails."""
+        """Queue an event. Never blocks or raises."""
         now = self._clock.now()
         key = _event_key(emit)
         entry = self._entries.get(key)
-        if entry is not None and now < entry.last + TTL:
+        if entry is not None and now < entry.last_seen + TTL:
             entry.count += 1
-            entry.last = now
+            entry.last_seen = now
         else:
             entry = self._entries[key] = _Entry(key, emit, self._generate_name(emit, now), now, now)
         self._entries.move_to_end(key)
@@ -128,16 +130,16 @@ class EventRecorder:
         self._enqueue(entry)
 
     def _evict_old(self, now: float) -> None:
-        """The first is the one that has not been told again for longest."""
+        """Evict expired and excess entries, least recently used first."""
         entries = self._entries
-        while len(entries) > MAX_CACHED_EVENTS or next(iter(entries.values())).last + TTL < now:
+        while len(entries) > MAX_CACHED_EVENTS or next(iter(entries.values())).last_seen + TTL < now:
             entries.popitem(last=False)
 
     def _generate_name(self, emit: Emit, now: float) -> str:
-        """`<object>.<hex>`: the hex is the time in nanoseconds, one more where that is taken."""
-        self._stamp = max(self._stamp + 1, int(now * 1e9))
-        end = f".{self._stamp:x}"
-        return str(emit.about.get("name", ""))[: MAX_NAME_LENGTH - len(end)].rstrip(".-") + end
+        """Return `<object>.<hex>`, where the suffix is a strictly increasing time in nanoseconds."""
+        self._last_suffix = max(self._last_suffix + 1, int(now * 1e9))
+        suffix = f".{self._last_suffix:x}"
+        return str(emit.about.get("name", ""))[: MAX_NAME_LENGTH - len(suffix)].rstrip(".-") + suffix
 
     def _enqueue(self, entry: _Entry) -> None:
         if entry.queued:
@@ -167,7 +169,7 @@ class EventRecorder:
                 if written % YIELD_EVERY == 0:
                     await yield_to_loop()
             if self._dropped:
-                log.warning("%d events were dropped: more were recorded than could be written", self._dropped)
+                log.warning("%d events were dropped: the event queue is full", self._dropped)
                 self._dropped = 0
             await self._signal.wait()
 
@@ -178,51 +180,51 @@ class EventRecorder:
             await self._create(entry)
             entry.stored = True
             self._log_lost()
-        except StoreUnavailableError as error:  # the store has told of that itself
-            log.debug("event %s about %s is lost: %s", entry.emit.reason, entry.name, error.message)
+        except StoreUnavailableError as error:  # the store logs its own outages
+            log.debug("failed to write event %s (%s): %s", entry.emit.reason, entry.name, error.message)
             self._lost += 1
             self._forget(entry)
         except ApiError as error:
-            # A namespace that is going takes no more events; whatever else is refused is worth knowing.
+            # Forbidden and NotFound are expected while a namespace is being deleted.
             level = logging.DEBUG if error.reason in ("Forbidden", "NotFound") else logging.WARNING
-            log.log(level, "event %s about %s is refused: %s", entry.emit.reason, entry.name, error.message)
+            log.log(level, "event %s (%s) was rejected: %s", entry.emit.reason, entry.name, error.message)
             self._forget(entry)
         except UnreachableError as error:
-            log.info("event %s about %s is lost: %s", entry.emit.reason, entry.name, error)
+            log.info("failed to write event %s (%s): %s", entry.emit.reason, entry.name, error)
             self._forget(entry)
         except Exception:
-            log.exception("event %s about %s is lost", entry.emit.reason, entry.name)
+            log.exception("failed to write event %s (%s)", entry.emit.reason, entry.name)
             self._forget(entry)
 
     def _log_lost(self) -> None:
         if self._lost:
-            log.warning("%d events are lost: they could not be written while the store was away", self._lost)
+            log.warning("%d events were lost while the store was unavailable", self._lost)
             self._lost = 0
 
     def _client_for(self, entry: _Entry) -> Client:
         return self._component_clients.get(entry.emit.component, self._client)
 
     async def _create(self, entry: _Entry) -> None:
-        """Under another name where another recorder took this one, in the same nanosecond of a virtual clock."""
+        """Create the Event, retrying with a new name on a collision, which is common on a virtual clock."""
         while True:
-            obj = build_event(entry.emit, entry.name, entry.first, entry.last, entry.count, self._host)
+            obj = build_event(entry.emit, entry.name, entry.first_seen, entry.last_seen, entry.count, self._host)
             try:
                 await self._client_for(entry).create(EVENTS, _event_namespace(entry.emit), obj)
                 return
             except ApiError as error:
                 if error.reason != "AlreadyExists":
                     raise
-            entry.name = self._generate_name(entry.emit, entry.last)
+            entry.name = self._generate_name(entry.emit, entry.last_seen)
 
     async def _increment_count(self, entry: _Entry) -> bool:
-        """Raise the count of the event that is there; False where it is not there any more."""
-        patch = {"count": entry.count, "lastTimestamp": rfc3339(entry.last)}
+        """Patch the count of the stored Event. Return False if the Event no longer exists."""
+        patch = {"count": entry.count, "lastTimestamp": rfc3339(entry.last_seen)}
         try:
             await self._client_for(entry).patch(EVENTS, _event_namespace(entry.emit), entry.name, patch)
         except ApiError as error:
             if error.reason != "NotFound":
                 raise
-            entry.name = self._generate_name(entry.emit, entry.last)
-            entry.first, entry.count, entry.stored = entry.last, 1, False
+            entry.name = self._generate_name(entry.emit, entry.last_seen)
+            entry.first_seen, entry.count, entry.stored = entry.last_seen, 1, False
             return False
         return True
