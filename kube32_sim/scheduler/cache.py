@@ -122,7 +122,7 @@ def pod_key(pod: JsonObject) -> str:
 
 
 def needs_scheduling(pod: JsonObject) -> bool:
-    """Whether this scheduler is to find a node for the pod."""
+    """Return whether the pod is waiting for this scheduler to assign a node."""
     spec = pod.get("spec") or {}
     return (
         not spec.get("nodeName")
@@ -134,7 +134,7 @@ def needs_scheduling(pod: JsonObject) -> bool:
 
 
 def scheduled_condition(pod: JsonObject) -> JsonObject:
-    """The pod's PodScheduled condition, or an empty one."""
+    """Return the pod's PodScheduled condition, or an empty dict."""
     for condition in (pod.get("status") or {}).get("conditions") or ():
         if condition.get("type") == "PodScheduled":
             return condition  # type: ignore[no-any-return]
@@ -156,7 +156,7 @@ class SchedulerCache:
         self.model = model
         self.bindings = Bindings(model.policy)
         self.table = self.bindings.table
-        self.chooser = NodePicker(self.table)
+        self.picker = NodePicker(self.table)
         self.pods: dict[str, PodInfo] = {}
         self.waiting: dict[str, PodInfo] = {}
         self.unsupported: dict[str, PodInfo] = {}
@@ -169,8 +169,6 @@ class SchedulerCache:
         self._sequence = count(1)
         self._incoming: PodInfo | None = None
         self._undo: list[Callable[[], object]] | None = None
-
-    # Transactions
 
     @contextmanager
     def transaction(self) -> Iterator[None]:
@@ -197,7 +195,7 @@ class SchedulerCache:
     def new_pod(self, spec: PodSpec) -> Pod:
         """Create a hypothetical pod for `assume`."""
         seq = next(self._sequence)
-        return Pod(str(seq), spec, self.bindings.affinity.relations(spec), seq)
+        return Pod(str(seq), spec, self.bindings.affinity.get_info(spec), seq)
 
     def assume(self, pod: Pod, node: str) -> None:
         """Count a pod on a node without running any filter."""
@@ -219,8 +217,6 @@ class SchedulerCache:
         node.barred, node.taints = reason, taints
         self.table.release(node, (0,) * len(node.free))  # Invalidates incremental results.
         self.position += 1
-
-    # Store events
 
     def load(self, nodes: Iterable[StoredObject], pods: Iterable[StoredObject]) -> None:
         """Add stored objects. Pods are copied so that the store does not retain them decoded."""
@@ -248,8 +244,6 @@ class SchedulerCache:
                 info.revision = stored.revision
                 if stored.key in self._outdated:
                     self._recount(info)
-
-    # Nodes
 
     def put_node(self, obj: JsonObject, revision: int) -> None:
         self.set_node(NodeInfo(self.model.read_node(obj), revision, reports_free_resources(obj)))
@@ -309,8 +303,6 @@ class SchedulerCache:
             reason = f"node(s) had a pod that Kestrel cannot count ({min(uncountable)})"
         self.bindings.put_node(Node(node.name, node.zone, node.labels, node.taints, capacity, free, reason))
         self.position += self.table.position != before
-
-    # Pods
 
     def read_pod(self, obj: JsonObject, revision: int = 0, previous: PodInfo | None = None) -> PodInfo:
         """Convert a pod without adding it. `previous` is an earlier record of the same pod."""
@@ -404,17 +396,17 @@ class SchedulerCache:
             node, usage = self.table.nodes[info.node.name], pod.requirements.usage
             if self.model.capacity_is_allocatable:
                 node.capacity = tuple(total + sign * used for total, used in zip(node.capacity, usage, strict=True))
-            (self.table.release if sign > 0 else self.table.take)(node, usage)
+            (self.table.release if sign > 0 else self.table.reserve)(node, usage)
             self.position += 1
         elif info.reports_free and not pod.unsettled:
             self._outdated.add(info.node.name)
 
     def _bind_stored(self, pod: PodInfo, node: Node) -> None:
         spec = effective_spec(pod.requirements.spec, node)
-        self._bind(Pod(pod.key, spec, self.bindings.affinity.relations(spec), pod.seq), node.name)
+        self._bind(Pod(pod.key, spec, self.bindings.affinity.get_info(spec), pod.seq), node.name)
 
     def _bind(self, pod: Pod, node: str) -> None:
-        self.bindings.enter(pod, self.table.nodes[node])
+        self.bindings.bind(pod, self.table.nodes[node])
         self.priorities[pod.spec.priority] += 1
         self.position += 1
 

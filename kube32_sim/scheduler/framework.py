@@ -135,12 +135,10 @@ class Framework:
     def affinity(self, spec: PodSpec) -> AffinityFilter | None:
         """Return the inter-pod constraints that currently apply to a pod."""
         return (
-            build_affinity_filter(self.cache.bindings.affinity.relations(spec))
+            build_affinity_filter(self.cache.bindings.affinity.get_info(spec))
             if self.plugins.model.policy.affinity
             else None
         )
-
-    # Extension points
 
     def _run_pre_filters(self, pod: PodInfo) -> str:
         for plugin in self.plugins.pre_filters:
@@ -171,12 +169,10 @@ class Framework:
         """Return the first nomination that a post-filter plugin makes."""
         return next(filter(None, (plugin(spec, nominated) for plugin in self._post_filters)), None)
 
-    # Queries over all nodes
-
     def select_node(self, spec: PodSpec) -> tuple[int, Node] | None:
         """Return the highest score and its node. Ties are broken by name."""
         if self.plugins.vectorized:
-            return self.cache.chooser.choose(spec.request, self.affinity(spec))
+            return self.cache.picker.choose(spec.request, self.affinity(spec))
         scores, _ = self.evaluate(spec, self.cache.table.nodes.values())
         best = min(scores, key=lambda name: (-scores[name], name), default=None)
         return None if best is None else (scores[best], self.cache.table.nodes[best])
@@ -184,16 +180,16 @@ class Framework:
     def count_rejections(self, spec: PodSpec) -> Counter[str]:
         """Count the rejected nodes by reason."""
         if self.plugins.vectorized:
-            return self.cache.chooser.reasons(spec.request, self.affinity(spec))
+            return self.cache.picker.reasons(spec.request, self.affinity(spec))
         return Counter(self.run_filters(spec, self.cache.table.nodes.values()).values())
 
     def nodes_with_score(self, spec: PodSpec, score: int) -> list[str]:
         """Return the sorted names of the feasible nodes that have this score."""
         if self.plugins.vectorized:
-            return self.cache.chooser.tied(spec.request, score, self.affinity(spec))
+            return self.cache.picker.nodes_with_score(spec.request, score, self.affinity(spec))
         scores, _ = self.evaluate(spec, self.cache.table.nodes.values())
         return sorted(name for name in scores if scores[name] == score)
 
     def runner_up(self) -> tuple[int, str] | None:
         """Return the second-best score and node of the last selection. Unknown if nominations can bypass scoring."""
-        return None if self._post_filters else self.cache.chooser.second()
+        return None if self._post_filters else self.cache.picker.runner_up()

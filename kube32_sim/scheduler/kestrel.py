@@ -28,9 +28,9 @@ from kube32_sim.scheduler.plugins.preemption import PriorityPreemption
 from kube32_sim.scheduler.translation.affinity import (
     NAMESPACE,
     ParsedTerm,
+    check_preferred_terms,
     labels_with_namespace,
     namespaced_name,
-    preferred_terms,
     required_terms,
 )
 from kube32_sim.scheduler.translation.resources import (
@@ -51,10 +51,9 @@ from kube32_sim.scheduler.translation.unsupported import (
 )
 
 UNSCHEDULABLE = Taint("node.kubernetes.io/unschedulable", "", "NoSchedule")
-"""What kube-scheduler takes spec.unschedulable for: a pod that tolerates this taint may be placed there."""
+"""kube-scheduler treats `spec.unschedulable` as this taint, so a pod can tolerate it."""
 PREFER_NO_SCHEDULE = "PreferNoSchedule"
-NO_TIMESTAMP = "~"
-"""After every time: a pod that nothing tells the age of is a new one."""
+NO_TIMESTAMP = "~"  # sorts after every timestamp, so a pod without one counts as the newest
 
 
 class Translator:
@@ -73,31 +72,31 @@ class Translator:
         return translate_pod(obj)
 
 
-# nodes
-
-
 def translate_node(node: JsonObject) -> tuple[Node, list[Problem]]:
-    """The record of a node, and what is wrong with it; percentages are of what pods may take.
+    """Convert a node to Kestrel's model, and return it with its validation problems.
 
-    A node in no zone is in one of its own, and PreferNoSchedule taints are left out: the caller's to tell.
+    Allocatable resources serve as the capacity. A node without a zone label gets a zone of its own, and
+    PreferNoSchedule taints are dropped. The caller is responsible for reporting both.
     """
     name, labels = node["metadata"]["name"], node["metadata"].get("labels") or {}
-    zone = labels.get(ZONE_LABEL, f"/{name}")  # no label has a value with a slash
+    zone = labels.get(ZONE_LABEL, f"/{name}")  # cannot collide: label values contain no slash
     taints, problems = _taints(node), list(_validate_node(node))
     amounts = (0, 0) if problems else node_allocatable(node)
-    keeping_away = tuple(taint for taint in taints if taint.effect in EFFECTS)
-    if (node.get("spec") or {}).get("unschedulable") and UNSCHEDULABLE not in keeping_away:
-        keeping_away = (UNSCHEDULABLE, *keeping_away)
-    return Node(name, zone, labels, keeping_away, amounts, amounts), problems
+    hard_taints = tuple(taint for taint in taints if taint.effect in EFFECTS)
+    if (node.get("spec") or {}).get("unschedulable") and UNSCHEDULABLE not in hard_taints:
+        hard_taints = (UNSCHEDULABLE, *hard_taints)
+    return Node(name, zone, labels, hard_taints, amounts, amounts), problems
 
 
 def _validate_node(node: JsonObject) -> Iterator[Problem]:
     for resource, amount in node_quantities(node).items():
         if resource in (*RESOURCES, "pods") and (reason := quantity_error(amount)):
-            yield Problem(f"status.allocatable[{resource}]", reason, beyond=False)
+            yield Problem(f"status.allocatable[{resource}]", reason, unsupported=False)
     for index, taint in enumerate(_taints(node)):
         if taint.effect not in (*EFFECTS, PREFER_NO_SCHEDULE):
-            yield Problem(f"spec.taints[{index}].effect", f"{taint.effect!r} is no effect", beyond=False)
+            yield Problem(
+                f"spec.taints[{index}].effect", f"{taint.effect!r} is not a valid taint effect", unsupported=False
+            )
 
 
 def soft_taints(node: JsonObject) -> list[Taint]:
@@ -107,9 +106,6 @@ def soft_taints(node: JsonObject) -> list[Taint]:
 def _taints(node: JsonObject) -> list[Taint]:
     taints = (node.get("spec") or {}).get("taints") or ()
     return [Taint(taint["key"], taint.get("value") or "", taint.get("effect") or "") for taint in taints]
-
-
-# pods
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,7 +132,7 @@ class Translation:
 
 
 def translate_pod(pod: JsonObject) -> Translation:
-    """Of a pod that is bound or will be; `validate_new_pod` has more about one that is not created yet."""
+    """Convert a pod to Kestrel's model. For a pod that does not exist yet, also call `validate_new_pod`."""
     spec = pod["spec"]
     affinity, anti = required_terms(pod, "podAffinity"), required_terms(pod, "podAntiAffinity")
     accounting_problems = list(_accounting_problems(pod))
@@ -144,48 +140,52 @@ def translate_pod(pod: JsonObject) -> Translation:
         amounts = effective_requests(pod)
     except QuantityError as error:
         amounts = (0, 0)
-        accounting_problems += _bad_quantities(spec) or [Problem("status", str(error), beyond=False)]
+        accounting_problems += _bad_quantities(spec) or [Problem("status", str(error), unsupported=False)]
     record = PodSpec(
         _request(spec, amounts),
         spec.get("priority") or 0,
         labels_with_namespace(pod),
-        tuple(read.term for read in affinity if read.term is not None),
-        tuple(read.term for read in anti if read.term is not None),
+        tuple(parsed.term for parsed in affinity if parsed.term is not None),
+        tuple(parsed.term for parsed in anti if parsed.term is not None),
         spec.get("preemptionPolicy") != "Never",
     )
-    placement_problems = [*check_pod_spec(spec), *preferred_terms(pod)]
-    placement_problems += [problem for read in (*affinity, *anti) for problem in read.problems]
-    unsupported_terms = tuple(read for read in anti if read.term is None)
+    placement_problems = [*check_pod_spec(spec), *check_preferred_terms(pod)]
+    placement_problems += [problem for parsed in (*affinity, *anti) for problem in parsed.problems]
+    unsupported_terms = tuple(parsed for parsed in anti if parsed.term is None)
     return Translation(
         record, tuple(accounting_problems), tuple(placement_problems), unsupported_terms, tuple(_notes(record))
     )
 
 
 class CachingTranslator(Translator):
-    """Of pods that are not changed meanwhile: where states are much alike each is translated once."""
+    """Translator that caches pods by object identity. The pods must not be mutated."""
 
     def __init__(self) -> None:
-        self._made: dict[int, tuple[JsonObject, Translation]] = {}
+        self._cache: dict[int, tuple[JsonObject, Translation]] = {}
 
     def pod(self, obj: JsonObject) -> Translation:
-        found = self._made.get(id(obj))
-        if found is None:
-            found = self._made[id(obj)] = obj, translate_pod(obj)
-        return found[1]
+        cached = self._cache.get(id(obj))
+        if cached is None:
+            cached = self._cache[id(obj)] = obj, translate_pod(obj)
+        return cached[1]
 
 
-def validate_new_pod(pod: JsonObject, read: Translation) -> tuple[Problem, ...]:
-    """Everything that keeps a pod which is not created yet from being previewed."""
-    return (*check_creation_fields(pod["spec"]), *read.accounting_problems, *read.placement_problems)
+def validate_new_pod(pod: JsonObject, translation: Translation) -> tuple[Problem, ...]:
+    """Return all problems that prevent Kestrel from scheduling a new pod."""
+    return (*check_creation_fields(pod["spec"]), *translation.accounting_problems, *translation.placement_problems)
 
 
 def binding_order(pod: JsonObject) -> tuple[str, str]:
-    """Order of the seq of pods that are bound: when they came to their node, as nearly as it is told, then by name.
+    """Return a sort key that orders bound pods by start time, then by name.
 
-    status.startTime is what kube-scheduler compares; a pod that no kubelet has seen yet was bound or created at a time.
+    kube-scheduler compares `status.startTime`. Pods that have not started use their binding or creation time.
     """
     status = pod.get("status") or {}
-    bound = (one.get("lastTransitionTime") for one in status.get("conditions") or () if one["type"] == "PodScheduled")
+    bound = (
+        condition.get("lastTransitionTime")
+        for condition in status.get("conditions") or ()
+        if condition["type"] == "PodScheduled"
+    )
     times = (status.get("startTime"), *bound, pod["metadata"].get("creationTimestamp"), NO_TIMESTAMP)
     return next(str(time) for time in times if time), namespaced_name(pod)
 
@@ -196,9 +196,9 @@ def _request(spec: JsonObject, amounts: tuple[int, ...]) -> Request:
     return build_request(amounts, selector, tolerated)._replace(node_name=pinned_node(spec))
 
 
-def tolerations(given: Iterable[JsonObject]) -> Iterator[Toleration]:
-    """tolerationSeconds limits how long a pod stays, not where it may go; PreferNoSchedule is about no taint here."""
-    for toleration in given:
+def tolerations(items: Iterable[JsonObject]) -> Iterator[Toleration]:
+    """Convert tolerations, omitting `tolerationSeconds` and PreferNoSchedule, which do not affect filtering."""
+    for toleration in items:
         key, operator = toleration.get("key") or "", toleration.get("operator") or "Equal"
         value, effect = toleration.get("value") or "", toleration.get("effect") or ""
         if effect != PREFER_NO_SCHEDULE and (operator == "Exists" or (operator == "Equal" and key)):
@@ -208,16 +208,18 @@ def tolerations(given: Iterable[JsonObject]) -> Iterator[Toleration]:
 def _accounting_problems(pod: JsonObject) -> Iterator[Problem]:
     spec = pod["spec"]
     if spec.get("resources"):
-        yield unsupported_field("spec.resources", "counts what containers ask for")
+        yield unsupported_field("spec.resources", "counts only container requests")
     if (pod.get("status") or {}).get("nodeAllocatableResourceClaimStatuses"):
-        yield unsupported_field("status.nodeAllocatableResourceClaimStatuses", "counts what containers ask for")
+        yield unsupported_field("status.nodeAllocatableResourceClaimStatuses", "counts only container requests")
     if spec.get("priorityClassName") and spec.get("priority") is None:
-        yield Problem("spec.priorityClassName", f"what priority is {spec['priorityClassName']!r}?", beyond=False)
+        yield Problem(
+            "spec.priorityClassName", f"unknown PriorityClass {spec['priorityClassName']!r}", unsupported=False
+        )
 
 
 def _bad_quantities(spec: JsonObject) -> list[Problem]:
     return [
-        Problem(field, reason, beyond=False)
+        Problem(field, reason, unsupported=False)
         for field, name, amount in iter_requests(spec)
         if name in RESOURCES and (reason := quantity_error(amount))
     ]
@@ -227,17 +229,14 @@ def _notes(spec: PodSpec) -> Iterator[Problem]:
     if len({term.match for term in spec.affinity_terms}) > 1:
         yield unsupported_field(
             "spec.affinity.podAffinity",
-            "lets each term be met by other pods, where kube-scheduler counts only pods that all of them match",
+            "lets different pods satisfy each term, whereas kube-scheduler counts only pods that match all terms",
         )
-
-
-# Plugin set
 
 
 def _read_node(obj: JsonObject) -> Node:
     node, problems = translate_node(obj)
     if problems:
-        node.barred = f"node(s) had what Kestrel cannot read ({problems[0].field})"
+        node.barred = f"node(s) had a field that Kestrel cannot parse ({problems[0].field})"
     return node
 
 

@@ -26,11 +26,11 @@ ALIASES = {"esp.io/psram": PSRAM}
 UNSCHEDULABLE = "node(s) were unschedulable"
 NOT_READY = "node(s) were not ready"
 
-_INDEX = {name: place for place, name in enumerate(KUBE32.fitted)}
+_INDEX = {name: index for index, name in enumerate(KUBE32.fitted)}
 
 
 def amount(text: object) -> int:
-    """A resource quantity in whole units; what is no quantity (an unknown suffix) counts 0."""
+    """Parse a resource quantity into whole units. An invalid quantity counts as 0."""
     try:
         return quantity.value(str(text))
     except quantity.QuantityError:
@@ -39,61 +39,61 @@ def amount(text: object) -> int:
 
 @lru_cache(maxsize=1024)
 def _resource_index(name: str) -> tuple[int, bool] | None:
-    """(place among the fitted resources, whether it is one named bus); None for what is never filtered on."""
-    found = _INDEX.get(name)
-    if found is not None:
-        return found, False
+    """Return the index in `KUBE32.fitted` and whether `name` is a specific bus, or None if it is not tracked."""
+    index = _INDEX.get(name)
+    if index is not None:
+        return index, False
     bus = NAMED_BUS.fullmatch(name)
     return (_INDEX[bus[1]], True) if bus else None
 
 
-def _declared(container: JsonObject) -> dict[str, int]:
-    """A container's fitted resources under their proper names: its request, or its limit where it has no request."""
+def _container_requests(container: JsonObject) -> dict[str, int]:
+    """Return a container's tracked requests by canonical name, falling back to its limits."""
     named = _resolve_aliases(container_requests_or_limits(container))
     return {name: amount(value) for name, value in named.items() if _resource_index(name) is not None}
 
 
 def _aliases_used(containers: Iterable[JsonObject]) -> dict[str, str]:
-    """What a pod calls the resources that it knows by their other names alone."""
+    """Map canonical names to aliases for the resources that the pod names only by alias."""
     named = {name for container in containers for name in container_requests_or_limits(container)}
-    return {proper: alias for alias, proper in ALIASES.items() if alias in named and proper not in named}
+    return {canonical: alias for alias, canonical in ALIASES.items() if alias in named and canonical not in named}
 
 
 def _check_order(name: str) -> tuple[int, bool, int, str]:
-    """Filter order; after a plain count the named buses, `-2` before `-10`."""
-    place, named = _resource_index(name) or (len(KUBE32.fitted), False)
-    return place, named, len(name), name
+    """Return the sort key for resource checks. Named buses follow their base resource in numeric order."""
+    index, named = _resource_index(name) or (len(KUBE32.fitted), False)
+    return index, named, len(name), name
 
 
 def pod_request(spec: JsonObject, node_name: str = "") -> Request:
-    """What a pod's spec asks for.  A named bus takes one of the node's count, whatever its quantity.
+    """Compute the resource request of a pod spec. A named bus counts as one unit, whatever its quantity.
 
-    node_name: the only node wanted, if any (spec.nodeName itself is where a pod is, and no wish).
+    `node_name` restricts the pod to one node. `spec.nodeName` is ignored because it records a binding.
     """
     relevant: JsonObject = {key: spec[key] for key in ("nodeSelector", "resources", "overhead") if key in spec}
     for key in ("containers", "initContainers"):
         relevant[key] = [
-            {"resources": one.get("resources"), "restartPolicy": one.get("restartPolicy")}
-            for one in spec.get(key) or ()
+            {"resources": container.get("resources"), "restartPolicy": container.get("restartPolicy")}
+            for container in spec.get(key) or ()
         ]
     return _request(orjson.dumps(relevant), node_name)
 
 
 @lru_cache(maxsize=4096)
-def _request(asked: bytes, node_name: str) -> Request:
-    """Of the encoded resources and node selector: pods are many, what they ask for is mostly the same."""
-    spec = orjson.loads(asked)
-    totals = pod_totals(spec, _declared, KUBE32.defaults)
-    words = _aliases_used(spec["containers"] + spec["initContainers"])
-    taken = [0] * len(KUBE32.fitted)
+def _request(encoded: bytes, node_name: str) -> Request:
+    """Build a request from a JSON-encoded partial spec. Most pods have equal requests, so cache the result."""
+    spec = orjson.loads(encoded)
+    totals = pod_totals(spec, _container_requests, KUBE32.defaults)
+    aliases = _aliases_used(spec["containers"] + spec["initContainers"])
+    amounts = [0] * len(KUBE32.fitted)
     checks = []
     for name in sorted(totals, key=_check_order):
-        place, named, _, _ = _check_order(name)
+        index, named, _, _ = _check_order(name)
         if totals[name] > 0:
-            taken[place] += 1 if named else totals[name]
-            checks.append(ResourceCheck(place, taken[place], f"Insufficient {words.get(name, name)}"))
+            amounts[index] += 1 if named else totals[name]
+            checks.append(ResourceCheck(index, amounts[index], f"Insufficient {aliases.get(name, name)}"))
     selector = tuple(sorted((spec.get("nodeSelector") or {}).items()))
-    return _requirements(Request(tuple(taken), tuple(checks), selector, node_name=node_name)).spec.request
+    return _requirements(Request(tuple(amounts), tuple(checks), selector, node_name=node_name)).spec.request
 
 
 @lru_cache(maxsize=4096)
@@ -107,16 +107,16 @@ def _read_pod(pod: JsonObject, previous: PodInfo | None) -> Requirements:
 
 
 def _resolve_aliases(amounts: Mapping[str, Any]) -> Mapping[str, Any]:
-    """The same amounts with aliases under their proper name (which wins where both are given)."""
+    """Replace aliases with canonical names. The canonical name wins if both are present."""
     if ALIASES.keys().isdisjoint(amounts):
         return amounts
-    proper = {name: value for name, value in amounts.items() if name not in ALIASES}
-    return {**{ALIASES[name]: value for name, value in amounts.items() if name in ALIASES}, **proper}
+    canonical = {name: value for name, value in amounts.items() if name not in ALIASES}
+    return {**{ALIASES[name]: value for name, value in amounts.items() if name in ALIASES}, **canonical}
 
 
-def _amounts(first: JsonObject, second: JsonObject) -> Amounts:
-    """Of each fitted resource: what the first map says, or the second where the first does not name it."""
-    merged = {**_resolve_aliases(second), **_resolve_aliases(first)}
+def _amounts(primary: JsonObject, fallback: JsonObject) -> Amounts:
+    """Return the amount of each tracked resource from `primary`, or else from `fallback`."""
+    merged = {**_resolve_aliases(fallback), **_resolve_aliases(primary)}
     return _parse_amounts(*[str(merged.get(name, "0")) for name in KUBE32.fitted])
 
 
@@ -136,10 +136,10 @@ def _unschedulable_reason(node: JsonObject) -> str:
 
 
 def node_resources(node: JsonObject) -> Node:
-    """The record of a Node object, with nothing subtracted yet.  Taints and zones mean nothing in this profile."""
+    """Convert a Node object to the scheduler's model, without subtracting pods. Ignore taints and zones."""
     metadata, status = node["metadata"], node.get("status") or {}
     labels = metadata.get("labels") or {}
-    if HOSTNAME_LABEL not in labels:  # its name stands for it: so a DaemonSet leads its pods to such a node
+    if HOSTNAME_LABEL not in labels:  # DaemonSets select nodes by this label
         labels = {**labels, HOSTNAME_LABEL: metadata["name"]}
     allocatable, capacity = status.get("allocatable") or {}, status.get("capacity") or {}
     return Node(
@@ -154,7 +154,7 @@ def node_resources(node: JsonObject) -> Node:
 
 
 def amounts_by_name(amounts: Amounts) -> dict[str, int]:
-    """Amounts of the fitted resources by their names."""
+    """Return the amounts keyed by resource name."""
     return dict(zip(KUBE32.fitted, amounts, strict=True))
 
 

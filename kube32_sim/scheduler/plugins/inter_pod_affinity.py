@@ -21,12 +21,12 @@ def check_topology(cache: SchedulerCache, pod: PodInfo) -> str:
     spec = pod.requirements.spec
     topologies = {term.topology for term in (*spec.affinity_terms, *spec.anti_terms)}
     if ZONE in topologies and (unlabeled := cache.topology_domains(ZONE_LABEL).get(None)):
-        return f"no label {ZONE_LABEL} on node {unlabeled[0]}: the pod has affinity terms about zones"
+        return f"node {unlabeled[0]} has no {ZONE_LABEL} label, which the pod's affinity terms require"
     hosts = cache.topology_domains(HOSTNAME_LABEL)
     if len(hosts) == len(cache.table.nodes):
         return ""
     assigned = (other for name in cache.table.nodes for other in cache.bindings.pods_on(name).values())
     if NODE in topologies or any(term.topology == NODE for other in assigned for term in other.spec.anti_terms):
         hostname, nodes = min(item for item in hosts.items() if len(item[1]) > 1)
-        return f"one {HOSTNAME_LABEL}={hostname} on nodes {', '.join(nodes[:2])}: there are affinity terms about nodes"
+        return f"nodes {', '.join(nodes[:2])} share {HOSTNAME_LABEL}={hostname}, but pod affinity needs unique values"
     return ""

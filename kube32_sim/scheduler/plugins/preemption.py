@@ -13,7 +13,7 @@ class PriorityPreemption:
 
     def __init__(self, framework: Framework) -> None:
         self._framework, self._cache = framework, framework.cache
-        self._search = PreemptionEvaluator(self._cache.bindings, self._cache.chooser)
+        self._search = PreemptionEvaluator(self._cache.bindings, self._cache.picker)
 
     def __call__(self, spec: PodSpec, nominated: Node | None) -> Nomination | None:
         if not spec.preempts or min(self._cache.priorities, default=spec.priority) >= spec.priority:

@@ -1,7 +1,7 @@
-"""Pod affinity terms of Kubernetes as Kestrel's, and what of them Kestrel cannot say.
+"""Convert pod affinity terms to Kestrel's model and report unsupported fields.
 
-Kestrel knows no namespaces.  Each pod carries its own as one more label (`NAMESPACE`), and each term asks for the one
-that it is about, or for none where it is about all.
+Kestrel has no namespaces, so each pod carries its namespace as an extra label (`NAMESPACE`). A term matches on that
+label unless it applies to all namespaces.
 """
 
 from __future__ import annotations
@@ -16,14 +16,12 @@ from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 from kube32_sim.scheduler.translation.unsupported import PREFERRED, REQUIRED, Problem, unsupported_field
 
 TOPOLOGY_KEYS = {HOSTNAME_LABEL: NODE, ZONE_LABEL: ZONE}
-NAMESPACE = ""
-"""The label that says a pod's namespace: no label of Kubernetes has an empty key."""
-MATCH_NOTHING: Labels = ((NAMESPACE, ""),)
-"""Matches no pod: every namespace has a name."""
+NAMESPACE = ""  # key of the namespace pseudo-label; real label keys are never empty
+MATCH_NOTHING: Labels = ((NAMESPACE, ""),)  # no namespace has an empty name
 
 
 class ParsedTerm(NamedTuple):
-    """A required term of a pod.  term: None where there are problems.  obj, namespace: the term and whose it is."""
+    """A required affinity term. `obj` is the API form, and `term` is None if it is unsupported."""
 
     term: Term | None
     problems: tuple[Problem, ...]
@@ -31,10 +29,10 @@ class ParsedTerm(NamedTuple):
     namespace: str
 
     def may_select(self, pod: JsonObject) -> bool:
-        """Whether a pod can be one that the term is about; True where only the cluster's namespaces could tell."""
+        """Return whether the term can select the pod, assuming that any namespace selector matches."""
         obj = self.obj
-        named = obj.get("namespaces") or (self.namespace,)
-        if obj.get("namespaceSelector") is None and namespace_of(pod) not in named:
+        namespaces = obj.get("namespaces") or (self.namespace,)
+        if obj.get("namespaceSelector") is None and namespace_of(pod) not in namespaces:
             return False
         return label_selector(obj.get("labelSelector")).matches(pod["metadata"].get("labels") or {})
 
@@ -48,46 +46,46 @@ def namespaced_name(pod: JsonObject) -> str:
 
 
 def labels_with_namespace(pod: JsonObject) -> Labels:
-    """A pod's labels, its namespace among them."""
+    """Return the pod's sorted labels, including the namespace pseudo-label."""
     return tuple(sorted({**(pod["metadata"].get("labels") or {}), NAMESPACE: namespace_of(pod)}.items()))
 
 
 def required_terms(pod: JsonObject, kind: str) -> tuple[ParsedTerm, ...]:
-    """kind: podAffinity or podAntiAffinity."""
+    """Parse the pod's required terms of one kind, "podAffinity" or "podAntiAffinity"."""
     affinity = ((pod["spec"].get("affinity") or {}).get(kind) or {}).get(REQUIRED) or ()
     namespace = namespace_of(pod)
-    return tuple(_read(obj, namespace, f"spec.affinity.{kind}.{REQUIRED}[{i}]") for i, obj in enumerate(affinity))
+    return tuple(_parse_term(obj, namespace, f"spec.affinity.{kind}.{REQUIRED}[{i}]") for i, obj in enumerate(affinity))
 
 
-def preferred_terms(pod: JsonObject) -> Iterator[Problem]:
+def check_preferred_terms(pod: JsonObject) -> Iterator[Problem]:
     affinity = pod["spec"].get("affinity") or {}
     for kind in ("podAffinity", "podAntiAffinity"):
         if (affinity.get(kind) or {}).get(PREFERRED):
-            yield unsupported_field(f"spec.affinity.{kind}.{PREFERRED}", "has required terms only")
+            yield unsupported_field(f"spec.affinity.{kind}.{PREFERRED}", "supports only required terms")
 
 
-def _read(obj: JsonObject, namespace: str, field: str) -> ParsedTerm:
-    problems = tuple(_problems(obj, field))
-    term = None if problems else Term(_match(obj, namespace), TOPOLOGY_KEYS[obj["topologyKey"]])
+def _parse_term(obj: JsonObject, namespace: str, field: str) -> ParsedTerm:
+    problems = tuple(_check_term(obj, field))
+    term = None if problems else Term(_match_labels(obj, namespace), TOPOLOGY_KEYS[obj["topologyKey"]])
     return ParsedTerm(term, problems, obj, namespace)
 
 
-def _problems(obj: JsonObject, field: str) -> Iterator[Problem]:
+def _check_term(obj: JsonObject, field: str) -> Iterator[Problem]:
     if obj.get("topologyKey") not in TOPOLOGY_KEYS:
-        yield unsupported_field(f"{field}.topologyKey", f"knows no topology but {HOSTNAME_LABEL} and {ZONE_LABEL}")
+        yield unsupported_field(f"{field}.topologyKey", f"supports only {HOSTNAME_LABEL} and {ZONE_LABEL}")
     if (obj.get("labelSelector") or {}).get("matchExpressions"):
-        yield unsupported_field(f"{field}.labelSelector.matchExpressions", "has matchLabels only")
+        yield unsupported_field(f"{field}.labelSelector.matchExpressions", "supports only matchLabels")
     for key in ("matchLabelKeys", "mismatchLabelKeys"):
         if obj.get(key):
-            yield unsupported_field(f"{field}.{key}", "has matchLabels only")
+            yield unsupported_field(f"{field}.{key}", "supports only matchLabels")
     if obj.get("namespaceSelector"):
-        yield unsupported_field(f"{field}.namespaceSelector", "does not know the labels of namespaces")
+        yield unsupported_field(f"{field}.namespaceSelector", "cannot select namespaces by label")
     elif obj.get("namespaceSelector") is None and len(set(obj.get("namespaces") or ())) > 1:
-        yield unsupported_field(f"{field}.namespaces", "has terms about one namespace, or about all of them")
+        yield unsupported_field(f"{field}.namespaces", "supports only one namespace or all namespaces per term")
 
 
-def _match(obj: JsonObject, namespace: str) -> Labels:
-    """namespaces and namespaceSelector: one name, neither (the pod's own namespace), or the selector {} (all)."""
+def _match_labels(obj: JsonObject, namespace: str) -> Labels:
+    """Return the labels that a term requires, including the namespace unless it selects all namespaces."""
     selector = obj.get("labelSelector")
     if selector is None:
         return MATCH_NOTHING

@@ -1,7 +1,4 @@
-"""What a pod takes of a node's cpu and memory, counted as kube-scheduler counts it: cpu in millicores, memory in bytes.
-
-`scheduler.kestrel` makes requests of it, `unsupported` asks whether other resources are wanted.
-"""
+"""Compute CPU (in millicores) and memory (in bytes) of pods and nodes the way kube-scheduler does."""
 
 from __future__ import annotations
 
@@ -12,61 +9,56 @@ from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import container_requests_or_limits
 
-Nanos = dict[str, int]
-"""Billionths of a unit, by resource: sums are exact, and rounded once in the end."""
+Nanos = dict[str, int]  # billionths of a unit by resource, so sums are exact and rounded only once
 
-# Bytes where Kestrel's own clusters have MiB: fits, percentages and scores only compare and divide numbers of one unit,
-# and no pod or node has to be rounded.
+# Kestrel's own clusters use MiB. Its results do not depend on the unit, and bytes avoid rounding.
 RESOURCES = ("cpu", "memory")
-STEPS = {"cpu": quantity.NANO // 1000, "memory": quantity.NANO}
+NANOS_PER_UNIT = {"cpu": quantity.NANO // 1000, "memory": quantity.NANO}
 
 
 def node_allocatable(node: JsonObject) -> tuple[int, ...]:
-    """(millicores, bytes) that pods may take: allocatable, or capacity where that is silent, or 0.
-
-    Raises QuantityError.
-    """
-    given = node_quantities(node)
-    return _rounded({name: _nanos(given[name]) for name in RESOURCES if name in given})
+    """Return the allocatable (millicores, bytes), falling back to capacity. May raise `QuantityError`."""
+    quantities = node_quantities(node)
+    return _round_up({name: _nanos(quantities[name]) for name in RESOURCES if name in quantities})
 
 
 def pod_limit(node: JsonObject) -> int | None:
-    """How many pods a node allows; None where it does not say.  Raises QuantityError."""
+    """Return the node's maximum number of pods, or None if unset. May raise `QuantityError`."""
     amount = node_quantities(node).get("pods")
     return None if amount is None else quantity.value(str(amount))
 
 
 def node_quantities(node: JsonObject) -> dict[str, Any]:
-    """Quantities by resource."""
+    """Return the node's allocatable quantities by resource name, falling back to capacity."""
     status = node.get("status") or {}
     return {**(status.get("capacity") or {}), **(status.get("allocatable") or {})}
 
 
 def effective_requests(pod: JsonObject) -> tuple[int, ...]:
-    """(millicores, bytes) that a pod takes, by its spec and, while a resize is under way, by its status.
+    """Return the (millicores, bytes) that a pod reserves, including overhead.
 
-    A resize counts with the most of what is wanted, granted and in force; what cannot be granted is not wanted.
-    Raises QuantityError.
+    During a resize, this is the maximum of the desired, allocated and actuated requests. The desired requests are
+    ignored if the resize is infeasible. Raises `QuantityError` for an invalid quantity.
     """
     spec, status = pod["spec"], pod.get("status") or {}
-    counts = [_total(spec, container_requests_or_limits)]
+    totals = [_sum_requests(spec, container_requests_or_limits)]
     statuses = {
-        one["name"]: one
-        for one in (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
-        if one.get("resources") or one.get("allocatedResources")
+        entry["name"]: entry
+        for entry in (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
+        if entry.get("resources") or entry.get("allocatedResources")
     }
     if statuses:
         infeasible = _resize_is_infeasible(status)
-        counts = [] if infeasible else counts
-        counts += [_total(spec, lambda container: _allocated(container, statuses, infeasible))]
-        counts += [_total(spec, lambda container: _actuated(container, statuses, infeasible))]
-    most = {name: max(count.get(name, 0) for count in counts) for name in RESOURCES}
+        totals = [] if infeasible else totals
+        totals += [_sum_requests(spec, lambda container: _allocated(container, statuses, infeasible))]
+        totals += [_sum_requests(spec, lambda container: _actuated(container, statuses, infeasible))]
+    peak = {name: max(total.get(name, 0) for total in totals) for name in RESOURCES}
     overhead = spec.get("overhead") or {}
-    return _rounded({name: most[name] + _nanos(overhead.get(name, "0")) for name in RESOURCES})
+    return _round_up({name: peak[name] + _nanos(overhead.get(name, "0")) for name in RESOURCES})
 
 
 def iter_requests(spec: JsonObject) -> Iterator[tuple[str, str, Any]]:
-    """(field, resource, quantity) of everything that is counted, whatever the resource."""
+    """Yield (field path, resource name, quantity) for the overhead and each container request."""
     for name, amount in (spec.get("overhead") or {}).items():
         yield f"spec.overhead[{name}]", name, amount
     for field in ("containers", "initContainers"):
@@ -78,7 +70,7 @@ def iter_requests(spec: JsonObject) -> Iterator[tuple[str, str, Any]]:
 
 
 def quantity_error(amount: Any) -> str:
-    """What is wrong with a quantity, or ""."""
+    """Return the parse error of a quantity, or "" if it is valid."""
     try:
         quantity.parse(str(amount))
     except quantity.QuantityError as error:
@@ -86,24 +78,24 @@ def quantity_error(amount: Any) -> str:
     return ""
 
 
-def _total(spec: JsonObject, ask: Callable[[JsonObject], Mapping[str, Any]]) -> Nanos:
-    """All containers together, or the most that runs while they are prepared, where that is more.
+def _sum_requests(spec: JsonObject, get_requests: Callable[[JsonObject], Mapping[str, Any]]) -> Nanos:
+    """Return the larger of the containers' total requests and the peak during initialization.
 
-    Sidecars (init containers that restart always) run beside the containers and beside the init containers after them.
+    Sidecars count toward the regular containers and toward all later init containers.
     """
     running: Nanos = {}
     for container in spec.get("containers") or ():
-        _add(running, ask(container))
+        _add(running, get_requests(container))
     sidecars: Nanos = {}
-    most: Nanos = {}
+    peak: Nanos = {}
     for container in spec.get("initContainers") or ():
         sidecar = container.get("restartPolicy") == "Always"
-        now = sidecars if sidecar else dict(sidecars)
-        _add(now, ask(container))
+        current = sidecars if sidecar else dict(sidecars)
+        _add(current, get_requests(container))
         if sidecar:
-            _add(running, ask(container))
-        most = {name: max(most.get(name, 0), now.get(name, 0)) for name in RESOURCES}
-    return {name: max(running.get(name, 0), most.get(name, 0)) for name in RESOURCES}
+            _add(running, get_requests(container))
+        peak = {name: max(peak.get(name, 0), current.get(name, 0)) for name in RESOURCES}
+    return {name: max(running.get(name, 0), peak.get(name, 0)) for name in RESOURCES}
 
 
 def _add(total: Nanos, amounts: Mapping[str, Any]) -> None:
@@ -127,13 +119,13 @@ def _actuated(container: JsonObject, statuses: Mapping[str, JsonObject], infeasi
 
 def _resize_is_infeasible(status: JsonObject) -> bool:
     conditions = status.get("conditions") or ()
-    return any(one.get("type") == "PodResizePending" and one.get("reason") == "Infeasible" for one in conditions)
+    return any(entry.get("type") == "PodResizePending" and entry.get("reason") == "Infeasible" for entry in conditions)
 
 
 def _nanos(amount: Any) -> int:
     return quantity.parse(str(amount)).nanos
 
 
-def _rounded(amounts: Nanos) -> tuple[int, ...]:
-    """Millicores and bytes, rounded up."""
-    return tuple(-(-amounts.get(name, 0) // STEPS[name]) for name in RESOURCES)
+def _round_up(amounts: Nanos) -> tuple[int, ...]:
+    """Convert to (millicores, bytes), rounding up."""
+    return tuple(-(-amounts.get(name, 0) // NANOS_PER_UNIT[name]) for name in RESOURCES)

@@ -1,7 +1,6 @@
-"""What a pod's spec can say about its placement and Kestrel cannot, field by field.
+"""Report pod spec fields that affect scheduling but that Kestrel does not support.
 
-Of affinity only what is about nodes; `affinity` has what is about pods.  Anything here matters when a pod is placed,
-and not while it stays where it is.
+These fields do not matter once a pod is bound. Inter-pod affinity is checked in `affinity`.
 """
 
 from __future__ import annotations
@@ -19,35 +18,35 @@ EFFECTS = ("NoSchedule", "NoExecute")
 
 
 class Problem(NamedTuple):
-    """field: its path.  beyond: whether the profile cannot say it; else it is wrong in itself."""
+    """A field that Kestrel does not support or, if `unsupported` is false, that is invalid."""
 
     field: str
-    why: str
-    beyond: bool = True
+    reason: str
+    unsupported: bool = True
 
     def __str__(self) -> str:
-        return f"{self.field}: {self.why}"
+        return f"{self.field}: {self.reason}"
 
 
-def unsupported_field(field: str, what: str) -> Problem:
-    return Problem(field, f"Kestrel {what}")
+def unsupported_field(field: str, limitation: str) -> Problem:
+    return Problem(field, f"Kestrel {limitation}")
 
 
-FIELDS = {
+SCHEDULING_FIELDS = {
     "topologySpreadConstraints": "does not spread pods",
-    "resourceClaims": "knows no devices",
-    "schedulingGroup": "places pods one by one",
+    "resourceClaims": "does not support device allocation",
+    "schedulingGroup": "does not support gang scheduling",
 }
-"""Fields of the spec that decide where a pod may be placed, whatever they hold."""
+"""Spec fields that affect scheduling whenever they are set."""
 
 CREATION_FIELDS = {
     "nodeName": "chooses the node itself",
-    "schedulingGates": "has no gates and would place the pod at once",
-    "runtimeClassName": "knows no RuntimeClasses, which add overhead, a node selector and tolerations",
+    "schedulingGates": "ignores scheduling gates and would schedule the pod immediately",
+    "runtimeClassName": "does not support RuntimeClasses, which add overhead, a node selector and tolerations",
 }
-"""The same, of pods that are not created yet: of the others they are done with."""
+"""Spec fields that matter only for pods that have not been created yet."""
 
-VOLUMES = frozenset(
+NODE_BOUND_VOLUMES = frozenset(
     [
         "persistentVolumeClaim",
         "ephemeral",
@@ -62,34 +61,34 @@ VOLUMES = frozenset(
         "vsphereVolume",
     ]
 )
-"""Volumes that are not on every node, cannot be on several at once, or of which a node takes so many only."""
+"""Volume types that have node affinity, exclusive attachment or a per-node limit."""
 
 
 def check_creation_fields(spec: JsonObject) -> Iterator[Problem]:
-    for field, what in CREATION_FIELDS.items():
+    for field, limitation in CREATION_FIELDS.items():
         if spec.get(field):
-            yield unsupported_field(f"spec.{field}", what)
+            yield unsupported_field(f"spec.{field}", limitation)
 
 
 def check_pod_spec(spec: JsonObject) -> Iterator[Problem]:
-    for field, what in FIELDS.items():
+    for field, limitation in SCHEDULING_FIELDS.items():
         if spec.get(field):
-            yield unsupported_field(f"spec.{field}", what)
+            yield unsupported_field(f"spec.{field}", limitation)
     if (spec.get("schedulerName") or "") not in SCHEDULER_NAMES:
-        yield unsupported_field("spec.schedulerName", f"is not the scheduler {spec['schedulerName']!r}")
+        yield unsupported_field("spec.schedulerName", f"cannot act as scheduler {spec['schedulerName']!r}")
     if (spec.get("affinity") or {}).get("nodeAffinity") and not pinned_node(spec):
-        yield unsupported_field("spec.affinity.nodeAffinity", "has node selectors only")
+        yield unsupported_field("spec.affinity.nodeAffinity", "supports only nodeSelector")
     yield from _check_tolerations(spec)
     yield from _check_containers(spec)
     for index, volume in enumerate(spec.get("volumes") or ()):
-        for kind in sorted(VOLUMES & volume.keys()):
+        for kind in sorted(NODE_BOUND_VOLUMES & volume.keys()):
             yield unsupported_field(
-                f"spec.volumes[{index}].{kind}", "does not look at volumes, and this one may tie pods to nodes"
+                f"spec.volumes[{index}].{kind}", "ignores volumes, but this one may restrict the choice of node"
             )
 
 
 def pinned_node(spec: JsonObject) -> str:
-    """The node of a pod that is made for one node, as a DaemonSet's are, or ""; that is all its node affinity says."""
+    """Return the node name if the node affinity only pins the pod to that node (as for DaemonSets), else ""."""
     affinity = (spec.get("affinity") or {}).get("nodeAffinity") or {}
     terms = (affinity.get(REQUIRED) or {}).get("nodeSelectorTerms") or []
     if affinity.get(PREFERRED) or len(terms) != 1 or terms[0].get("matchExpressions"):
@@ -106,22 +105,20 @@ def _check_tolerations(spec: JsonObject) -> Iterator[Problem]:
         field = f"spec.tolerations[{index}]"
         operator = toleration.get("operator") or "Equal"
         if operator not in ("Equal", "Exists"):
-            yield unsupported_field(f"{field}.operator", "knows the operators Equal and Exists only")
+            yield unsupported_field(f"{field}.operator", "supports only the operators Equal and Exists")
         elif operator == "Equal" and not toleration.get("key"):
-            yield Problem(f"{field}.key", "may be empty with the operator Exists only", beyond=False)
+            yield Problem(f"{field}.key", "must not be empty unless the operator is Exists", unsupported=False)
 
 
 def _check_containers(spec: JsonObject) -> Iterator[Problem]:
     for field, name, amount in iter_requests(spec):
         if name not in RESOURCES and str(amount) != "0":
-            yield unsupported_field(field, "counts cpu and memory only")
+            yield unsupported_field(field, "supports only cpu and memory")
     for kind in ("containers", "initContainers"):
         for index, container in enumerate(spec.get(kind) or ()):
-            for place, port in enumerate(container.get("ports") or ()):
-                field = f"spec.{kind}[{index}].ports[{place}]"
+            for port_index, port in enumerate(container.get("ports") or ()):
+                field = f"spec.{kind}[{index}].ports[{port_index}]"
                 if port.get("hostPort"):
-                    yield unsupported_field(f"{field}.hostPort", "does not count ports of nodes")
+                    yield unsupported_field(f"{field}.hostPort", "does not track host ports")
                 elif spec.get("hostNetwork"):
-                    yield unsupported_field(
-                        f"{field}.containerPort", "does not count ports of nodes (spec.hostNetwork)"
-                    )
+                    yield unsupported_field(f"{field}.containerPort", "does not track host ports (spec.hostNetwork)")
