@@ -1,5 +1,4 @@
-"""Whether a request is allowed: what it asks for, in the terms of `apimachinery.authorization`, and how it is
-refused."""
+"""Derive authorization attributes from HTTP requests, and reject unauthorized requests."""
 
 from __future__ import annotations
 
@@ -16,7 +15,7 @@ APPLY_PATCH_PREFIX = "application/apply-patch+"
 
 
 def build_attributes(info: RequestInfo, query: Query) -> Attributes:
-    """What a request asks for."""
+    """Return the authorization attributes of a request."""
     if not info.plural:
         return Attributes(info.verb, path=info.path)
     name = info.name or _get_selected_name(info, query)
@@ -25,7 +24,7 @@ def build_attributes(info: RequestInfo, query: Query) -> Attributes:
 
 
 def _get_verb(info: RequestInfo) -> str:
-    """HEAD reads; methods that Kubernetes has no verb for are none."""
+    """Return the Kubernetes verb, treating HEAD as a read. Unknown methods have an empty verb."""
     if info.verb in VERBS:
         return info.verb
     if info.verb == "head":
@@ -34,7 +33,7 @@ def _get_verb(info: RequestInfo) -> str:
 
 
 def _get_selected_name(info: RequestInfo, query: Query) -> str:
-    """The one object that a list or watch selects by its name: it is asked for as if the path named it."""
+    """Return the name in a list or watch's `metadata.name` field selector, so that resourceNames rules apply."""
     if info.verb not in ("list", "watch"):
         return ""
     try:
@@ -44,7 +43,7 @@ def _get_selected_name(info: RequestInfo, query: Query) -> str:
 
 
 def authorize(authorizer: Authorizer, user: User, attributes: Attributes) -> None:
-    """Raises ApiError 403, in upstream's words, for what the user may not do."""
+    """Raise a 403 ApiError with upstream's message unless the user is allowed to perform the action."""
     decision = authorizer.decide(user, attributes)
     if not decision.allowed:
         text = forbidden_message(user, attributes, decision.reason)
@@ -54,7 +53,7 @@ def authorize(authorizer: Authorizer, user: User, attributes: Attributes) -> Non
 
 
 def authorize_create_on_update(registry: Registry, context: RequestContext) -> None:
-    """A write that makes a new object where there is none (PUT, server-side apply) needs leave to create, too."""
+    """Require the `create` permission if a PUT or server-side apply would create the object."""
     info, resource_type = context.info, context.resource_type
     applies = info.verb == "patch" and context.request.headers.get("Content-Type", "").startswith(APPLY_PATCH_PREFIX)
     creates = applies or (info.verb == "update" and resource_type.strategy.create_on_update)

@@ -1,8 +1,7 @@
-"""Create and maintain the objects of a new cluster: system namespaces, the `kubernetes` Service and API defaults.
+"""Create the objects of a new cluster: system namespaces, the `kubernetes` Service and API defaults.
 
-As upstream, an API server makes these itself; whatever else exists, a loop made.  After a restart most of it is there
-already, and stays as it is: only what is missing is made, and what says where the server is follows it.  Webhooks and
-policies that are stored may refuse that, or be away; then it is missing, the log says so, and everything else goes on.
+After a restart, only missing objects are created and the server's address is updated. If a stored webhook or policy
+blocks a write, the error is logged and startup continues.
 """
 
 from __future__ import annotations
@@ -52,10 +51,7 @@ _PRIORITIES = {
     ("flowcontrol.apiserver.k8s.io", "v1"): (16100, 21),
     ("resource.k8s.io", "v1"): (15900, 15),
 }
-"""Group version -> priority of the group, and of the version in it, as upstream registers them.
-
-apiregistration.k8s.io has none there either.
-"""
+"""Upstream's (group priority, version priority) for each group version. apiregistration.k8s.io has none."""
 _ALL_RESOURCE_RULES = [
     {"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"], "namespaces": ["*"], "clusterScope": True},
 ]
@@ -64,7 +60,7 @@ _AUTO_UPDATE_ANNOTATIONS = {"apf.kubernetes.io/autoupdate-spec": "true"}
 
 
 def build_api_services() -> Iterator[JsonObject]:
-    """One for each group version that the server itself serves."""
+    """Yield an APIService for each built-in group version."""
     for (group, version), (group_priority, version_priority) in _PRIORITIES.items():
         spec: JsonObject = {
             "version": version,
@@ -78,7 +74,7 @@ def build_api_services() -> Iterator[JsonObject]:
 
 
 def build_priority_levels() -> list[JsonObject]:
-    """The two that every API server has."""
+    """Build the mandatory `exempt` and `catch-all` PriorityLevelConfigurations."""
     limited = {"nominalConcurrencyShares": 5, "lendablePercent": 0, "limitResponse": {"type": "Reject"}}
     specs: dict[str, JsonObject] = {
         "exempt": {"type": "Exempt", "exempt": {"nominalConcurrencyShares": 0, "lendablePercent": 0}},
@@ -91,14 +87,14 @@ def build_priority_levels() -> list[JsonObject]:
 
 
 def build_flow_schemas() -> list[JsonObject]:
-    """The two that every API server has, of the priority levels of the same names."""
+    """Build the mandatory `exempt` and `catch-all` FlowSchemas."""
     return [
         _build_flow_schema("exempt", 1, ["system:masters"], None),
         _build_flow_schema("catch-all", 10000, ["system:unauthenticated", "system:authenticated"], "ByUser"),
     ]
 
 
-def _build_flow_schema(name: str, precedence: int, groups: list[str], distinguished: str | None) -> JsonObject:
+def _build_flow_schema(name: str, precedence: int, groups: list[str], distinguisher: str | None) -> JsonObject:
     rule = {
         "subjects": [{"kind": "Group", "group": {"name": group}} for group in groups],
         "resourceRules": _ALL_RESOURCE_RULES,
@@ -109,13 +105,13 @@ def _build_flow_schema(name: str, precedence: int, groups: list[str], distinguis
         "matchingPrecedence": precedence,
         "rules": [rule],
     }
-    if distinguished is not None:
-        spec["distinguisherMethod"] = {"type": distinguished}
+    if distinguisher is not None:
+        spec["distinguisherMethod"] = {"type": distinguisher}
     return {"metadata": {"name": name, "annotations": _AUTO_UPDATE_ANNOTATIONS}, "spec": spec}
 
 
 def build_dangling_condition(name: str) -> JsonObject:
-    """The condition of a FlowSchema whose priority level, of that name, is there."""
+    """Build the FlowSchema condition which reports that the priority level `name` exists."""
     return {
         "type": "Dangling",
         "status": "False",
@@ -125,7 +121,7 @@ def build_dangling_condition(name: str) -> JsonObject:
 
 
 def get_advertise_address(host: str) -> str:
-    """The address of a server that listens on a host: that of this machine where it is no address, or every one."""
+    """Return the IP to advertise for a listen address. Hostnames and wildcard addresses map to loopback."""
     try:
         address = ipaddress.ip_address(host)
     except ValueError:
@@ -134,7 +130,7 @@ def get_advertise_address(host: str) -> str:
 
 
 def build_endpoints(address: str, port: int) -> JsonObject:
-    """The Endpoints of the Service that names the API server."""
+    """Build the Endpoints of the `kubernetes` Service."""
     return {
         "metadata": {
             "name": SERVICE_NAME,
@@ -146,7 +142,7 @@ def build_endpoints(address: str, port: int) -> JsonObject:
 
 
 def build_endpoint_slice(address: str, port: int) -> JsonObject:
-    """The EndpointSlice of the Service that names the API server."""
+    """Build the EndpointSlice of the `kubernetes` Service."""
     return {
         "metadata": {
             "name": SERVICE_NAME,
@@ -166,8 +162,7 @@ def _build_port(port: int) -> JsonObject:
 
 log = logging.getLogger(__name__)
 
-API_SERVER_MANAGER = "kube-apiserver"
-"""The field manager of what is there from the start."""
+API_SERVER_MANAGER = "kube-apiserver"  # field manager of bootstrap objects
 SYSTEM_NAMESPACES = ("default", "kube-system", "kube-public", "kube-node-lease")
 SERVICE_CIDRS = Resource("networking.k8s.io", "v1", "servicecidrs")
 PRIORITY_CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
@@ -177,7 +172,7 @@ PRIORITY_LEVELS = Resource("flowcontrol.apiserver.k8s.io", "v1", "prioritylevelc
 
 
 def build_kubernetes_service(network: ipaddress.IPv4Network, port: int) -> JsonObject:
-    """The Service that names the API server, at the first address of the service range."""
+    """Build the `kubernetes` Service, with the first IP of the service range."""
     return {
         "metadata": {"name": "kubernetes", "labels": {"component": "apiserver", "provider": "kubernetes"}},
         "spec": {
@@ -190,7 +185,7 @@ def build_kubernetes_service(network: ipaddress.IPv4Network, port: int) -> JsonO
 
 
 class Bootstrapper:
-    """Makes what is missing, as a client.  store: what is there is asked there, so that no webhook hears of it."""
+    """Writer for bootstrap objects. It checks the store first, so existing objects trigger no webhooks."""
 
     def __init__(self, client: LocalClient, store: Store) -> None:
         self._client = client
@@ -202,15 +197,15 @@ class Bootstrapper:
         return None if stored is None else stored.object()
 
     async def ensure(self, resource: Resource, namespace: str, obj: JsonObject) -> JsonObject | None:
-        """What is there of an object's name, made where it was missing; None where it cannot be made."""
+        """Return the object, creating it if it is missing. Return None if creation is rejected."""
         name: str = obj["metadata"]["name"]
-        found = self.find(resource, namespace, name)
-        if found is not None:
-            return found
+        current = self.find(resource, namespace, name)
+        if current is not None:
+            return current
         try:
             return await self._client.create(resource, namespace, obj)
         except ApiError as error:
-            if error.reason == "AlreadyExists":  # another server makes the same
+            if error.reason == "AlreadyExists":  # another server created it first
                 return self.find(resource, namespace, name)
             _handle_write_error(resource, name, error)
             return None
@@ -219,25 +214,25 @@ class Bootstrapper:
         try:
             await self._client.update(resource, namespace, obj, subresource=subresource)
         except ApiError as error:
-            if error.reason not in ("Conflict", "NotFound"):  # another server does the same, or somebody else writes
+            if error.reason not in ("Conflict", "NotFound"):  # these mean that another writer won the race
                 _handle_write_error(resource, obj["metadata"]["name"], error)
 
     async def add_condition(self, resource: Resource, obj: JsonObject | None, condition: JsonObject) -> None:
-        """A condition of an object that has none of its type."""
+        """Add a status condition unless the object already has one of that type."""
         if obj is None:
             return
         conditions = (obj.get("status") or {}).get("conditions") or []
-        if all(each["type"] != condition["type"] for each in conditions):
-            moment = obj["metadata"]["creationTimestamp"]
-            status = {"conditions": [*conditions, {**condition, "lastTransitionTime": moment}]}
+        if all(existing["type"] != condition["type"] for existing in conditions):
+            created_at = obj["metadata"]["creationTimestamp"]
+            status = {"conditions": [*conditions, {**condition, "lastTransitionTime": created_at}]}
             await self.update(resource, "", {**obj, "status": {**obj.get("status", {}), **status}}, "status")
 
 
 def _handle_write_error(resource: Resource, name: str, error: ApiError) -> None:
-    """A start goes on without it; not where nothing can be stored at all."""
+    """Log a failed write so that startup can continue. Re-raise it if the store is unavailable."""
     if isinstance(error, StoreUnavailableError):
         raise error
-    log.warning("%s %s is not what it should be from the start: %s", resource.plural, name, error)
+    log.warning("failed to bootstrap %s %s: %s", resource.plural, name, error)
 
 
 READY_CONDITION = {
@@ -248,27 +243,27 @@ READY_CONDITION = {
 }
 
 
-async def _ensure_service_cidr(make: Bootstrapper, network: ipaddress.IPv4Network) -> None:
-    """The range that Services get their addresses from, which is ready from the start."""
-    wanted: JsonObject = {"metadata": {"name": "kubernetes"}, "spec": {"cidrs": [str(network)]}}
-    found = await make.ensure(SERVICE_CIDRS, "", wanted)
-    if found is not None and found["spec"] != wanted["spec"]:
+async def _ensure_service_cidr(bootstrapper: Bootstrapper, network: ipaddress.IPv4Network) -> None:
+    """Create the default ServiceCIDR and mark it as ready."""
+    desired: JsonObject = {"metadata": {"name": "kubernetes"}, "spec": {"cidrs": [str(network)]}}
+    current = await bootstrapper.ensure(SERVICE_CIDRS, "", desired)
+    if current is not None and current["spec"] != desired["spec"]:
         log.warning(
-            "the ServiceCIDR kubernetes says %s, and --service-cluster-ip-range %s: Services get addresses of both",
-            ", ".join(found["spec"]["cidrs"]),
+            "ServiceCIDR kubernetes has %s, but --service-cluster-ip-range is %s; Services get IPs from both",
+            ", ".join(current["spec"]["cidrs"]),
             network,
         )
-    await make.add_condition(SERVICE_CIDRS, found, READY_CONDITION)
+    await bootstrapper.add_condition(SERVICE_CIDRS, current, READY_CONDITION)
 
 
-async def _ensure_kubernetes_service(make: Bootstrapper, network: ipaddress.IPv4Network, port: int) -> None:
-    """default/kubernetes; after a restart at another port it leads there, as upstream's does."""
-    wanted = build_kubernetes_service(network, port)
-    found = await make.ensure(SERVICES, "default", wanted)
-    if found is not None and found["spec"]["ports"][0]["targetPort"] != port:
-        first, *others = found["spec"]["ports"]
-        spec = {**found["spec"], "ports": [{**first, "targetPort": port}, *others]}
-        await make.update(SERVICES, "default", {**found, "spec": spec})
+async def _ensure_kubernetes_service(bootstrapper: Bootstrapper, network: ipaddress.IPv4Network, port: int) -> None:
+    """Create the `kubernetes` Service, or update its target port if the server's port changed."""
+    desired = build_kubernetes_service(network, port)
+    current = await bootstrapper.ensure(SERVICES, "default", desired)
+    if current is not None and current["spec"]["ports"][0]["targetPort"] != port:
+        first, *others = current["spec"]["ports"]
+        spec = {**current["spec"], "ports": [{**first, "targetPort": port}, *others]}
+        await bootstrapper.update(SERVICES, "default", {**current, "spec": spec})
 
 
 def build_priority_class(name: str, value: int, description: str) -> JsonObject:
@@ -276,13 +271,13 @@ def build_priority_class(name: str, value: int, description: str) -> JsonObject:
 
 
 async def bootstrap(client: LocalClient, store: Store, network: ipaddress.IPv4Network, port: int) -> None:
-    """Create what is missing; what is there stays as it is, but for where it says that the server is."""
-    make = Bootstrapper(client, store)
-    await _ensure_service_cidr(make, network)
+    """Create any missing bootstrap objects and point the `kubernetes` Service at `port`."""
+    bootstrapper = Bootstrapper(client, store)
+    await _ensure_service_cidr(bootstrapper, network)
     for name in SYSTEM_NAMESPACES:
-        await make.ensure(NAMESPACES, "", {"metadata": {"name": name}})
-    await _ensure_kubernetes_service(make, network, port)
-    for name, value, of in (
+        await bootstrapper.ensure(NAMESPACES, "", {"metadata": {"name": name}})
+    await _ensure_kubernetes_service(bootstrapper, network, port)
+    for name, value, requirement in (
         ("system-node-critical", 2_000_001_000, "not be moved from their current node."),
         (
             "system-cluster-critical",
@@ -290,49 +285,50 @@ async def bootstrap(client: LocalClient, store: Store, network: ipaddress.IPv4Ne
             "run in the cluster, but can be moved to another node if necessary.",
         ),
     ):
-        description = f"Used for system critical pods that must {of}"
-        await make.ensure(PRIORITY_CLASSES, "", build_priority_class(name, value, description))
+        description = f"Used for system critical pods that must {requirement}"
+        await bootstrapper.ensure(PRIORITY_CLASSES, "", build_priority_class(name, value, description))
     for obj in build_api_services():
-        await make.ensure(API_SERVICES, "", obj)
+        await bootstrapper.ensure(API_SERVICES, "", obj)
     await _ensure_flow_control(client, store)
 
 
 async def update_server_address(client: LocalClient, store: Store, network: ipaddress.IPv4Network, port: int) -> None:
-    """Say where the server is, in what says that; where somebody has removed it, it stays away."""
+    """Point the `kubernetes` Service at `port`, unless the Service has been deleted."""
     if store.get(("", "services"), "default/kubernetes") is not None:
         await _ensure_kubernetes_service(Bootstrapper(client, store), network, port)
 
 
 async def ensure_default_roles(registry: Registry) -> None:
-    """The roles and bindings of every API server that goes by them.
+    """Create any missing default RBAC roles and bindings.
 
-    They go to the store at once: there are more than a hundred at each start, and a test knows that a client who
-    creates them gets the same.
+    There are over a hundred, so they are written directly to the store for speed. A test verifies that creating them
+    through the API gives the same result.
     """
-    store, steps, now = registry.store, registry.pipeline, registry.clock.timestamp()
-    again = _MANAGED_FIELDS_CACHE.mark_started()
-    for made in bootstrap_objects():
-        resource_type = registry.table.by_group_resource((RBAC_GROUP, made.plural))
-        request = WriteRequest(resource_type, made.namespace, made.obj["metadata"]["name"], manager=API_SERVER_MANAGER)
+    store, pipeline, now = registry.store, registry.pipeline, registry.clock.timestamp()
+    use_cache = _MANAGED_FIELDS_CACHE.mark_started()
+    for item in bootstrap_objects():
+        resource_type = registry.table.by_group_resource((RBAC_GROUP, item.plural))
+        request = WriteRequest(resource_type, item.namespace, item.obj["metadata"]["name"], manager=API_SERVER_MANAGER)
         if store.get(resource_type.group_resource, request.key) is not None:
             continue
-        metadata = {**made.obj["metadata"], "uid": registry.ids.uid(), "creationTimestamp": now}
-        obj = {**made.obj, "metadata": metadata}
-        known = _MANAGED_FIELDS_CACHE.entries.get((made.plural, request.key))
-        if known is None:
-            steps.fields.create(steps.manager_info(request), obj)
+        metadata = {**item.obj["metadata"], "uid": registry.ids.uid(), "creationTimestamp": now}
+        obj = {**item.obj, "metadata": metadata}
+        cached = _MANAGED_FIELDS_CACHE.entries.get((item.plural, request.key))
+        if cached is None:
+            pipeline.fields.create(pipeline.manager_info(request), obj)
         else:
-            metadata["managedFields"] = [{**known, "time": now}]
-        if again and known is None:
-            (_MANAGED_FIELDS_CACHE.entries[made.plural, request.key],) = metadata["managedFields"]
+            metadata["managedFields"] = [{**cached, "time": now}]
+        if use_cache and cached is None:
+            (_MANAGED_FIELDS_CACHE.entries[item.plural, request.key],) = metadata["managedFields"]
         with suppress(KeyExistsError):
             await store.create(resource_type.group_resource, request.key, obj)
 
 
 class _ManagedFieldsCache:
-    """Who manages which field of the roles is the same at every start but for the time.
+    """Cache of the default roles' managedFields, which differ between startups only in their timestamp.
 
-    A process that starts one cluster keeps nothing of it; tests start hundreds.
+    It is filled from the second startup on, so it uses memory only in processes that start many clusters, such as
+    tests.
     """
 
     def __init__(self) -> None:
@@ -340,6 +336,7 @@ class _ManagedFieldsCache:
         self._started = False
 
     def mark_started(self) -> bool:
+        """Record a startup and return whether there was an earlier one."""
         before, self._started = self._started, True
         return before
 
@@ -348,14 +345,14 @@ _MANAGED_FIELDS_CACHE = _ManagedFieldsCache()
 
 
 def create_rules_writer(client: LocalClient) -> RulesWriter:
-    """How the rules of an aggregated ClusterRole are written, as this client."""
+    """Return a function that writes the rules of an aggregated ClusterRole through `client`."""
     resource = Resource(RBAC_GROUP, "v1", "clusterroles")
 
     async def write(name: str, rules: Sequence[JsonObject]) -> bool:
         try:
             await client.patch(resource, "", name, {"rules": list(rules)})
-        except ApiError as error:  # no failure of the write that it follows
-            log.warning("the ClusterRole %s is not made of those that it selects: %s", name, error)
+        except ApiError as error:  # must not fail the write that triggered aggregation
+            log.warning("failed to aggregate ClusterRole %s: %s", name, error)
             return False
         return True
 
@@ -363,19 +360,19 @@ def create_rules_writer(client: LocalClient) -> RulesWriter:
 
 
 async def _ensure_flow_control(client: LocalClient, store: Store) -> None:
-    make = Bootstrapper(client.with_identity("api-priority-and-fairness-config-producer-v1"), store)
+    bootstrapper = Bootstrapper(client.with_identity("api-priority-and-fairness-config-producer-v1"), store)
     for level in build_priority_levels():
-        await make.ensure(PRIORITY_LEVELS, "", level)
+        await bootstrapper.ensure(PRIORITY_LEVELS, "", level)
     consumer = Bootstrapper(client.with_identity("api-priority-and-fairness-config-consumer-v1"), store)
     for schema in build_flow_schemas():
-        made = await make.ensure(FLOW_SCHEMAS, "", schema)
-        await consumer.add_condition(FLOW_SCHEMAS, made, build_dangling_condition(schema["metadata"]["name"]))
+        created = await bootstrapper.ensure(FLOW_SCHEMAS, "", schema)
+        await consumer.add_condition(FLOW_SCHEMAS, created, build_dangling_condition(schema["metadata"]["name"]))
 
 
 async def ensure_endpoints(store: Store, ids: IdGenerator, now: str, host: str, port: int) -> None:
-    """The endpoints of default/kubernetes, which no rule computes: they name the server itself.
+    """Create or update the Endpoints and EndpointSlice of the `kubernetes` Service.
 
-    They go to the store at once, for nobody could write them: Endpoints are computed, or may name no loopback address.
+    They bypass the API, in which Endpoints are either read-only or must not contain loopback addresses.
     """
     address = get_advertise_address(host)
     for group_resource, obj in (
@@ -391,10 +388,10 @@ async def ensure_endpoints(store: Store, ids: IdGenerator, now: str, host: str, 
                 await store.update(group_resource, KUBERNETES_SERVICE_KEY, partial(_retarget_endpoints, obj))
 
 
-def _retarget_endpoints(wanted: JsonObject, current: StoredObject) -> JsonObject:
-    """Endpoints that lead elsewhere now."""
+def _retarget_endpoints(desired: JsonObject, current: StoredObject) -> JsonObject:
+    """Return the stored object updated with the address and port in `desired`."""
     old = current.copy()
-    new = {**old, **{field: value for field, value in wanted.items() if field != "metadata"}}
+    new = {**old, **{field: value for field, value in desired.items() if field != "metadata"}}
     if new != old and "generation" in old["metadata"]:
         new["metadata"]["generation"] += 1
     return new

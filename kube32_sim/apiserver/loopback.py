@@ -1,7 +1,6 @@
-"""The in-process client (`client.Client`): the registry itself, without HTTP in between.
+"""An in-process `client.Client` for controllers and kubelets that calls the registry without HTTP.
 
-What loops and in-process boards hold.  Objects go in through the same decoding as bodies do, and come out as copies;
-failures, and the ends of watches, are those of HTTP.
+Input is decoded like a request body, and results are copies. Errors and watch termination behave as they do over HTTP.
 """
 
 from __future__ import annotations
@@ -49,14 +48,14 @@ class AdmittedHeartbeatWriter:
         self._dynamic = dynamic
         self.revision = writer.revision
 
-    def beat(self, text: str) -> bool:
+    def beat(self, timestamp: str) -> bool:
         if self._dynamic.active:
             subresource = "status" if self._resource_type.subresource("status") is not None else ""
             if self._dynamic.handles(self._resource_type, subresource, UPDATE):
                 return False
-        beaten = self._writer.beat(text)
+        written = self._writer.beat(timestamp)
         self.revision = self._writer.revision
-        return beaten
+        return written
 
 
 def _parse_selection(resource_type: ResourceType, namespace: str, labels: str, fields: str) -> Selection:
@@ -66,22 +65,22 @@ def _parse_selection(resource_type: ResourceType, namespace: str, labels: str, f
 
 
 class LocalClient(HeartbeatClient):
-    """user: as whom it writes, for admission to know: nobody is refused.  program: which field manager that is."""
+    """In-process API client. Admission sees its writes as `user`'s, but authorization is skipped."""
 
     def __init__(
-        self, registry: Registry, broadcaster: WatchBroadcaster, user: User = ADMIN, program: str = "kube32-sim"
+        self, registry: Registry, broadcaster: WatchBroadcaster, user: User = ADMIN, field_manager: str = "kube32-sim"
     ) -> None:
         self._registry = registry
         self._broadcaster = broadcaster
         self._user = user
-        self._field_manager = program
+        self._field_manager = field_manager
 
-    def with_identity(self, program: str, user: User | None = None) -> LocalClient:
-        """The same for another program, and for another user where one is given."""
-        return LocalClient(self._registry, self._broadcaster, user or self._user, program)
+    def with_identity(self, field_manager: str, user: User | None = None) -> LocalClient:
+        """Return a client with a different field manager and, optionally, a different user."""
+        return LocalClient(self._registry, self._broadcaster, user or self._user, field_manager)
 
     def _resolve_type(self, resource: Resource, verb: str = "") -> ResourceType:
-        """verb: that types of the simulator's own may not have."""
+        """Look up a resource type. Raise 404 if it is unknown, or 405 if it is virtual and lacks `verb`."""
         resource_type = self._registry.table.by_path(resource.group, resource.version, resource.plural)
         if resource_type is None:
             raise errors.path_not_found()
@@ -92,12 +91,12 @@ class LocalClient(HeartbeatClient):
     def _build_request(
         self, resource_type: ResourceType, namespace: str, name: str, subresource: str = ""
     ) -> WriteRequest:
-        place = namespace if resource_type.namespaced else ""
-        return WriteRequest(resource_type, place, name, subresource, user=self._user, manager=self._field_manager)
+        scope = namespace if resource_type.namespaced else ""
+        return WriteRequest(resource_type, scope, name, subresource, user=self._user, manager=self._field_manager)
 
     @staticmethod
     def _to_version(resource_type: ResourceType, obj: JsonObject) -> JsonObject:
-        """obj: the caller's own copy of what is stored."""
+        """Convert a private copy of a stored object to the requested version, with apiVersion and kind."""
         return {
             "kind": resource_type.kind,
             "apiVersion": resource_type.api_version,
@@ -111,17 +110,17 @@ class LocalClient(HeartbeatClient):
 
     @staticmethod
     def _decode(resource_type: ResourceType, obj: JsonObject) -> JsonObject:
-        """What to store for an object in the row's form."""
-        plain = {key: value for key, value in obj.items() if key not in ("apiVersion", "kind")}
+        """Decode a versioned object and convert it to the storage version."""
+        content = {key: value for key, value in obj.items() if key not in ("apiVersion", "kind")}
         if not resource_type.schema:
             return conversion.to_storage_version(
-                resource_type, decode_custom(plain, resource_type.kind, resource_type)[0]
+                resource_type, decode_custom(content, resource_type.kind, resource_type)[0]
             )
         if (
             not resource_type.stored and "update" in resource_type.verbs
-        ):  # as over HTTP: nobody finds it stored without what was passed over
-            return bodies.decode_body(orjson.dumps(plain), "json", resource_type, field_validation.STRICT)[0]
-        decoded, _ = decode.decode(plain, resource_type.schema, resource_type.kind, resource_type.api_version)
+        ):  # As over HTTP, virtual resources are decoded strictly because an ignored field would go unnoticed.
+            return bodies.decode_body(orjson.dumps(content), "json", resource_type, field_validation.STRICT)[0]
+        decoded, _ = decode.decode(content, resource_type.schema, resource_type.kind, resource_type.api_version)
         return conversion.to_storage_version(resource_type, decoded)
 
     async def get(self, resource: Resource, namespace: str, name: str) -> JsonObject:
@@ -189,16 +188,16 @@ class LocalClient(HeartbeatClient):
             lambda: deliver([None]),
             heartbeats=heartbeats,
         )
-        refusal: WatchEvent | None = None
+        error_event: WatchEvent | None = None
         try:
             queue.extend(self._initial_events(resource_type, selection, since))
         except CompactedError as error:
-            refusal = WatchEvent("ERROR", errors.resource_version_too_old(error.requested, error.oldest).status())
+            error_event = WatchEvent("ERROR", errors.resource_version_too_old(error.requested, error.oldest).status())
         watcher.go_live()
 
         async def events() -> AsyncIterator[WatchEvent]:
-            if refusal is not None:
-                yield refusal
+            if error_event is not None:
+                yield error_event
                 return
             while True:
                 while queue:
@@ -219,8 +218,8 @@ class LocalClient(HeartbeatClient):
         store = self._registry.store
         if not since:
             return [("ADDED", stored) for stored in list_page(store, resource_type, selection).items]
-        seen = (selection.transition(event) for event in store.events_since(resource_type.group_resource, since))
-        return [step for step in seen if step is not None]
+        transitions = (selection.transition(event) for event in store.events_since(resource_type.group_resource, since))
+        return [step for step in transitions if step is not None]
 
     async def create(
         self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "", name: str = ""
@@ -234,10 +233,10 @@ class LocalClient(HeartbeatClient):
             return self._copy(resource_type, await self._registry.virtual.create(request, decoded))
         if not resource_type.stored:
             registry = self._registry
-            answering = registry.virtual.get_post_handler(resource_type)
-            if answering is not None:
-                answer: JsonObject = orjson.loads(orjson.dumps(await answering(request, decoded)))
-                return answer
+            handler = registry.virtual.get_post_handler(resource_type)
+            if handler is not None:
+                response: JsonObject = orjson.loads(orjson.dumps(await handler(request, decoded)))
+                return response
             tokens = BearerTokenAuthenticator(None, registry.clock.now, registry.lookup, registry.signing_key)
             context = reviews.ReviewContext(self._user, registry.clock.timestamp(), registry.authorizer, tokens)
             return reviews.review(resource_type, decoded, context)
@@ -253,8 +252,8 @@ class LocalClient(HeartbeatClient):
         return await subresources.update(self._registry, request, obj)
 
     async def _update_virtual(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
-        answer: JsonObject = orjson.loads(orjson.dumps(await self._registry.virtual.update(request, obj)))
-        return answer
+        response: JsonObject = orjson.loads(orjson.dumps(await self._registry.virtual.update(request, obj)))
+        return response
 
     def heartbeat_writer(
         self, resource: Resource, namespace: str, name: str, version: str, heartbeat: Heartbeat
@@ -264,7 +263,7 @@ class LocalClient(HeartbeatClient):
         stored = self._registry.store.get(resource_type.group_resource, request.key)
         entries = stored.object()["metadata"].get("managedFields") if stored is not None else None
         if entries and entries[-1]["manager"] != self._field_manager:
-            return None  # others have written since: this write is to be told of after theirs
+            return None  # another manager wrote last, so managedFields must be reordered
         writer = self._registry.store.heartbeat_writer(
             resource_type.group_resource, request.key, int(version), heartbeat
         )
@@ -287,9 +286,9 @@ class LocalClient(HeartbeatClient):
         resource_type = self._resolve_type(resource, "patch")
         request = self._build_request(resource_type, namespace, name, subresource)
         if not resource_type.stored and not subresource:
-            own = bodies.create_patcher(orjson.dumps(patch), PATCHES[kind], resource_type)
+            virtual_patcher = bodies.create_patcher(orjson.dumps(patch), PATCHES[kind], resource_type)
             current = self._registry.get(request).object()
-            return await self._update_virtual(request, own.apply(current, field_validation.STRICT)[0])
+            return await self._update_virtual(request, virtual_patcher.apply(current, field_validation.STRICT)[0])
         sub = resource_type.subresource(subresource)
         scale = (
             bodies.build_body_type(sub.group, sub.version, sub.kind)
@@ -298,15 +297,15 @@ class LocalClient(HeartbeatClient):
         )
         patcher = bodies.create_patcher(orjson.dumps(patch), PATCHES[kind], scale or resource_type)
 
-        def change(current: JsonObject) -> JsonObject:
+        def apply_patch(current: JsonObject) -> JsonObject:
             return patcher.apply(current, field_validation.IGNORE, subresource)[0]
 
         if scale is not None:
-            return await subresources.put_scale(self._registry, request, change)
+            return await subresources.put_scale(self._registry, request, apply_patch)
         result = await self._registry.patch(
             request,
             lambda current: conversion.to_storage_version(
-                resource_type, change(conversion.from_storage_version(resource_type, current))
+                resource_type, apply_patch(conversion.from_storage_version(resource_type, current))
             ),
         )
         return self._copy(resource_type, result)
@@ -315,9 +314,9 @@ class LocalClient(HeartbeatClient):
         self, resource: Resource, namespace: str, name: str, *, options: Mapping[str, Any] | None = None
     ) -> JsonObject:
         resource_type = self._resolve_type(resource)
-        wanted = parse_delete_options({}, dict(options) if options is not None else None)
-        doing = self._registry if resource_type.stored else self._registry.virtual
-        result = await doing.delete(self._build_request(resource_type, namespace, name), wanted)
+        delete_options = parse_delete_options({}, dict(options) if options is not None else None)
+        backend = self._registry if resource_type.stored else self._registry.virtual
+        result = await backend.delete(self._build_request(resource_type, namespace, name), delete_options)
         if result.removed and not resource_type.strategy.returns_deleted:
             return success_status(resource_type, name, result.object())
         return self._copy(resource_type, result)

@@ -1,9 +1,8 @@
-"""Which requests a webhook or an admission policy is for: rules, scope, selectors, equivalent resources.
+"""Match requests against the rules and selectors of admission webhooks and policies.
 
-What is matched is compiled once per revision of a webhook, policy or binding (`build_webhook_matcher`,
-`build_policy_matcher`), and then asked for every write.  Order and words are upstream's
-`apiserver/pkg/admission/plugin/policy/matching` and `plugin/webhook/predicates`.  What CEL conditions say is not this
-module's business.
+A matcher is compiled once per revision of a webhook, policy or binding, and evaluated on every write. The logic follows
+upstream's `apiserver/pkg/admission/plugin/policy/matching` and `plugin/webhook/predicates`. CEL match conditions are
+evaluated separately.
 """
 
 from __future__ import annotations
@@ -29,14 +28,18 @@ EXEMPT_RESOURCES = frozenset(
         "validatingwebhookconfigurations",
     )
 )
-"""(group, plural) of what webhooks are never asked about, or nobody could repair a wrong one."""
+"""Group-resources that are never sent to webhooks, so that a broken configuration can always be fixed."""
 
 
 class AdmissionAttributes(Protocol):
-    """A request as admission sees it.
+    """The request attributes that admission matches on.
 
-    resource_type, subresource: what the path says.  operation: CREATE, UPDATE, DELETE or CONNECT.  namespace: "" for
-    what is in none.  name: "" where it is not known yet.  obj: None for a delete; old: None for a create.
+    Attributes:
+        operation: CREATE, UPDATE, DELETE or CONNECT.
+        namespace: Empty for a cluster-scoped object.
+        name: Empty if the name has not been generated yet.
+        obj: The new object, or None for a delete.
+        old: The existing object, or None for a create.
     """
 
     @property
@@ -56,7 +59,7 @@ class AdmissionAttributes(Protocol):
 
 
 class EquivalentResourceMapper:
-    """The rows that show the same objects as another, found again only after the table has changed."""
+    """Cached lookup of the resource types that serve the same stored objects."""
 
     def __init__(self, table: ResourceTable) -> None:
         self._table = table
@@ -64,21 +67,23 @@ class EquivalentResourceMapper:
         self._cache: dict[tuple[str, str], list[ResourceType]] = {}
 
     def find(self, resource_type: ResourceType, subresource: str) -> Sequence[ResourceType]:
-        """The others that have the subresource too, in the order of the table."""
+        """Return the other resource types that share this type's storage and have the given subresource."""
         if self._table_version != self._table.changed:
             self._table_version = self._table.changed
             self._cache = {}
-            for each in self._table:
-                if each.stored:
-                    self._cache.setdefault(each.group_resource, []).append(each)
-        there = self._cache.get(resource_type.group_resource, ())
+            for other in self._table:
+                if other.stored:
+                    self._cache.setdefault(other.group_resource, []).append(other)
+        candidates = self._cache.get(resource_type.group_resource, ())
         return [
-            each for each in there if each is not resource_type and (not subresource or each.subresource(subresource))
+            other
+            for other in candidates
+            if other is not resource_type and (not subresource or other.subresource(subresource))
         ]
 
 
 class Rule(NamedTuple):
-    """A RuleWithOperations, or with names a NamedRuleWithOperations.  resources: (plural, subresource) pairs."""
+    """A parsed RuleWithOperations or NamedRuleWithOperations. `resources` holds (plural, subresource) pairs."""
 
     operations: frozenset[str]
     groups: frozenset[str]
@@ -89,7 +94,7 @@ class Rule(NamedTuple):
 
     @classmethod
     def from_json(cls, rule: JsonObject) -> Rule:
-        pairs = (each.partition("/") for each in rule.get("resources") or ())
+        pairs = (resource.partition("/") for resource in rule.get("resources") or ())
         return cls(
             frozenset(rule.get("operations") or ()),
             frozenset(rule.get("apiGroups") or ()),
@@ -100,7 +105,7 @@ class Rule(NamedTuple):
         )
 
     def matches(self, request: AdmissionAttributes, resource_type: ResourceType) -> bool:
-        """Whether it is for a request that is seen as one for `resource_type`."""
+        """Return whether the rule matches the request when it is treated as a request for `resource_type`."""
         return (
             self.covers(resource_type, request.subresource, request.operation)
             and self._matches_scope(request)
@@ -108,7 +113,7 @@ class Rule(NamedTuple):
         )
 
     def covers(self, resource_type: ResourceType, subresource: str, operation: str) -> bool:
-        """Whether it is for such requests, as far as that follows from the type alone."""
+        """Return whether the rule applies to this resource and operation, ignoring scope and names."""
         return (
             _matches_or_wildcard(self.operations, operation)
             and _matches_or_wildcard(self.groups, resource_type.group)
@@ -117,27 +122,27 @@ class Rule(NamedTuple):
         )
 
     def _matches_resource(self, plural: str, subresource: str) -> bool:
-        wanted = self.resources
+        allowed = self.resources
         return (
-            (plural, subresource) in wanted
-            or ("*", subresource) in wanted
-            or (plural, "*") in wanted
-            or ("*", "*") in wanted
+            (plural, subresource) in allowed
+            or ("*", subresource) in allowed
+            or (plural, "*") in allowed
+            or ("*", "*") in allowed
         )
 
     def _matches_scope(self, request: AdmissionAttributes) -> bool:
         if self.scope == "*":
             return True
-        inside = bool(request.namespace) and request.resource_type.group_resource != NAMESPACES
-        return inside == (self.scope == "Namespaced")
+        namespaced = bool(request.namespace) and request.resource_type.group_resource != NAMESPACES
+        return namespaced == (self.scope == "Namespaced")
 
 
-def _matches_or_wildcard(wanted: frozenset[str], one: str) -> bool:
-    return one in wanted or "*" in wanted
+def _matches_or_wildcard(allowed: frozenset[str], value: str) -> bool:
+    return value in allowed or "*" in allowed
 
 
 class RequestMatcher(NamedTuple):
-    """What a webhook, a policy or a binding is for.  rules: None for everything that is not excluded."""
+    """The match criteria of a webhook, policy or binding. If `rules` is None, any resource not excluded matches."""
 
     rules: tuple[Rule, ...] | None
     excluded: tuple[Rule, ...]
@@ -148,26 +153,26 @@ class RequestMatcher(NamedTuple):
     def match_type(
         self, request: AdmissionAttributes, equivalents: EquivalentResourceMapper, cluster: ObjectReader
     ) -> ResourceType | None:
-        """The row as which the request is matched: its own or an equivalent one; None: it is not.
+        """Return the resource type (requested or equivalent) under which the request matches, or None.
 
-        Raises ApiError 404 where the labels of a namespace decide that does not exist, and all else matches.
+        Raises:
+            ApiError: 404 if the result depends on the labels of a namespace that does not exist.
         """
         if not self._selects_object(request):
             return None
         if self._first_match(self.excluded, request, equivalents) is not None:
             return None
-        found = request.resource_type if self.rules is None else self._first_match(self.rules, request, equivalents)
-        return found if found is not None and self._selects_namespace(request, cluster) else None
+        matched = request.resource_type if self.rules is None else self._first_match(self.rules, request, equivalents)
+        return matched if matched is not None and self._selects_namespace(request, cluster) else None
 
     def could_match(
         self, resource_type: ResourceType, subresource: str, operation: str, equivalents: EquivalentResourceMapper
     ) -> bool:
-        """Whether any request of this kind could be matched: what `resource_type` decides for one, asked once for
-        all."""
+        """Return whether any request for this resource and operation could match, regardless of the object."""
         if self.rules is None:
             return True
-        rows = [resource_type, *(equivalents.find(resource_type, subresource) if self.equivalent else ())]
-        return any(rule.covers(one, subresource, operation) for rule in self.rules for one in rows)
+        candidates = [resource_type, *(equivalents.find(resource_type, subresource) if self.equivalent else ())]
+        return any(rule.covers(candidate, subresource, operation) for rule in self.rules for candidate in candidates)
 
     def _first_match(
         self, rules: Iterable[Rule], request: AdmissionAttributes, equivalents: EquivalentResourceMapper
@@ -184,42 +189,42 @@ class RequestMatcher(NamedTuple):
         return self.objects.matches_all or _selects(self.objects, request.obj) or _selects(self.objects, request.old)
 
     def _selects_namespace(self, request: AdmissionAttributes, cluster: ObjectReader) -> bool:
-        itself = request.resource_type.group_resource == NAMESPACES
-        if self.namespaces.matches_all or not (itself or request.namespace):
+        is_namespace = request.resource_type.group_resource == NAMESPACES
+        if self.namespaces.matches_all or not (is_namespace or request.namespace):
             return True
-        if itself and not request.subresource and request.operation in ("CREATE", "UPDATE"):
+        if is_namespace and not request.subresource and request.operation in ("CREATE", "UPDATE"):
             return _selects(self.namespaces, request.obj)
         return _selects(self.namespaces, get_namespace(request, cluster))
 
 
 def namespace_name(request: AdmissionAttributes) -> str:
-    """The namespace that a request is in, as admission tells it: a Namespace is in itself; "" for none."""
+    """Return the request's namespace for admission. For a Namespace object, this is its own name."""
     return request.namespace or (request.name if request.resource_type.group_resource == NAMESPACES else "")
 
 
 def get_namespace(request: AdmissionAttributes, cluster: ObjectReader) -> JsonObject:
-    """The stored Namespace that a request is in (or about); raises ApiError 404."""
+    """Return the request's Namespace object, or raise a 404 ApiError."""
     name = namespace_name(request)
-    found = cluster.get(NAMESPACES, "", name)
-    if found is None:
+    namespace = cluster.get(NAMESPACES, "", name)
+    if namespace is None:
         raise not_found("", "namespaces", name)
-    return found
+    return namespace
 
 
 def _selects(selector: LabelSelector, obj: JsonObject | None) -> bool:
-    """What has no metadata (options of a connection) is never selected."""
+    """Return whether the selector matches. Objects without metadata, such as connect options, never do."""
     if obj is None or "metadata" not in obj:
         return False
     return selector.matches((obj["metadata"] or {}).get("labels") or {})
 
 
 def build_webhook_matcher(webhook: JsonObject) -> RequestMatcher:
-    """One of the `webhooks` of a configuration, with its defaults; without rules it is for nothing."""
+    """Compile a defaulted webhook entry. A webhook without rules matches nothing."""
     return _build_matcher(webhook, tuple(map(Rule.from_json, webhook.get("rules") or ())))
 
 
 def build_policy_matcher(match: JsonObject) -> RequestMatcher:
-    """MatchResources of a policy or binding, with its defaults; without resourceRules it is for everything."""
+    """Compile the defaulted MatchResources of a policy or binding. Without resourceRules, all resources match."""
     return _build_matcher(match, tuple(map(Rule.from_json, match.get("resourceRules") or ())) or None)
 
 

@@ -1,10 +1,4 @@
-"""One write as webhooks and admission policies see it, and what the registry expects of these.
-
-The registry makes an `AdmissionRequest` of each write that concerns anybody (`apiserver/registry/dynamic_admission`);
-policies (`apiserver/admission/policy`) look at it and decide at once, webhooks (`apiserver/admission/webhook`,
-`apiserver/admission/webhook/`) are sent a review of it.
-Objects are kept as they are stored, without apiVersion and kind; `shown` gives them as any version shows them.
-"""
+"""The request passed to admission policies and webhooks, and the interface for dispatching policies."""
 
 from __future__ import annotations
 
@@ -27,12 +21,19 @@ NAMESPACES = ("", "namespaces")
 
 @dataclass(slots=True)
 class AdmissionRequest:
-    """resource_type: the type in the version asked for.  operation: CREATE, UPDATE, DELETE or CONNECT.  name: "" where
-    it is yet to be made up.  options: the request's options as JSON (`CreateOptions`, …), with apiVersion and kind.
+    """A write that is passing through dynamic admission.
 
-    obj: the object wanted, None for a DELETE.  old: the current one, None for a CREATE; never to be changed.
-    body: the type of these two where it is not the row's, such as Scale, Binding and Eviction; kept as shown then.
-    changes: how often `obj` has become another one.  notes: what plugins remember of this request, by their own keys.
+    `obj` and `old` are in their storage version, without apiVersion and kind.
+
+    Attributes:
+        resource_type: The resource type, in the requested version.
+        name: Empty if the name has not been generated yet.
+        options: The request's `CreateOptions` or equivalent, with apiVersion and kind.
+        obj: The new object, or None for a DELETE.
+        old: The existing object, or None for a CREATE. It must not be modified.
+        body: The type of `obj` and `old` if it differs from the resource's, such as Scale. It is never converted.
+        changes: Number of times that `obj` has been replaced.
+        plugin_state: Per-request state of admission plugins, each under its own key.
     """
 
     resource_type: ResourceType
@@ -49,40 +50,41 @@ class AdmissionRequest:
     old: JsonObject | None = None
     body: ResourceType | None = None
     changes: int = 0
-    notes: dict[str, Any] = field(default_factory=dict)
+    plugin_state: dict[str, Any] = field(default_factory=dict)
 
     def versioned_object(self, resource_type: ResourceType | None = None) -> JsonObject | None:
-        """The object wanted with apiVersion and kind, as a version shows it (the one asked for); None: there is none.
+        """Return `obj` with apiVersion and kind, in the given version or else the requested one.
 
-        Below its first level it is shared: never change it.
+        Nested values are shared and must not be modified.
         """
         return self._to_version(self.obj, resource_type)
 
     def versioned_old_object(self, resource_type: ResourceType | None = None) -> JsonObject | None:
-        """The current object, likewise."""
+        """Return `old` in the same form as `versioned_object`."""
         return self._to_version(self.old, resource_type)
 
     def object_type(self, resource_type: ResourceType | None = None) -> ResourceType:
-        """The type of what `shown` answers."""
+        """Return the type of the object that `versioned_object` returns."""
         return self.body or resource_type or self.resource_type
 
     def _to_version(self, obj: JsonObject | None, resource_type: ResourceType | None) -> JsonObject | None:
         if obj is None:
             return None
-        of = self.object_type(resource_type)
-        content = conversion.from_storage_version(of, obj) if self.body is None else obj
-        return {"kind": of.kind, "apiVersion": of.api_version, **content}
+        object_type = self.object_type(resource_type)
+        content = conversion.from_storage_version(object_type, obj) if self.body is None else obj
+        return {"kind": object_type.kind, "apiVersion": object_type.api_version, **content}
 
-    def change(self, made: JsonObject, resource_type: ResourceType | None = None) -> bool:
-        """Take another object, in the form of `shown`: it is decoded and gets its defaults.  Whether it is another.
+    def change(self, mutated: JsonObject, resource_type: ResourceType | None = None) -> bool:
+        """Replace `obj` with a mutated versioned object, and return whether it changed.
 
-        Fields that the schema does not know are dropped.  Raises ApiError 500 for what is no such object (upstream).
+        The object is decoded and defaulted, and unknown fields are dropped. As in upstream, an object that cannot be
+        decoded raises a 500 ApiError.
         """
-        of = self.object_type(resource_type)
-        plain = {name: value for name, value in made.items() if name not in ("apiVersion", "kind")}
-        obj = _decode(plain, of)
+        object_type = self.object_type(resource_type)
+        content = {name: value for name, value in mutated.items() if name not in ("apiVersion", "kind")}
+        obj = _decode(content, object_type)
         if self.body is None:
-            obj = conversion.to_storage_version(of, obj)
+            obj = conversion.to_storage_version(object_type, obj)
             self.resource_type.strategy.default(obj)
         if obj == self.obj:
             return False
@@ -91,28 +93,27 @@ class AdmissionRequest:
         return True
 
     def namespace_object(self) -> JsonObject | None:
-        """The namespace of the object (for a Namespace: itself as it is now); None for what is in none."""
+        """Return the stored Namespace that the request is in or is about, if any."""
         name = self.namespace
         if self.resource_type.group_resource == NAMESPACES:
             name = self.name
-        found = self.cluster.get(NAMESPACES, "", name) if name else None
-        return None if found is None else {"kind": "Namespace", "apiVersion": "v1", **found}
+        namespace = self.cluster.get(NAMESPACES, "", name) if name else None
+        return None if namespace is None else {"kind": "Namespace", "apiVersion": "v1", **namespace}
 
 
-def _decode(plain: JsonObject, resource_type: ResourceType) -> JsonObject:
+def _decode(content: JsonObject, resource_type: ResourceType) -> JsonObject:
     if not resource_type.schema:
-        return decode_custom(plain, resource_type.kind, resource_type)[0]
+        return decode_custom(content, resource_type.kind, resource_type)[0]
     try:
-        return decode_value(plain, resource_type.schema)[0]
+        return decode_value(content, resource_type.schema)[0]
     except DecodeError as error:
         raise errors.internal_error(str(error)) from None
 
 
 class PolicyDispatcher(Protocol):
-    """Policies of one kind of admission, all that there are; they decide without waiting for anything.
+    """Interface for evaluating admission policies synchronously.
 
-    active: whether there are any.  handles: whether any could be for this operation on this type, to be answered at
-    once.  Both are asked for every write.
+    `active` (whether any policies exist) and `handles` (whether any could match) run on every write and must be cheap.
     """
 
     @property
@@ -120,14 +121,14 @@ class PolicyDispatcher(Protocol):
 
     def handles(self, resource_type: ResourceType, subresource: str, operation: str) -> bool: ...
 
-    def mutate(self, request: AdmissionRequest, *, again: bool) -> Sequence[str]:
-        """Change the object (`request.change`); answers warnings, raises ApiError to refuse.
+    def mutate(self, request: AdmissionRequest, *, reinvocation: bool) -> Sequence[str]:
+        """Mutate the request's object and return warnings. Raise ApiError to deny the request.
 
-        again: somebody has changed the object since the first time: only who wants to be asked again is.
+        On reinvocation, only policies whose reinvocationPolicy is IfNeeded run.
         """
 
     def validate(self, request: AdmissionRequest) -> Sequence[str]:
-        """Answers warnings, raises ApiError to refuse."""
+        """Validate the request and return warnings. Raise ApiError to deny it."""
 
 
 def group_version_kind(resource_type: ResourceType) -> JsonObject:

@@ -21,21 +21,20 @@ from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.apiserver.server.exposure import warn_if_world_readable
 from kube32_sim.options import OptionError, ServeOptions
 
-# The lines of a token file, taken apart: CSV as Go's `encoding/csv` has it, but that no field goes over lines. A quote
-# that is left open would hand one user the groups of the next, so nothing here is guessed at.
+# Token files use Go's CSV dialect without multiline fields. Parsing is strict because an unclosed quote could give one
+# user the groups of the next.
 
 _VALID_QUOTING = re.compile(r'(?: *+(?:"(?:[^"]|"")*+"|[^",]*+)(?:,|$))*+')
-"""Lines in which quotes are around whole fields; Python's reader takes those within a field for letters."""
-_CONTROL_CATEGORIES = ("Cc", "Zl", "Zp")
-"""Unicode's categories of what commands a terminal or ends a line."""
+"""Matches lines whose quotes enclose whole fields. Python's csv module would accept stray quotes."""
+_CONTROL_CATEGORIES = ("Cc", "Zl", "Zp")  # Unicode control characters and line separators
 
 
 class LineError(ValueError):
-    """A line that is not what it should be; the message begins with its number."""
+    """A line of a token file is malformed. The message starts with the line number."""
 
 
 def parse_records(text: str) -> Iterator[tuple[int, list[str]]]:
-    """(number of the line, its fields) of each that is neither empty nor a comment (`#`).  Raises LineError."""
+    """Yield the number and fields of each line that is not blank or a `#` comment. Raise LineError if malformed."""
     for number, line in enumerate(text.replace("\r\n", "\n").split("\n"), 1):
         if not line.strip() or line.lstrip().startswith("#"):
             continue
@@ -47,83 +46,84 @@ def parse_records(text: str) -> Iterator[tuple[int, list[str]]]:
 
 def _split_fields(line: str) -> list[str]:
     if _VALID_QUOTING.fullmatch(line) is None:
-        raise ValueError('a quote (") is left open, or is not around a whole field')
+        raise ValueError('a quote (") is not closed or does not enclose a whole field')
     if _has_control_characters(line.replace("\t", " ")):
-        raise ValueError("control characters in it")
+        raise ValueError("contains control characters")
     (fields,) = csv.reader([line], skipinitialspace=True, strict=True)
     if any("\t" in field.strip(" \t") for field in fields):
-        raise ValueError("a tab in a field")
+        raise ValueError("a field contains a tab")
     return fields
 
 
 def _has_control_characters(text: str) -> bool:
-    """Whether there is anything in it that cannot be seen and is no space."""
-    return any(unicodedata.category(letter) in _CONTROL_CATEGORIES for letter in text)
+    return any(unicodedata.category(char) in _CONTROL_CATEGORIES for char in text)
 
 
 log = logging.getLogger(__name__)
 
 
 class TokenFileError(OptionError):
-    """A token file that cannot be used; the message names file and line."""
+    """The token file is unreadable or invalid."""
 
 
 def read_tokens(path: Path) -> dict[bytes, User]:
-    """`token,user,uid,"group1,group2"` a line, as kube-apiserver's --token-auth-file."""
+    """Read a file of `token,user,uid,"group1,group2"` lines, like kube-apiserver's --token-auth-file."""
     try:
         text = read_with_timeout(path).decode("utf-8-sig")
     except OSError as error:
         raise TokenFileError(f"--token-file {path}: {error.strerror}") from error
     except UnicodeDecodeError as error:
-        raise TokenFileError(f"--token-file {path}: no UTF-8 text") from error
+        raise TokenFileError(f"--token-file {path}: not valid UTF-8") from error
     tokens: dict[bytes, User] = {}
     try:
         for number, record in parse_records(text):
             token, user = _parse_record(record, number)
-            if token in tokens:  # as upstream: told, and the last one counts
-                log.warning("--token-file %s, line %d: the token of %s again", path, number, tokens[token].name)
-            if any(map(str.strip, record[4:])):  # as upstream, they do not count
+            if token in tokens:  # as in upstream, the last entry wins
+                log.warning("--token-file %s, line %d: duplicates the token of %s", path, number, tokens[token].name)
+            if any(map(str.strip, record[4:])):  # upstream also ignores extra columns
                 log.warning(
-                    '--token-file %s, line %d: what stands behind the groups is ignored; several are "quoted,together"',
+                    '--token-file %s, line %d: extra columns are ignored; quote multiple groups as "group1,group2"',
                     path, number,
                 )  # fmt: skip
             tokens[token] = user
     except LineError as error:
         raise TokenFileError(f"--token-file {path}, {error}") from error
     if not tokens:
-        raise TokenFileError(f"--token-file {path}: no tokens in it")
+        raise TokenFileError(f"--token-file {path}: the file contains no tokens")
     warn_if_world_readable("--token-file", path)
     return tokens
 
 
 def select_kubeconfig_token(tokens: Mapping[bytes, User], options: ServeOptions) -> bytes:
-    """Whose is put into the kubeconfig: an administrator's, or where there is none, which is told, the first."""
+    """Return the token for the generated kubeconfig: the first administrator's, or else the first user's."""
     admins = [token for token, user in tokens.items() if "system:masters" in user.groups]
     if admins:
         return admins[0]
     token, user = next(iter(tokens.items()))
     if options.authorization_mode and "AlwaysAllow" not in options.authorization_modes:
         log.warning(
-            "--token-file %s: nobody there is in the group system:masters: with --authorization-mode=%s nobody "
-            "administers this simulator, unless a certificate or a stored binding lets him; the kubeconfig is %s's",
+            "--token-file %s: no user is in the group system:masters, so with --authorization-mode=%s there is no "
+            "administrator unless a certificate or stored binding provides one; the kubeconfig uses %s",
             options.token_file, options.authorization_mode, escape_unprintable(user.name),
         )  # fmt: skip
     return token
 
 
 def _parse_record(record: Sequence[str], number: int) -> tuple[bytes, User]:
-    """(token, user) of one line's fields; LineError where they are not what they should be."""
-    token, name, uid, *more = [*map(str.strip, record), "", ""]
+    """Convert a line's fields to a token and a user, or raise LineError."""
+    token, name, uid, *rest = [*map(str.strip, record), "", ""]
     if len(record) < 3 or not token or not name:
         raise LineError(f'line {number}: expected token,user,uid[,"group1,group2"]')
-    groups = tuple(group.strip() for group in more[0].split(",") if group.strip())
+    groups = tuple(group.strip() for group in rest[0].split(",") if group.strip())
     return token.encode(), User(name, uid, (*groups, "system:authenticated"))
 
 
 class Authenticator:
-    """Of a server; where its tokens are of no file, everybody is an administrator who shows none.
+    """Authenticator for HTTP requests. Without a token file, a request without credentials is an administrator's.
 
-    certificates: None where none are asked for.  origins: from where a page may call; None: from everywhere.
+    Args:
+        certificates: Client certificate authenticator, or None if certificates are not requested.
+        origins: Filter for browser origins, or None to allow all.
     """
 
     def __init__(
@@ -137,14 +137,15 @@ class Authenticator:
         self._origins = origins
 
     def check_origin(self, request: web.BaseRequest) -> None:
-        """Raises ApiError 403 for a page of somebody else."""
+        """Raise a 403 ApiError if the request comes from a web page whose origin is not allowed."""
         if self._origins is not None:
             self._origins.check(request)
 
     def authenticate(self, request: web.BaseRequest) -> User:
-        """Who sent a request; ApiError 403 for a page of somebody else, 401 for credentials that are not good.
+        """Return the user who sent a request. As in upstream, a valid certificate takes precedence over a token.
 
-        As upstream, a certificate comes first, and who has shown a good one needs no token.
+        Raises:
+            ApiError: 401 for invalid credentials, or 403 for a disallowed origin.
         """
         self.check_origin(request)
         authorization = request.headers.get("Authorization")
@@ -153,20 +154,20 @@ class Authenticator:
         try:
             user = self._certificates.authenticate(request.transport)
         except ValueError:
-            user = self._authenticate_token(authorization)  # which may be a good one
+            user = self._authenticate_token(authorization)  # the token may still be valid
             if user.anonymous:
                 raise errors.unauthorized() from None
         return user or self._authenticate_token(authorization)
 
     def _authenticate_token(self, authorization: str | None) -> User:
         scheme, _, token = (authorization or "").partition(" ")
-        token = token.strip() if scheme.lower() == "bearer" else ""  # as upstream: nobody knows another scheme
-        open_to_all = self.tokens.static is None
+        token = token.strip() if scheme.lower() == "bearer" else ""  # upstream ignores other schemes
+        no_token_file = self.tokens.static is None
         if not token:
-            return ADMIN if open_to_all else ANONYMOUS
-        known = self.tokens.known(token)
-        if known is None and open_to_all:
+            return ADMIN if no_token_file else ANONYMOUS
+        result = self.tokens.authenticate_token(token)
+        if result is None and no_token_file:
             return ADMIN
-        if known is None or known.user is None:
+        if result is None or result.user is None:
             raise errors.unauthorized()
-        return known.user
+        return result.user

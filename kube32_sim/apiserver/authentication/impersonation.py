@@ -1,7 +1,7 @@
-"""Acting as somebody else: `Impersonate-User` and its companions, as `kubectl --as` sends them.
+"""Handle the `Impersonate-*` headers that `kubectl --as` sends.
 
-Who may not `impersonate` may be allowed to do it for some requests only (constrained impersonation): with the verb
-`impersonate-on:MODE:VERB` for what is asked, and `impersonate:MODE` for whom he acts as.
+A user without the `impersonate` verb can still use constrained impersonation, which requires `impersonate-on:MODE:VERB`
+on the requested resource and `impersonate:MODE` on the impersonated identity.
 """
 
 from __future__ import annotations
@@ -24,8 +24,7 @@ EXTRA_PREFIX = "impersonate-extra-"
 AUTHENTICATION_GROUP = "authentication.k8s.io"
 _AUTHENTICATED = "system:authenticated"
 NODE_USER_PREFIX, NODES_GROUP = "system:node:", "system:nodes"
-NODE_NAME_KEY = "authentication.kubernetes.io/node-name"
-"""In the extra of a ServiceAccount: where the pod runs that its token is bound to."""
+NODE_NAME_KEY = "authentication.kubernetes.io/node-name"  # user extra: the node of a token's bound pod
 
 
 def is_requested(headers: CIMultiDictProxy[str]) -> bool:
@@ -33,7 +32,7 @@ def is_requested(headers: CIMultiDictProxy[str]) -> bool:
 
 
 class ImpersonatedUser(NamedTuple):
-    """Whom somebody wants to act as.  account: namespace and name where it is a ServiceAccount.  node: where one."""
+    """The identity to impersonate. `account` is a ServiceAccount's (namespace, name), and `node` is a node's name."""
 
     user: User
     account: tuple[str, str] | None
@@ -44,31 +43,30 @@ class ImpersonatedUser(NamedTuple):
         return not (self.user.uid or self.user.groups or self.user.extra)
 
 
-def impersonate(user: User, headers: CIMultiDictProxy[str], authorizer: Authorizer, asked: Attributes) -> User:
-    """Who a request is to be taken for; ApiError 403 where the user may not act as that one.
-
-    asked: what the request is about.
-    """
-    whom = _parse_headers(headers)
-    groups: Sequence[str] = whom.user.groups
+def impersonate(
+    user: User, headers: CIMultiDictProxy[str], authorizer: Authorizer, request_attributes: Attributes
+) -> User:
+    """Return the user that the headers impersonate, or raise a 403 ApiError if `user` is not allowed to."""
+    target = _parse_headers(headers)
+    groups: Sequence[str] = target.user.groups
     try:
-        for attributes in _build_attributes(whom, "impersonate", ""):
+        for attributes in _build_attributes(target, "impersonate", ""):
             authorize(authorizer, user, attributes)
     except ApiError:
-        mode = _find_allowed_mode(user, whom, authorizer, asked)
+        mode = _find_allowed_mode(user, target, authorizer, request_attributes)
         if not mode:
             raise
-        if whom.node:
+        if target.node:
             groups = [NODES_GROUP]
-    if whom.account and not groups:
-        groups = service_account_groups(whom.account[0])
-    return replace(whom.user, groups=_add_implicit_group(whom.user.name, groups))
+    if target.account and not groups:
+        groups = service_account_groups(target.account[0])
+    return replace(target.user, groups=_add_implicit_group(target.user.name, groups))
 
 
 def _parse_headers(headers: CIMultiDictProxy[str]) -> ImpersonatedUser:
     name = _sanitize_header(headers.get("Impersonate-User", ""))
     if not name:
-        raise errors.bad_request("impersonating a group, a uid or extra fields needs Impersonate-User beside them")
+        raise errors.bad_request("impersonating a group, a uid or extra fields requires the Impersonate-User header")
     extra: dict[str, list[str]] = {}
     for header, value in headers.items():
         if header.lower().startswith(EXTRA_PREFIX):
@@ -85,14 +83,14 @@ def _parse_headers(headers: CIMultiDictProxy[str]) -> ImpersonatedUser:
 
 
 def _sanitize_header(header: str) -> str:
-    """A header that is no UTF-8 as it is shown in an answer."""
+    """Replace invalid UTF-8 so that the header value can appear in a response."""
     return header.encode("utf-8", "surrogateescape").decode("utf-8", "replace")
 
 
 def _find_allowed_mode(
     user: User, impersonated: ImpersonatedUser, authorizer: Authorizer, attributes: Attributes
 ) -> str:
-    """The first mode of constrained impersonation that allows it; "" for none."""
+    """Return the first constrained impersonation mode that allows the request, or an empty string."""
     return next(
         (
             mode
@@ -122,21 +120,21 @@ def _is_mode_allowed(
     verb = f"impersonate-on:{mode}:{attributes.verb}"
     if not authorizer.decide(user, attributes._replace(verb=verb)).allowed:
         return False
-    wanted = list(_build_attributes(impersonated, f"impersonate:{mode}", AUTHENTICATION_GROUP))
-    if mode == "associated-node":  # which of them it is has been looked at
-        wanted = [each._replace(name="*") for each in wanted]
-    return all(authorizer.decide(user, each).allowed for each in wanted)
+    required = list(_build_attributes(impersonated, f"impersonate:{mode}", AUTHENTICATION_GROUP))
+    if mode == "associated-node":  # `_candidate_modes` has already checked the node name
+        required = [permission._replace(name="*") for permission in required]
+    return all(authorizer.decide(user, permission).allowed for permission in required)
 
 
 def _split_service_account(name: str) -> tuple[str, str] | None:
-    """(namespace, name) of the ServiceAccount of that user name."""
+    """Return the (namespace, name) in a ServiceAccount username, or None for other users."""
     namespace, colon, account = name.removeprefix(SERVICE_ACCOUNT_PREFIX).partition(":")
-    whole = name.startswith(SERVICE_ACCOUNT_PREFIX) and colon and namespace and account and ":" not in account
-    return (namespace, account) if whole else None
+    valid = name.startswith(SERVICE_ACCOUNT_PREFIX) and colon and namespace and account and ":" not in account
+    return (namespace, account) if valid else None
 
 
 def _build_attributes(impersonated: ImpersonatedUser, verb: str, group: str) -> Iterator[Attributes]:
-    """group: of users, groups and accounts.  Nodes are users where the group is the core one, as they ever were."""
+    """Yield the permissions in API group `group` that impersonation needs. The core group treats nodes as users."""
     user = impersonated.user
     if impersonated.account is not None:
         namespace, name = impersonated.account
@@ -145,8 +143,8 @@ def _build_attributes(impersonated: ImpersonatedUser, verb: str, group: str) -> 
         yield Attributes(verb, group, "v1", "nodes", name=impersonated.node)
     else:
         yield Attributes(verb, group, "v1", "users", name=user.name)
-    for each in user.groups:
-        yield Attributes(verb, group, "v1", "groups", name=each)
+    for user_group in user.groups:
+        yield Attributes(verb, group, "v1", "groups", name=user_group)
     for key, values in user.extra.items():
         for value in values:
             yield Attributes(verb, AUTHENTICATION_GROUP, "v1", "userextras", key, name=value)
@@ -155,8 +153,8 @@ def _build_attributes(impersonated: ImpersonatedUser, verb: str, group: str) -> 
 
 
 def _add_implicit_group(name: str, groups: Sequence[str]) -> tuple[str, ...]:
-    """Everybody is known or unknown, whatever groups were asked for."""
+    """Add `system:authenticated` or `system:unauthenticated` if the requested groups lack it."""
     if name == ANONYMOUS.name:
         return tuple(groups) if UNAUTHENTICATED_GROUP in groups else (*groups, UNAUTHENTICATED_GROUP)
-    told = _AUTHENTICATED in groups or UNAUTHENTICATED_GROUP in groups
-    return tuple(groups) if told else (*groups, _AUTHENTICATED)
+    present = _AUTHENTICATED in groups or UNAUTHENTICATED_GROUP in groups
+    return tuple(groups) if present else (*groups, _AUTHENTICATED)

@@ -1,4 +1,4 @@
-"""How others verify tokens of ServiceAccounts: the provider configuration and the public key, as OpenID has them."""
+"""Serve the OpenID discovery document and the public key for verifying ServiceAccount tokens."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ CACHE_HEADERS = {"Cache-Control": "public, max-age=3600"}
 
 
 def serve_document(path: str, method: str, address: str, key: SigningKey) -> web.Response | None:
-    """The answer at one of the two paths; None elsewhere.  address: of this server, `host:port`.  key: its own."""
+    """Serve the discovery document or JWKS, or return None for other paths. `address` is the server's `host:port`."""
     if path not in (CONFIGURATION_PATH, JWKS_PATH):
         return None
     if method != "GET":

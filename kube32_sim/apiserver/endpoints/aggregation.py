@@ -1,4 +1,4 @@
-"""Other API servers that APIServices name: they are asked nothing, and who asks for what they serve is told so."""
+"""Reject requests for aggregated APIs, which the simulator does not proxy."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from kube32_sim.storage.interface import Store
 
 
 def reject_aggregated(store: Store, info: RequestInfo) -> None:
-    """501 for a path of a group, or of its version, that an APIService leaves to another server."""
+    """Raise a 501 ApiError if an APIService delegates the requested group or version to another server."""
     if info.prefix != "apis" or not info.group:
         return
     for stored in store.list(API_SERVICES):

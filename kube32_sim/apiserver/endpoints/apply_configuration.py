@@ -1,4 +1,4 @@
-"""The body of a server-side apply: an object in YAML (or JSON) that says only what its manager wants."""
+"""Parse the body of a server-side apply request, which is a partial object in YAML or JSON."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from kube32_sim.apis.apiextensions.decoding import decode_custom
 
 
 def _parse(data: bytes) -> tuple[Any, list[str]]:
-    """The document, and texts for keys that occur twice; most are JSON, which is read sooner as such."""
+    """Return the parsed document and duplicate-key messages. JSON is tried first because it parses faster."""
     from kube32_sim.apimachinery.serializer import yamltext
 
     try:
@@ -27,16 +27,16 @@ def _parse(data: bytes) -> tuple[Any, list[str]]:
         if str(error) == jsontext.MAX_DEPTH_MSG:
             raise _parse_error(error) from None
     try:
-        value, repeated = yamltext.loads(data)
+        value, duplicates = yamltext.loads(data)
         jsontext.check_limits(value)
     except (yamltext.YamlError, jsontext.JsonError) as error:
         raise _parse_error(error) from None
-    return value, repeated
+    return value, duplicates
 
 
 def _parse_error(error: Exception) -> errors.ApiError:
-    converting = "error converting YAML to JSON: " if str(error).startswith("yaml: ") else ""
-    return errors.bad_request(f"error decoding YAML: {converting}{error}")
+    prefix = "error converting YAML to JSON: " if str(error).startswith("yaml: ") else ""
+    return errors.bad_request(f"error decoding YAML: {prefix}{error}")
 
 
 def _not_an_object_error(value: Any) -> errors.ApiError:
@@ -45,41 +45,41 @@ def _not_an_object_error(value: Any) -> errors.ApiError:
     return errors.bad_request(f"error decoding YAML: error unmarshaling JSON: while decoding JSON: json: {reason}")
 
 
-def _duplicate_keys_error(repeated: list[str]) -> errors.ApiError:
-    told = "".join(f"\n  {each}" for each in repeated)
-    reason = f"error converting YAML to JSON: yaml: unmarshal errors:{told}"
+def _duplicate_keys_error(duplicates: list[str]) -> errors.ApiError:
+    details = "".join(f"\n  {message}" for message in duplicates)
+    reason = f"error converting YAML to JSON: yaml: unmarshal errors:{details}"
     return errors.bad_request(f"error strict decoding YAML: {reason}")
 
 
 class ApplyConfiguration:
-    """value: the object without apiVersion and kind.  warnings: keys that occur twice, where that is only warned of."""
+    """A parsed apply body. `value` omits apiVersion and kind, and `warnings` reports duplicate keys."""
 
     def __init__(self, data: bytes, resource_type: ResourceType, field_validation: str) -> None:
-        """Raises ApiError 400: no YAML, an object of another type, a key twice where that is refused."""
+        """Parse `data`. Raise a 400 ApiError for invalid YAML, the wrong kind, or duplicate keys in Strict mode."""
         try:
-            value, repeated = _parse(data)
+            value, duplicates = _parse(data)
         except errors.ApiError as error:
             raise errors.bad_request(
                 redact_message(error.message) if is_sensitive(resource_type) else error.message
             ) from None
         if value is not None and not isinstance(value, dict):
             raise _not_an_object_error(value)
-        if repeated and field_validation == strictness.STRICT:
-            raise _duplicate_keys_error(repeated)
+        if duplicates and field_validation == strictness.STRICT:
+            raise _duplicate_keys_error(duplicates)
         self.value: JsonObject = value or {}
-        self.warnings: list[str] = [] if field_validation == strictness.IGNORE else list(repeated)
+        self.warnings: list[str] = [] if field_validation == strictness.IGNORE else list(duplicates)
         self._resource_type = resource_type
         self._check_type(self.value.pop("apiVersion", ""), self.value.pop("kind", ""))
 
     def _check_type(self, api_version: Any, kind: Any) -> None:
         resource_type = self._resource_type
-        of, name = (part if isinstance(part, str) else "" for part in (api_version, kind))
-        if (of, name) != (resource_type.api_version, resource_type.kind):
-            group, _, version = of.rpartition("/")
+        group_version, name = (part if isinstance(part, str) else "" for part in (api_version, kind))
+        if (group_version, name) != (resource_type.api_version, resource_type.kind):
+            group, _, version = group_version.rpartition("/")
             raise errors.bad_request(f"invalid object type: {group}/{version}, Kind={name}")
 
     def decoded(self, obj: JsonObject) -> JsonObject:
-        """What applying it has made, in the row's form; raises ApiError 400 where a value is none of its type."""
+        """Decode the merged object against the resource's schema. Raise a 400 ApiError on a type mismatch."""
         resource_type = self._resource_type
         if not resource_type.schema:
             return decode_custom(obj, resource_type.kind, resource_type)[0]

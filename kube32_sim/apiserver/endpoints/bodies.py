@@ -1,7 +1,6 @@
-"""Bodies of requests, from bytes to decoded objects: JSON, YAML or protobuf, with the checks that come with them.
+"""Decode and check JSON, YAML and protobuf request bodies.
 
-`decode_body` is for creates and updates, `decode_untyped` for the options of a delete, `patcher` for patches (the work
-is done in `patch`).  Objects leave here without apiVersion and kind: a type's row says them.
+Decoded resource objects omit apiVersion and kind, which their resource type supplies.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ from kube32_sim.apiserver.endpoints.patch import Patcher
 
 __all__ = ["Patcher", "build_body_type", "create_patcher", "decode_body", "decode_untyped"]
 
-#: Kinds that a path takes in every version there is.
+# Kinds that are accepted in any API version.
 _ANY_VERSION_KINDS = ("Eviction",)
 _TYPE_META = 'struct { APIVersion string "json:\\"apiVersion,omitempty\\""; Kind string "json:\\"kind,omitempty\\"" }'
 _MAX_SUMMARY_BYTES = 30
@@ -32,31 +31,35 @@ _MAX_SUMMARY_BYTES = 30
 
 @cache
 def build_body_type(group: str, version: str, kind: str) -> ResourceType:
-    """A row for a kind that is only a body, such as Binding or Scale."""
+    """Build a ResourceType for a kind that appears only in request bodies, such as Binding or Scale."""
     key = schema.key_for(group, version, kind) or ""
     return ResourceType(group, version, kind, plural="", singular="", namespaced=True, schema=key, verbs=())
 
 
 def get_subresource_body_type(resource_type: ResourceType, sub: Subresource, data: bytes) -> ResourceType:
-    """A row for what is posted or put to a subresource.  data: the body; it says which version of an Eviction it is."""
+    """Return the type of a subresource's body. For an Eviction, `data` determines the version."""
     version = sub.version or resource_type.version
     if sub.kind == "Eviction" and b"policy/v1beta1" in data:
-        version = "v1beta1"  # old clients evict by the version that was served before
+        version = "v1beta1"  # older clients still send this version
     return build_body_type(sub.group or resource_type.group, version, sub.kind)
 
 
 def create_patcher(data: bytes, content_type: str, resource_type: ResourceType) -> Patcher:
-    """What a PATCH body does to an object; raises ApiError 415 for a kind of patch that the type does not take."""
+    """Parse a PATCH body. Raise a 415 ApiError if the resource does not support the patch type."""
     return Patcher(data, content_type, resource_type)
 
 
 def decode_body(
     data: bytes, media: str, resource_type: ResourceType, field_validation: str
 ) -> tuple[JsonObject, list[str]]:
-    """The object that a body holds, and texts of warnings.
+    """Decode the body of a create or update, and return the object and any warnings.
 
-    media: `json`, `yaml` or `protobuf`.  resource_type: the type expected.  field_validation: what to do about unknown
-    and repeated fields: Strict (refuse, 400), Warn or Ignore.  Raises ApiError.
+    Args:
+        media: `json`, `yaml` or `protobuf`.
+        field_validation: How to treat unknown and duplicate fields: Strict, Warn or Ignore.
+
+    Raises:
+        ApiError: The body is malformed, has the wrong type, or fails strict validation.
     """
     try:
         body = _read(data, media, (resource_type.api_version, resource_type.kind))
@@ -71,28 +74,27 @@ def decode_body(
     obj, unknown = _decode(body, resource_type)
     if field_validation == strictness.IGNORE:
         return obj, []
-    faults = _collect_strict_errors(body, unknown)
-    if faults and field_validation == strictness.STRICT:
+    strict_errors = _collect_strict_errors(body, unknown)
+    if strict_errors and field_validation == strictness.STRICT:
         raise decode_error(
-            resource_type.kind, resource_type.version, resource_type.kind, strictness.format_strict_error(faults)
+            resource_type.kind, resource_type.version, resource_type.kind, strictness.format_strict_error(strict_errors)
         )
-    return obj, faults
+    return obj, strict_errors
 
 
 def decode_untyped(data: bytes, media: str) -> JsonObject:
-    """The JSON object that the body of a delete holds, of whatever kind and content; raises ApiError 400."""
+    """Decode the body of a delete request without a schema. Raise a 400 ApiError if it is malformed."""
     try:
         body = _read(data, media, ("v1", "DeleteOptions"))
     except _UnreadableBodyError as error:
         raise bad_request(str(error)) from None
-    named = {"apiVersion": body.api_version, "kind": body.kind}
-    return {**{name: text for name, text in named.items() if text}, **body.value}
+    type_meta = {"apiVersion": body.api_version, "kind": body.kind}
+    return {**{name: text for name, text in type_meta.items() if text}, **body.value}
 
 
 @dataclass(slots=True)
 class _Body:
-    """A body as a JSON object.  may_have_duplicates: a key may occur twice in the JSON text; repeated: keys that do in
-    YAML."""
+    """A parsed body. `may_have_duplicates` applies to JSON, and `duplicate_keys` to YAML."""
 
     data: bytes
     value: JsonObject
@@ -104,13 +106,13 @@ class _Body:
 
 
 class _UnreadableBodyError(ValueError):
-    """A body that is no object with a version and a kind; the message is upstream's."""
+    """The body cannot be parsed as an API object. The message matches upstream's."""
 
 
-def _read(data: bytes, media: str, named: tuple[str, str]) -> _Body:
-    """named: apiVersion and kind that the request is about."""
+def _read(data: bytes, media: str, type_meta: tuple[str, str]) -> _Body:
+    """Parse a body. `type_meta` is the (apiVersion, kind) that the request path implies."""
     if media == "protobuf":
-        return _read_protobuf(data, named)
+        return _read_protobuf(data, type_meta)
     try:
         body = _read_yaml(data) if media == "yaml" else _read_json(data)
         body.api_version = _pop_type_field(body.value, "apiVersion")
@@ -132,17 +134,17 @@ def _read_yaml(data: bytes) -> _Body:
     from kube32_sim.apimachinery.serializer import yamltext
 
     try:
-        value, repeated = yamltext.loads(data)
+        value, duplicates = yamltext.loads(data)
     except yamltext.YamlError as error:
         raise _UnreadableBodyError(str(error)) from None
     jsontext.check_limits(value)
-    return _Body(data, _require_object(value), exact=True, duplicate_keys=repeated)
+    return _Body(data, _require_object(value), exact=True, duplicate_keys=duplicates)
 
 
-def _read_protobuf(data: bytes, named: tuple[str, str]) -> _Body:
+def _read_protobuf(data: bytes, type_meta: tuple[str, str]) -> _Body:
     from kube32_sim.apimachinery.serializer import protobuf
 
-    api_version, kind, value = protobuf.decode(data, named)
+    api_version, kind, value = protobuf.decode(data, type_meta)
     value.pop("apiVersion", None)
     value.pop("kind", None)
     return _Body(data, value, api_version, kind, exact=True)
@@ -157,7 +159,7 @@ def _require_object(value: Any) -> JsonObject:
 
 
 def _pop_type_field(value: JsonObject, name: str) -> str:
-    """Take apiVersion or kind out of the object; "" where it says none."""
+    """Remove and return apiVersion or kind, or an empty string if it is absent."""
     text = value.pop(name, None)
     if text is None or isinstance(text, str):
         return text or ""
@@ -167,16 +169,16 @@ def _pop_type_field(value: JsonObject, name: str) -> str:
 
 
 def _unrecognized_error(data: bytes, resource_type: ResourceType, reason: str) -> ApiError:
-    shown = _summarize(data)
+    summary = _summarize(data)
     if is_sensitive(resource_type):
-        reason, shown = redact_message(reason), REDACTED
+        reason, summary = redact_message(reason), REDACTED
     return bad_request(
-        f"the object provided is unrecognized (must be of type {resource_type.kind}): {reason} ({shown})"
+        f"the object provided is unrecognized (must be of type {resource_type.kind}): {reason} ({summary})"
     )
 
 
 def _summarize(data: bytes) -> str:
-    """The start of a body: as it is where it looks like JSON, else in hexadecimal."""
+    """Return the start of a body for an error message: as text if it looks like JSON, otherwise in hex."""
     if not data:
         return "<empty>"
     start = data[:_MAX_SUMMARY_BYTES]
@@ -185,7 +187,7 @@ def _summarize(data: bytes) -> str:
 
 
 def _check_type(body: _Body, resource_type: ResourceType) -> None:
-    """Refuse a body of another kind or version than the path's; what it leaves out is taken from there."""
+    """Reject a body whose kind or version conflicts with the path. Omitted values default to the path's."""
     if resource_type.names_in_list:
         _require_type_meta(body, resource_type)
     api_version, kind = body.api_version or resource_type.api_version, body.kind or resource_type.kind
@@ -200,7 +202,7 @@ def _check_type(body: _Body, resource_type: ResourceType) -> None:
 
 
 def _find_unknown_fields(body: _Body, resource_type: ResourceType) -> list[str]:
-    """What the version of a body does not know, as upstream tells beside its refusal; an unknown one knows nothing."""
+    """Return the unknown-field warnings that upstream adds when it rejects a custom resource's version."""
     if resource_type.custom is None or not body.kind or body.api_version in ("", resource_type.api_version):
         return []
     other = resource_type.custom.sibling(body.api_version)
@@ -213,7 +215,7 @@ def _find_unknown_fields(body: _Body, resource_type: ResourceType) -> list[str]:
 
 
 def _require_type_meta(body: _Body, resource_type: ResourceType) -> None:
-    """A custom resource must say what it is."""
+    """Require the explicit apiVersion and kind that a custom resource must have."""
     for name, value in (("Kind", body.kind), ("apiVersion", body.api_version)):
         if not value:
             text = body.data.decode("utf-8", "replace")

@@ -1,10 +1,4 @@
-"""Discovery: what the server serves, computed from the rows of the table.
-
-The classic documents (`/api`, `/api/v1`, `/apis`, `/apis/GROUP`, `/apis/GROUP/VERSION`), the aggregated ones that
-current clients ask `/api` and `/apis` for, and `/version`.  Encoded once, until the table changes.  Which form a client
-wants is `apimachinery.serializer.negotiation.negotiate_discovery`'s decision; schemas are
-`apiserver.endpoints.openapi`'s subject.
-"""
+"""Build the legacy and aggregated discovery documents from the resource table, and the `/version` response."""
 
 from __future__ import annotations
 
@@ -28,7 +22,7 @@ READ_VERBS = ("get", "list", "watch")
 
 
 def build_version_info() -> JsonObject:
-    """The answer to `GET /version`."""
+    """Build the response to `GET /version`."""
     minor = GIT_VERSION.split(".")[1]
     machine = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
     return {
@@ -49,7 +43,7 @@ def build_version_info() -> JsonObject:
 
 
 def groups_in_order(table: ResourceTable) -> dict[str, list[str]]:
-    """Group -> versions, preferred first; built-in groups by priority, others by name after them."""
+    """Map each group to its versions, preferred first. Built-in groups sort by priority, then others by name."""
     groups = table.groups()
     builtin = [group for group in GROUP_ORDER if group in groups]
     others = sorted(group for group in groups if group not in GROUP_ORDER)
@@ -59,7 +53,7 @@ def groups_in_order(table: ResourceTable) -> dict[str, list[str]]:
 
 
 def build_api_versions(address: str) -> JsonObject:
-    """`/api`."""
+    """Build the APIVersions document for `/api`."""
     return {
         "kind": "APIVersions",
         "versions": ["v1"],
@@ -77,13 +71,13 @@ def _build_group(group: str, versions: list[str]) -> JsonObject:
 
 
 def build_group_list(table: ResourceTable) -> JsonObject:
-    """`/apis`."""
+    """Build the APIGroupList for `/apis`."""
     groups = [_build_group(group, versions) for group, versions in groups_in_order(table).items() if group]
     return {"kind": "APIGroupList", "apiVersion": "v1", "groups": groups}
 
 
 def build_api_group(table: ResourceTable, group: str) -> JsonObject:
-    """`/apis/GROUP`."""
+    """Build the APIGroup for `/apis/GROUP`, or raise a 404 ApiError."""
     versions = groups_in_order(table).get(group)
     if not versions:
         raise path_not_found()
@@ -106,25 +100,30 @@ def _allowed_verbs(resource_type: ResourceType, read_only: GroupResources) -> tu
 
 
 def storage_version_hash(resource_type: ResourceType) -> str:
-    """Tells clients which type objects are stored as; row: that type's own (`ResourceTable.by_group_resource`)."""
-    named = f"{resource_type.group}/{resource_type.version}/{resource_type.kind}".encode()
-    return base64.b64encode(hashlib.sha256(named).digest()[:8]).decode()
+    """Return the storageVersionHash of a resource type, which must be given in its storage version."""
+    gvk = f"{resource_type.group}/{resource_type.version}/{resource_type.kind}".encode()
+    return base64.b64encode(hashlib.sha256(gvk).digest()[:8]).decode()
 
 
 def build_resource_list(table: ResourceTable, group: str, version: str, read_only: GroupResources = ()) -> JsonObject:
-    """`/api/v1` and `/apis/GROUP/VERSION`; read_only: storages of types that nobody may write."""
-    rows = _sorted_types(table, group, version)
-    if not rows:
+    """Build the APIResourceList of a group version. Resources in `read_only` list only their read verbs."""
+    resource_types = _sorted_types(table, group, version)
+    if not resource_types:
         raise path_not_found()
     resources = []
-    for resource_type in rows:
+    for resource_type in resource_types:
         entry = _build_resource(resource_type, read_only)
         if resource_type.stored and "watch" in resource_type.verbs:
             entry["storageVersionHash"] = storage_version_hash(table.by_group_resource(resource_type.group_resource))
         resources.append(entry)
         resources.extend(_build_subresource(resource_type, sub) for sub in resource_type.subresources)
     api_version = {"apiVersion": "v1"} if group else {}
-    return {"kind": "APIResourceList", **api_version, "groupVersion": rows[0].api_version, "resources": resources}
+    return {
+        "kind": "APIResourceList",
+        **api_version,
+        "groupVersion": resource_types[0].api_version,
+        "resources": resources,
+    }
 
 
 def _build_resource(resource_type: ResourceType, read_only: GroupResources) -> JsonObject:
@@ -148,19 +147,19 @@ def _build_aliases(resource_type: ResourceType) -> JsonObject:
 
 
 def _build_subresource(resource_type: ResourceType, sub: Subresource) -> JsonObject:
-    foreign = {"group": sub.group, "version": sub.version} if sub.group else {}
+    group_version = {"group": sub.group, "version": sub.version} if sub.group else {}
     return {
         "name": f"{resource_type.plural}/{sub.name}",
         "singularName": "",
         "namespaced": resource_type.namespaced,
-        **foreign,
+        **group_version,
         "kind": sub.kind,
         "verbs": sub.verbs,
     }
 
 
 def build_aggregated_discovery(table: ResourceTable, *, core: bool, read_only: GroupResources = ()) -> JsonObject:
-    """Everything under `/api` (core) or `/apis` in one document."""
+    """Build the aggregated discovery document for `/api` (if `core` is true) or `/apis`."""
     items = [
         {
             "metadata": {"name": group} if group else {},
@@ -183,7 +182,7 @@ def build_aggregated_discovery(table: ResourceTable, *, core: bool, read_only: G
 
 
 def _response_kind(resource_type: ResourceType, kind: str, group: str, version: str) -> JsonObject:
-    """As recorded: built-in types leave group and version empty where they are their own, custom ones fill them in."""
+    """Build a responseKind. As in upstream, only custom resources spell out their own group and version."""
     if resource_type.names_in_list and not group:
         group, version = resource_type.group, resource_type.version
     return {"group": group, "version": version, "kind": kind}
@@ -210,17 +209,17 @@ def _build_aggregated_resource(resource_type: ResourceType, read_only: GroupReso
     return entry
 
 
-def build_root_paths(table: ResourceTable, others: Iterable[str]) -> JsonObject:
-    """`/`: the paths that there are; others: besides those of groups and versions."""
-    found = ["/apis/", *others]
+def build_root_paths(table: ResourceTable, extra_paths: Iterable[str]) -> JsonObject:
+    """Build the path index served at `/` from the API groups and `extra_paths`."""
+    paths = ["/apis/", *extra_paths]
     for group, versions in groups_in_order(table).items():
         base = f"/apis/{group}" if group else "/api"
-        found += [base, *(f"{base}/{version}" for version in versions)]
-    return {"paths": sorted({"/apis", *found})}
+        paths += [base, *(f"{base}/{version}" for version in versions)]
+    return {"paths": sorted({"/apis", *paths})}
 
 
 class EncodedDocument(NamedTuple):
-    """An encoded answer; etag: for the header of that name and If-None-Match, quotes included."""
+    """An encoded response body and its quoted ETag."""
 
     body: bytes
     etag: str
@@ -232,10 +231,11 @@ def encode(document: JsonObject) -> EncodedDocument:
 
 
 class DiscoveryHandler:
-    """The documents of one table, encoded and kept until the table changes.
+    """Handler for discovery requests. It caches encoded documents until the resource table changes.
 
-    address: `host:port` that `/api` tells clients, set when the server knows its port.  read_only: storages of types
-    that nobody may write, because they are computed.
+    Args:
+        address: The `host:port` advertised by `/api`. It can be set later, once the port is known.
+        read_only: Group-resources that are computed and cannot be written.
     """
 
     def __init__(self, table: ResourceTable, address: str = "", read_only: GroupResources = ()) -> None:
@@ -246,21 +246,18 @@ class DiscoveryHandler:
         self.address = address
 
     def handle(self, info: RequestInfo, accepted: NegotiatedFormat) -> EncodedDocument:
-        """The document of a discovery path, as JSON; raises ApiError 404 and 405.
-
-        Whether a 404 is to be a plain text, `apimachinery.paths.not_found_is_plain` knows.
-        """
+        """Return the JSON document for a discovery path, or raise a 404 or 405 ApiError."""
         if self._table.changed != self._table_version:
             self._documents.clear()
             self._table_version = self._table.changed
         key = (info.prefix, info.group, info.version, accepted.version if accepted.form == "discovery" else "")
-        found = self._documents.get(key)
-        if found is None:
-            found = encode(self._compute(*key))
+        document = self._documents.get(key)
+        if document is None:
+            document = encode(self._compute(*key))
         if info.verb != "get":
             raise method_not_allowed()
-        self._documents[key] = found
-        return found
+        self._documents[key] = document
+        return document
 
     def _compute(self, prefix: str, group: str, version: str, aggregated_version: str) -> JsonObject:
         if aggregated_version and not group and not version:

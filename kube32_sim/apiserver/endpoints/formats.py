@@ -1,8 +1,7 @@
-"""How objects leave: as themselves, as rows of a Table, or as their metadata alone; in answers, lists and watches.
+"""Encode stored objects as plain JSON, Tables or PartialObjectMetadata, for responses and watch events.
 
-A `ResponseFormat` turns stored objects into JSON.  Each stored revision carries its JSON, so the plain form is
-concatenation; `StoredObject.table_row` keeps the printed row between Tables.  `WatchEncoder` are what watches send of
-it, as JSON or in protobuf; all other answers are encoded at the end (`responses.encode_response`).
+Every stored revision carries its JSON, so the plain format mostly concatenates bytes. Table rows are cached in
+`StoredObject.table_row`. Except for watches, conversion to other encodings happens in `responses.encode_response`.
 """
 
 from __future__ import annotations
@@ -31,19 +30,19 @@ def _type_meta_prefix(kind: str, api_version: str) -> bytes:
 
 
 class VersioningCodec:
-    """The JSON of stored objects as a row of the table shows them (two rows may show the same objects)."""
+    """Converter between stored objects and the API version of a resource type."""
 
     def __init__(self, table: ResourceTable) -> None:
         self._table = table
 
     def is_storage_version(self, resource_type: ResourceType) -> bool:
-        """Whether objects are stored in the row's own version, or look the same in it, or are not stored at all."""
+        """Return whether objects can be served in this resource type's version without conversion."""
         if resource_type.custom is not None:
             return resource_type.custom.as_stored
         return not resource_type.stored or self._table.by_group_resource(resource_type.group_resource) is resource_type
 
     def encode_item(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
-        """As an item of a list: built-in kinds go without apiVersion and kind there."""
+        """Encode a list item. Items of built-in kinds omit apiVersion and kind."""
         if resource_type.names_in_list:
             return self.encode_object(resource_type, stored)
         if self.is_storage_version(resource_type):
@@ -59,49 +58,50 @@ class VersioningCodec:
         return _type_meta_prefix(resource_type.kind, resource_type.api_version) + raw[1:]
 
     def stored(self, resource_type: ResourceType, obj: JsonObject) -> JsonObject:
-        """An object given in the row's version in the form it is stored in."""
+        """Convert an object from the resource type's version to the storage version."""
         return obj if self.is_storage_version(resource_type) else conversion.to_storage_version(resource_type, obj)
 
     def view(self, resource_type: ResourceType, obj: JsonObject) -> JsonObject:
-        """A plain object in the row's version, with apiVersion and kind."""
-        shown = obj if self.is_storage_version(resource_type) else conversion.from_storage_version(resource_type, obj)
-        return {"kind": resource_type.kind, "apiVersion": resource_type.api_version, **shown}
+        """Convert a stored object to the resource type's version, and add apiVersion and kind."""
+        converted = (
+            obj if self.is_storage_version(resource_type) else conversion.from_storage_version(resource_type, obj)
+        )
+        return {"kind": resource_type.kind, "apiVersion": resource_type.api_version, **converted}
 
 
 class ResponseFormat(Protocol):
-    key: Any
-    """Equal for forms that encode alike."""
-    first_differs: bool
-    """Whether the first event of a stream is encoded differently."""
-    items_key: str
-    """What the objects of a list are called in this form."""
+    """Interface for encoding objects, lists and watch events in one JSON representation."""
+
+    key: Any  # equal for formats that produce identical output
+    first_differs: bool  # whether a watch's first event is encoded differently
+    items_key: str  # the list field that holds the objects
 
     def encode_object(self, resource_type: ResourceType, stored: StoredObject) -> bytes: ...
 
     def encode_unstored(self, resource_type: ResourceType, obj: JsonObject) -> bytes:
-        """An object that is not stored: the outcome of a dry run, or one that is made when somebody asks."""
+        """Encode an object that is not in the store, such as a dry-run result or a computed object."""
 
     def encode_list(self, resource_type: ResourceType, page: Page) -> bytes: ...
 
     def items(self, resource_type: ResourceType, page: Page) -> Iterator[bytes]:
-        """The objects of `many`, one by one."""
+        """Yield the encoded items of a list."""
 
     def encode_event(self, resource_type: ResourceType, kind: str, stored: StoredObject, *, first: bool) -> bytes:
-        """The object of a watch event; first: it is the first of its stream."""
+        """Encode the object of a watch event. `first` is true for the stream's first event."""
 
     def encode_bookmark(self, resource_type: ResourceType, metadata: JsonObject) -> bytes:
-        """The object of a bookmark, of which only the metadata says something."""
+        """Encode the object of a bookmark event, in which only the metadata is meaningful."""
 
 
 def build_lazy_list(response_format: ResponseFormat, resource_type: ResourceType, page: Page) -> LazyList:
-    """The list that `many` makes, its objects one by one."""
+    """Return the equivalent of `encode_list` as a LazyList, whose items are encoded on demand."""
     empty = response_format.encode_list(resource_type, replace(page, items=())).removesuffix(b"\n")
     head = empty.removesuffix(b',"%b":[]}' % response_format.items_key.encode()) + b"}"
     return LazyList(head, response_format.items_key, response_format.items(resource_type, page))
 
 
 def _build_bookmark_object(resource_type: ResourceType, metadata: JsonObject) -> JsonObject:
-    """An object with nothing in it, which Go writes with spec and status, and with null for lists."""
+    """Build the zero value of a kind as Go serializes it, with the given metadata."""
     obj: JsonObject = {
         "kind": resource_type.kind,
         "apiVersion": resource_type.api_version,
@@ -113,12 +113,14 @@ def _build_bookmark_object(resource_type: ResourceType, metadata: JsonObject) ->
 
 
 class JsonFormat:
+    """Response format for complete objects."""
+
     key = "json"
     first_differs = False
     items_key = "items"
 
-    def __init__(self, shapes: VersioningCodec) -> None:
-        self._codec = shapes
+    def __init__(self, codec: VersioningCodec) -> None:
+        self._codec = codec
 
     def encode_object(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
         return self._codec.encode_object(resource_type, stored)
@@ -130,10 +132,10 @@ class JsonFormat:
         return b",".join(self.parts(resource_type, page))
 
     def parts(self, resource_type: ResourceType, page: Page) -> list[bytes]:
-        """What is to be sent with commas in between."""
+        """Encode a list as fragments that must be joined with commas."""
         meta = tables.list_meta(str(page.revision), page.continue_token, page.remaining)
         if resource_type.names_in_list and not page.continue_token:
-            meta = b'{"continue":"",' + meta[1:]  # Go leaves it out of typed lists only
+            meta = b'{"continue":"",' + meta[1:]  # Go omits an empty `continue` only in typed lists
         head = (
             _type_meta_prefix(resource_type.list_kind, resource_type.api_version)
             + b'"metadata":'
@@ -161,7 +163,7 @@ class JsonFormat:
 
 
 class MetadataFormat:
-    """PartialObjectMetadata; version: of meta.k8s.io, v1 or v1beta1."""
+    """Response format for PartialObjectMetadata in meta.k8s.io `version` v1 or v1beta1."""
 
     first_differs = False
     items_key = "items"
@@ -191,14 +193,14 @@ class MetadataFormat:
 
 
 class TableFormat:
-    """Rows as kubectl prints them; include: what each row carries of its object."""
+    """Response format for the Tables that kubectl prints. `include` selects what each row embeds."""
 
     first_differs = True
     items_key = "rows"
 
-    def __init__(self, shapes: VersioningCodec, clock: Clock, include: tables.IncludePolicy, version: str) -> None:
+    def __init__(self, codec: VersioningCodec, clock: Clock, include: tables.IncludePolicy, version: str) -> None:
         self.key = ("table", include, version)
-        self._codec = shapes
+        self._codec = codec
         self._clock = clock
         self._include = include
         self._version = version
@@ -209,10 +211,10 @@ class TableFormat:
         return resource_type.columns
 
     def _template(self, resource_type: ResourceType, stored: StoredObject) -> tables.RowTemplate:
-        """Printed is the object as it is stored, in whichever version it is asked for."""
-        kept = stored.table_row
-        if kept is not None and kept[0] is resource_type:
-            return kept[1]  # type: ignore[no-any-return]
+        """Return an object's cached table row. Cells are always computed from the storage version."""
+        cached = stored.table_row
+        if cached is not None and cached[0] is resource_type:
+            return cached[1]  # type: ignore[no-any-return]
         template = tables.row_template(self._columns(resource_type), stored.object())
         stored.table_row = (resource_type, template)
         return template
@@ -238,9 +240,13 @@ class TableFormat:
 
     def encode_unstored(self, resource_type: ResourceType, obj: JsonObject) -> bytes:
         columns = self._columns(resource_type)
-        part = orjson.dumps(obj["metadata"] if self._include == "Metadata" else self._codec.view(resource_type, obj))
+        embedded = orjson.dumps(
+            obj["metadata"] if self._include == "Metadata" else self._codec.view(resource_type, obj)
+        )
         template, revision = tables.row_template(columns, obj), obj["metadata"].get("resourceVersion", "")
-        return tables.table_object(template, part, columns, revision, self._include, self._clock.now(), self._version)
+        return tables.table_object(
+            template, embedded, columns, revision, self._include, self._clock.now(), self._version
+        )
 
     def encode_list(self, resource_type: ResourceType, page: Page) -> bytes:
         rows = [
@@ -261,24 +267,24 @@ class TableFormat:
     def items(self, resource_type: ResourceType, page: Page) -> Iterator[bytes]:
         now = self._clock.now()
         for stored in page.items:
-            template, part = self._template(resource_type, stored), self._embedded_object(resource_type, stored)
-            yield tables.table_row(template, part, self._include, now, self._version)
+            template, embedded = self._template(resource_type, stored), self._embedded_object(resource_type, stored)
+            yield tables.table_row(template, embedded, self._include, now, self._version)
 
     def encode_event(self, resource_type: ResourceType, kind: str, stored: StoredObject, *, first: bool) -> bytes:
         return self._table(resource_type, stored, self._columns(resource_type) if first else None)
 
     def encode_bookmark(self, resource_type: ResourceType, metadata: JsonObject) -> bytes:
         columns = self._columns(resource_type)
-        marking = _build_bookmark_object(resource_type, metadata)
-        part = orjson.dumps(metadata if self._include == "Metadata" else marking)
-        template, revision = tables.row_template(columns, marking), metadata["resourceVersion"]
-        return tables.table_object(template, part, None, revision, self._include, self._clock.now(), self._version)
+        bookmark = _build_bookmark_object(resource_type, metadata)
+        embedded = orjson.dumps(metadata if self._include == "Metadata" else bookmark)
+        template, revision = tables.row_template(columns, bookmark), metadata["resourceVersion"]
+        return tables.table_object(template, embedded, None, revision, self._include, self._clock.now(), self._version)
 
 
 class WatchEncoder:
-    """Watch frames of one row in one form (a `watching.Encoder`): one JSON line an event, or a piece of protobuf.
+    """Encoder that frames watch events as JSON lines or protobuf, for one resource type and format.
 
-    chunked: they are sent in HTTP/1.1's chunked transfer coding, else as they are.
+    If `chunked` is true, the output uses HTTP/1.1 chunked transfer encoding.
     """
 
     def __init__(
@@ -296,7 +302,6 @@ class WatchEncoder:
         self._format = response_format
         self._chunked = chunked
         self.frame = protobuf_frame if protobuf else json_frame
-        """What is sent of an event and the JSON of its object."""
 
     def encode(self, kind: str, stored: StoredObject) -> bytes:
         return self.frame(kind, self._format.encode_event(self._resource_type, kind, stored, first=False))
@@ -307,17 +312,17 @@ class WatchEncoder:
     def bookmark(self, metadata: JsonObject) -> bytes:
         return self.frame("BOOKMARK", self._format.encode_bookmark(self._resource_type, metadata))
 
-    def mark_caught_up(self, anything: bool) -> None:
-        """The stream's past has been sent; anything: there was something in it."""
+    def mark_caught_up(self, sent_events: bool) -> None:
+        """Record that the backlog has been sent, and whether it contained any events."""
 
     def join(self, frames: Sequence[bytes]) -> bytes:
-        """The frames as they go on the wire, shared by every stream of the group."""
+        """Join frames into the bytes to send, which all streams with the same `key` share."""
         data = b"".join(frames)
         return encode_http_chunk(data) if self._chunked else data
 
 
 class PerStreamWatchEncoder(WatchEncoder):
-    """Frames of a form whose first event of a stream is special (a Table's carries the columns): one stream's own."""
+    """Unshared encoder for formats whose first event differs, such as a Table with its column definitions."""
 
     def __init__(
         self, resource_type: ResourceType, response_format: ResponseFormat, chunked: bool, protobuf: bool = False
@@ -330,8 +335,8 @@ class PerStreamWatchEncoder(WatchEncoder):
         first, self._started = not self._started, True
         return self.frame(kind, self._format.encode_event(self._resource_type, kind, stored, first=first))
 
-    def mark_caught_up(self, anything: bool) -> None:
-        self._started = anything
+    def mark_caught_up(self, sent_events: bool) -> None:
+        self._started = sent_events
 
 
 def create_watch_encoder(
@@ -347,5 +352,5 @@ def json_frame(kind: str, obj: bytes) -> bytes:
 
 
 def encode_http_chunk(data: bytes) -> bytes:
-    """Data as a chunk of HTTP/1.1's chunked transfer coding."""
+    """Wrap data in an HTTP/1.1 chunk."""
     return b"%x\r\n%b\r\n" % (len(data), data)

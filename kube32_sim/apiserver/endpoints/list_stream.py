@@ -1,10 +1,8 @@
-"""Long lists leave in pieces: megabytes are never put together at once, and others are served in between.
+"""Stream large list responses in chunks, yielding to the event loop between them.
 
-The items are immutable bytes of one instant, so what changes while they are sent does not matter.  Putting 22 MB into
-one string costs several times what sending it does: each time the memory is asked of the kernel anew.
-
-A list of plain JSON is known to its size before it is sent; every other form (rows, metadata, YAML, protobuf, indented,
-compressed) is made while it is sent, in HTTP's chunks.
+Items are immutable bytes from one revision, so concurrent writes cannot affect a response. Allocating a single 22 MB
+buffer would cost several times as much as sending it. Plain JSON is sent with a Content-Length; all other formats are
+encoded on the fly and use chunked transfer encoding.
 """
 
 from __future__ import annotations
@@ -29,31 +27,29 @@ from kube32_sim.apiserver.endpoints.responses import (
 )
 from kube32_sim.apiserver.registry.lists import Page
 
-STREAMING_THRESHOLD = 1 << 20
-"""Lists of objects of at least this many bytes are sent in pieces."""
+STREAMING_THRESHOLD = 1 << 20  # bytes
 CHUNK_BYTES = 256 << 10
-SMALL_CHUNK_BYTES = 32 << 10
-"""Of forms that are dear to make: others wait for no more than this."""
+SMALL_CHUNK_BYTES = 32 << 10  # for formats that are slow to encode, to limit event loop stalls
 
 
 def joined_size(parts: Sequence[bytes]) -> int:
-    """Of the parts with commas between them."""
+    """Return the length of the parts when joined with commas."""
     return sum(map(len, parts)) + len(parts) - 1
 
 
 def join_in_chunks(parts: Sequence[bytes]) -> Iterator[bytes]:
-    """The parts with commas between them, in pieces of at least CHUNK_BYTES bytes but the last."""
+    """Join parts with commas, yielding chunks of at least CHUNK_BYTES except for the last."""
     start: list[bytes] = []
-    waiting, gathered = [*start], 0
+    pending, size = [*start], 0
     for part in parts:
-        waiting.append(part)
-        gathered += len(part)
-        if gathered >= CHUNK_BYTES:
-            yield b",".join(waiting)
-            start = [b""]  # the comma before the next part
-            waiting, gathered = [*start], 0
-    if len(waiting) > len(start):
-        yield b",".join(waiting)
+        pending.append(part)
+        size += len(part)
+        if size >= CHUNK_BYTES:
+            yield b",".join(pending)
+            start = [b""]  # produces the comma before the next part
+            pending, size = [*start], 0
+    if len(pending) > len(start):
+        yield b",".join(pending)
 
 
 async def send_list(
@@ -64,7 +60,7 @@ async def send_list(
     resource_type: ResourceType,
     page: Page,
 ) -> web.StreamResponse:
-    """The answer to a list: already sent where it is long.  headers: for those."""
+    """Return the response to a list request. A large list is streamed with `headers` before this returns."""
     pretty = accepted.encoding == "json" and wants_pretty(request)
     if isinstance(response_format, JsonFormat) and accepted.encoding == "json":
         parts = response_format.parts(resource_type, page)
@@ -87,15 +83,15 @@ async def _send_json(request: web.BaseRequest, headers: CIMultiDict[str], parts:
     response = web.StreamResponse(headers=headers)
     response.content_length = joined_size(parts)
     await response.prepare(request)
-    for piece in join_in_chunks(parts):
-        await response.write(piece)
+    for chunk in join_in_chunks(parts):
+        await response.write(chunk)
         await yield_to_loop()
     await response.write_eof()
     return response
 
 
 async def _send_lazy_list(
-    request: web.BaseRequest, headers: CIMultiDict[str], made: LazyList, encoding: str
+    request: web.BaseRequest, headers: CIMultiDict[str], lazy_list: LazyList, encoding: str
 ) -> web.StreamResponse:
     compressor = create_compressor() if accepts_gzip(request) else None
     if compressor is not None:
@@ -103,42 +99,44 @@ async def _send_lazy_list(
         headers.add("Vary", "Accept-Encoding")
     response = web.StreamResponse(headers=headers)
     await response.prepare(request)
-    async for piece in (
-        _encode_protobuf_chunks(made)
+    async for chunk in (
+        _encode_protobuf_chunks(lazy_list)
         if encoding == "protobuf"
-        else _coalesce_chunks(responses.encode_chunks(made, encoding))
+        else _coalesce_chunks(responses.encode_chunks(lazy_list, encoding))
     ):
-        await response.write(piece if compressor is None else compressor.compress(piece))
+        await response.write(chunk if compressor is None else compressor.compress(chunk))
     if compressor is not None:
         await response.write(compressor.flush())
     await response.write_eof()
     return response
 
 
-async def _coalesce_chunks(made: Iterator[bytes]) -> AsyncIterator[bytes]:
-    """The pieces joined to such as are worth sending, with a turn for everybody else after each."""
-    waiting: list[bytes] = []
-    gathered = 0
-    for piece in made:
-        waiting.append(piece)
-        gathered += len(piece)
-        if gathered >= SMALL_CHUNK_BYTES:
-            yield b"".join(waiting)
-            waiting, gathered = [], 0
+async def _coalesce_chunks(fragments: Iterator[bytes]) -> AsyncIterator[bytes]:
+    """Combine small fragments into larger chunks, yielding to the event loop after each."""
+    pending: list[bytes] = []
+    size = 0
+    for chunk in fragments:
+        pending.append(chunk)
+        size += len(chunk)
+        if size >= SMALL_CHUNK_BYTES:
+            yield b"".join(pending)
+            pending, size = [], 0
             await yield_to_loop()
-    if waiting:
-        yield b"".join(waiting)
+    if pending:
+        yield b"".join(pending)
 
 
-async def _encode_protobuf_chunks(made: LazyList) -> AsyncIterator[bytes]:
-    """Protobuf says first how long a list is, so all of it is made before it is sent."""
+async def _encode_protobuf_chunks(lazy_list: LazyList) -> AsyncIterator[bytes]:
+    """Yield a list as protobuf. All items are encoded first because the message starts with its length."""
     from kube32_sim.apimachinery.serializer.protobuf.list_encoder import ListWriter
 
-    writer = ListWriter(orjson.loads(made.head))
-    items = [piece async for piece in _coalesce_chunks(writer.encode_item(orjson.loads(item)) for item in made.items)]
+    writer = ListWriter(orjson.loads(lazy_list.head))
+    items = [
+        chunk async for chunk in _coalesce_chunks(writer.encode_item(orjson.loads(item)) for item in lazy_list.items)
+    ]
     before, after = writer.framing(sum(map(len, items)))
     yield before
-    for piece in items:
-        yield piece
+    for chunk in items:
+        yield chunk
         await yield_to_loop()
     yield after

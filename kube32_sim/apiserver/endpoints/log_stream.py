@@ -1,7 +1,4 @@
-"""A log that is followed (`kubectl logs -f`): its text, and then an open answer until the container's run is over.
-
-What the text is, and which run may still write to it, is `apiserver/registry/logs.py`'s business.
-"""
+"""Stream a container's log for `kubectl logs -f`. The log text comes from `apiserver/registry/logs.py`."""
 
 from __future__ import annotations
 
@@ -19,17 +16,19 @@ from kube32_sim.storage.watch import PassthroughEncoder, Selection, WatchBroadca
 
 
 class LogStream:
-    def __init__(self, request: web.BaseRequest, asked: WriteRequest, log: ContainerLog, run: ContainerRun) -> None:
+    """A response that sends a container's log and stays open until the container exits or the pod is deleted."""
+
+    def __init__(self, request: web.BaseRequest, target: WriteRequest, log: ContainerLog, run: ContainerRun) -> None:
         self._request = request
-        self._target = asked
-        self.group_resource = asked.resource_type.group_resource
+        self._target = target
+        self.group_resource = target.resource_type.group_resource
         self._log = log
         self._run = run
         self._sent = False
         self._done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     async def run(self, broadcaster: WatchBroadcaster, streams: StreamTracker) -> web.StreamResponse:
-        """Answer to the end.  Call it in the same turn in which the log was read, so that no end is missed."""
+        """Stream the log. Call this in the event loop iteration that read it, so that no exit is missed."""
         selection = Selection(namespace=self._target.namespace, name=self._target.name)
         watcher = broadcaster.add_watcher(
             self._target.resource_type.group_resource, selection, PassthroughEncoder(), self._on_events, self.end
@@ -53,7 +52,7 @@ class LogStream:
             watcher.stop()
 
     def close(self) -> None:
-        """The server stops: end, and wait for no reader who is behind."""
+        """End the stream for server shutdown, without waiting for a slow client."""
         self.end()
         if not self._sent and self._request.transport is not None:
             self._request.transport.abort()

@@ -1,4 +1,4 @@
-"""Answers that are not about objects: discovery, OpenAPI, version, health and metrics."""
+"""Serve the non-resource endpoints: discovery, OpenAPI, version, health and metrics."""
 
 from __future__ import annotations
 
@@ -24,22 +24,19 @@ if TYPE_CHECKING:
     from kube32_sim.apiserver.endpoints.openapi import CRDSource, OpenAPIHandler, OpenAPIResponse
 
 
-STARTUP_CHECK = "poststarthook/start-cluster"
-"""The check that loops and boards have been started."""
+STARTUP_CHECK = "poststarthook/start-cluster"  # passes once controllers and kubelets have started
 _LIVENESS_CHECKS = ("ping", "log", "etcd")
 _CHECKS: Mapping[str, tuple[str, ...]] = {
     "healthz": (*_LIVENESS_CHECKS, STARTUP_CHECK),
     "livez": _LIVENESS_CHECKS,
     "readyz": (*_LIVENESS_CHECKS, "etcd-readiness", "informer-sync", STARTUP_CHECK, "shutdown"),
 }
-"""The checks in upstream's order.  Those of informers pass whenever anything is answered at all."""
-_STORE_CHECKS = ("etcd", "etcd-readiness")
-"""Those of the store, by the names that they have upstream."""
+"""The checks of each health endpoint, in upstream's order. The informer check always passes."""
+_STORE_CHECKS = ("etcd", "etcd-readiness")  # upstream's names, used for every storage backend
 _NON_RESOURCE_PATHS = (
     CONFIGURATION_PATH, "/metrics", "/openapi/v2", "/openapi/v3", "/openapi/v3/", JWKS_PATH, "/version",
     *(f"/{prefix}{check and '/'}{check}" for prefix, checks in _CHECKS.items() for check in ("", *checks)),
 )  # fmt: skip
-"""The paths of what is not about groups and versions."""
 TEXT_CONTENT_TYPE = "text/plain; charset=utf-8"
 _YEAR = 365 * 86400
 PROMETHEUS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
@@ -54,7 +51,7 @@ class NonResourceResponse:
 
 
 class StoreCRDSource:
-    """The CustomResourceDefinitions of a store (see `openapi.CRDSource`)."""
+    """Implementation of `openapi.CRDSource` that reads from a store."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -64,11 +61,16 @@ class StoreCRDSource:
 
 
 class NonResourceHandler:
-    """metrics: the Prometheus text.  ready: whether the server may be used.  (`discovery.address` is set later.)
+    """Handler for non-resource endpoints.
 
-    definitions: CustomResourceDefinitions, whose schemas OpenAPI has.  computed: storages of what nobody may write.
-    trouble: what keeps the store from working; "" while it does.  needs_store: whether one that is in trouble makes
-    livez fail, too: nobody starts a server anew because its disk is full.
+    Args:
+        metrics: Returns the metrics in Prometheus text format.
+        ready: Returns whether startup has finished.
+        definitions: Source of the CRDs to publish in OpenAPI.
+        computed: Group-resources that discovery lists as read-only.
+        health_error: Returns the store's error, or an empty string if it is healthy.
+        needs_store: Whether a store error also fails `/livez`. Disable it if a restart would not help, as with a full
+            disk.
     """
 
     def __init__(
@@ -78,21 +80,21 @@ class NonResourceHandler:
         ready: Callable[[], bool],
         definitions: CRDSource | None = None,
         computed: discovery.GroupResources = (),
-        trouble: Callable[[], str] = str,
+        health_error: Callable[[], str] = str,
         *,
         needs_store: bool = True,
     ) -> None:
         self.discovery = discovery.DiscoveryHandler(table, read_only=computed)
         self._table = table
         self._definitions = definitions
-        self._real_clock = RealClock()  # those of clients, who live in their own time
+        self._real_clock = RealClock()  # clients compare Expires with real time
         self._metrics = metrics
         self._ready = ready
-        self._health_error = trouble
+        self._health_error = health_error
         self._store_independent_probes = () if needs_store else ("livez",)
 
     def handle(self, info: RequestInfo, query: Query, accept: str, if_none_match: str) -> NonResourceResponse | None:
-        """The answer to a GET; None where there is no such page."""
+        """Return the response to a GET, or None if the path is unknown."""
         if info.kind == "discovery":
             return self._handle_discovery(info, accept, if_none_match)
         if info.kind == "openapi":
@@ -112,26 +114,26 @@ class NonResourceHandler:
 
     @cached_property
     def _openapi(self) -> OpenAPIHandler:
-        from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler  # takes its time, which a start has not
+        from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler  # slow to import, so keep it out of startup
 
         return OpenAPIHandler(self._table, self._definitions)
 
-    def _openapi_document(self, answer: OpenAPIResponse) -> NonResourceResponse:
-        headers = answer.headers
-        if answer.immutable:
+    def _openapi_document(self, response: OpenAPIResponse) -> NonResourceResponse:
+        headers = response.headers
+        if response.immutable:
             headers = {**headers, "Expires": formatdate(self._real_clock.now() + _YEAR, usegmt=True)}
-        return NonResourceResponse(answer.body, answer.content_type, answer.status, headers)
+        return NonResourceResponse(response.body, response.content_type, response.status, headers)
 
     def _handle_health(self, prefix: str, check: str, query: Query) -> NonResourceResponse | None:
-        """All checks of `healthz`, `livez` or `readyz`, or one of them; each told if `verbose` or one fails."""
+        """Run one or all checks of a health endpoint. The results are listed on failure or with `verbose`."""
         checks = {name: self._run_check(prefix, name) for name in _CHECKS[prefix]}
         if check:
             return _health_response(checks[check], b"ok", b"not ready\n") if check in checks else None
         excluded = query.get("exclude", ())
         ok = all(passed or name in excluded for name, passed in checks.items())
-        told = "".join(f"{_format_check(name, passed, name in excluded)}\n" for name, passed in checks.items())
-        told += f"{prefix} check {'passed' if ok else 'failed'}\n"
-        return _health_response(ok, told.encode() if "verbose" in query else b"ok", told.encode())
+        report = "".join(f"{_format_check(name, passed, name in excluded)}\n" for name, passed in checks.items())
+        report += f"{prefix} check {'passed' if ok else 'failed'}\n"
+        return _health_response(ok, report.encode() if "verbose" in query else b"ok", report.encode())
 
     def _run_check(self, prefix: str, check: str) -> bool:
         if check in _STORE_CHECKS:
@@ -139,8 +141,8 @@ class NonResourceHandler:
         return check != STARTUP_CHECK or self._ready()
 
     def _handle_discovery(self, info: RequestInfo, accept: str, if_none_match: str) -> NonResourceResponse:
-        whole = not info.version and not info.group
-        accepted = negotiation.negotiate_discovery(accept, aggregated=whole, routed=has_route(info))
+        is_root = not info.version and not info.group
+        accepted = negotiation.negotiate_discovery(accept, aggregated=is_root, routed=has_route(info))
         document = self.discovery.handle(info, accepted)
         headers = {"ETag": document.etag, "Vary": "Accept"}
         if document.etag in if_none_match:
@@ -149,9 +151,9 @@ class NonResourceHandler:
 
 
 def has_route(info: RequestInfo) -> bool:
-    """Whether a path has a route of its own upstream, which looks at method and Accept before anything is answered.
+    """Return whether upstream checks the method and Accept header for this path before handling it.
 
-    /apis, /apis/GROUP, health, metrics and OpenAPI have none: they answer every method alike.
+    It does not for `/apis`, `/apis/GROUP`, health, metrics and OpenAPI.
     """
     return info.kind == "version" or (info.kind == "discovery" and (info.prefix == "api" or bool(info.version)))
 

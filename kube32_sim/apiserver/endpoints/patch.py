@@ -1,7 +1,4 @@
-"""A PATCH request: its body read, applied to an object, and the result decoded again.
-
-The arithmetic of the three kinds of patch is in `apimachinery/patch/`; here are their media types and errors.
-"""
+"""Parse a PATCH body, apply it and decode the result. The patch algorithms are in `apimachinery/patch`."""
 
 from __future__ import annotations
 
@@ -32,49 +29,48 @@ _PATCH_TYPES = {
 
 
 class Patcher:
-    """One patch, to be applied to whatever the object turns out to be (again, when it changed meanwhile)."""
+    """A patch that can be applied repeatedly, so that a write can be retried if the object changes."""
 
     def __init__(self, data: bytes, content_type: str, resource_type: ResourceType) -> None:
-        """Raises ApiError 415 for another media type."""
+        """Select the patch type. Raise a 415 ApiError if the resource does not support the media type."""
         kind = _PATCH_TYPES.get(content_type.partition(";")[0].strip())
         if kind is None or (kind == "strategic" and not resource_type.schema):
             raise _unsupported_patch_error(resource_type, known=kind is not None)
         self.kind = kind
         self._data = data
         self._resource_type = resource_type
-        self.reveals = False
-        """Whether what is said of the result may quote what was confidential: it was put elsewhere."""
+        self.may_expose_secrets = False  # the patch may copy secret values into fields that errors quote
 
     def apply(self, current: JsonObject, field_validation: str, subresource: str = "") -> tuple[JsonObject, list[str]]:
-        """The patched object, decoded, and texts of warnings; raises ApiError.  `current` is not changed.
+        """Return a patched and decoded copy of `current`, and any warnings. Raise ApiError on failure.
 
-        Both objects are without apiVersion and kind; the patch sees them all the same.  subresource: of a
-        patch to `status`, what it leaves alone of anything else (but the metadata) is that of `current` itself.
+        The result omits apiVersion and kind, but the patch can refer to them. For the `status` subresource, untouched
+        fields other than metadata and status are shared with `current` instead of being decoded again.
         """
         resource_type = self._resource_type
-        patch, repeated = self._parse(field_validation)
-        self.reveals = self.kind == "json" and is_sensitive(resource_type) and has_copy_or_move(patch)
+        patch, parse_errors = self._parse(field_validation)
+        self.may_expose_secrets = self.kind == "json" and is_sensitive(resource_type) and has_copy_or_move(patch)
         document = {"apiVersion": resource_type.api_version, "kind": resource_type.kind, **current}
         try:
             patched = self._apply_patch(document, patch)
         except ApiError as error:
             raise (redact_patch_error(error) if is_sensitive(resource_type) else error) from None
         api_version, kind = patched.pop("apiVersion", None), patched.pop("kind", None)
-        shown = _PatchErrorContext(resource_type, self.kind, patch, patched, api_version, kind)
-        kept = {}
+        error_context = _PatchErrorContext(resource_type, self.kind, patch, patched, api_version, kind)
+        untouched = {}
         if subresource == "status":
-            kept = {n: v for n, v in patched.items() if v is current.get(n) and n not in ("metadata", "status")}
-        obj, unknown = self._decode({n: v for n, v in patched.items() if n not in kept}, shown)
-        obj |= kept
-        faults = [*repeated, *map(strictness.unknown_field, unknown)]
-        if field_validation == strictness.IGNORE or not faults:
+            untouched = {n: v for n, v in patched.items() if v is current.get(n) and n not in ("metadata", "status")}
+        obj, unknown = self._decode({n: v for n, v in patched.items() if n not in untouched}, error_context)
+        obj |= untouched
+        strict_errors = [*parse_errors, *map(strictness.unknown_field, unknown)]
+        if field_validation == strictness.IGNORE or not strict_errors:
             return obj, []
         if field_validation == strictness.STRICT:
-            raise shown.refused(strictness.format_strict_error(faults))
-        return obj, faults
+            raise error_context.invalid_patch_error(strictness.format_strict_error(strict_errors))
+        return obj, strict_errors
 
     def _parse(self, field_validation: str) -> tuple[Any, list[str]]:
-        """The patch as a JSON value, and texts for its faults: keys that occur twice, unknown ones of operations."""
+        """Return the parsed patch, and messages about duplicate keys and unknown JSON Patch fields."""
         try:
             patch = jsontext.loads(self._data)
             encoded = jsontext.check_limits(patch)
@@ -87,8 +83,8 @@ class Patcher:
         unknown = unknown_members(patch) if self.kind == "json" else []
         if not unknown and not jsontext.may_have_duplicate_keys(self._data, encoded):
             return patch, []
-        faults = strictness.find_strict_errors(self._data, unknown)
-        return patch, [f"json patch {fault}" for fault in faults] if self.kind == "json" else faults
+        strict_errors = strictness.find_strict_errors(self._data, unknown)
+        return patch, [f"json patch {message}" for message in strict_errors] if self.kind == "json" else strict_errors
 
     def _apply_patch(self, document: JsonObject, patch: Any) -> JsonObject:
         if self.kind == "json":
@@ -98,35 +94,35 @@ class Patcher:
         else:
             patched = apply_strategic(document, patch, self._resource_type.schema)
         if not isinstance(patched, dict):
-            raise errors.bad_request("the patched document is no object")
+            raise errors.bad_request("the patched document is not an object")
         return patched
 
-    def _decode(self, patched: JsonObject, shown: _PatchErrorContext) -> tuple[JsonObject, list[str]]:
+    def _decode(self, patched: JsonObject, error_context: _PatchErrorContext) -> tuple[JsonObject, list[str]]:
         resource_type = self._resource_type
         try:
             jsontext.check_limits(patched)
             if not resource_type.schema:
-                return decode_custom(patched, shown.kind_of(resource_type), resource_type)
-            self._check_type(shown)
+                return decode_custom(patched, error_context.kind_of(resource_type), resource_type)
+            self._check_type(error_context)
             obj, unknown = decode_value(patched, resource_type.schema, converting=self.kind == "strategic")
         except (DecodeError, jsontext.JsonError) as error:
-            raise shown.refused(str(error)) from None
+            raise error_context.invalid_patch_error(str(error)) from None
         return obj, unknown
 
-    def _check_type(self, shown: _PatchErrorContext) -> None:
-        """A patch may not make the object into something else (a strategic one is not asked, as upstream)."""
+    def _check_type(self, error_context: _PatchErrorContext) -> None:
+        """Reject a patch that changes apiVersion or kind. As in upstream, strategic merge patches are exempt."""
         resource_type = self._resource_type
-        api_version, kind = shown.version_of(resource_type), shown.kind_of(resource_type)
+        api_version, kind = error_context.version_of(resource_type), error_context.kind_of(resource_type)
         if self.kind == "strategic" or (api_version == resource_type.api_version and kind == resource_type.kind):
             return
         reason = groupkinds.kind_mismatch_message(api_version, kind, resource_type.group, resource_type.kind)
         if reason is not None:
-            raise shown.refused(reason)
+            raise error_context.invalid_patch_error(reason)
         raise groupkinds.version_mismatch_error(api_version, resource_type.api_version)
 
 
 class _PatchErrorContext:
-    """What a refusal shows: the patched document, or for a strategic merge patch the patch."""
+    """The data that a patch error quotes: the patched document, or the patch itself for a strategic merge."""
 
     def __init__(
         self, resource_type: ResourceType, patch_kind: str, patch: Any, patched: JsonObject, api_version: Any, kind: Any
@@ -148,17 +144,17 @@ class _PatchErrorContext:
         if value is None or isinstance(value, str):
             return value or ""
         reason = f"json: cannot unmarshal {json_type_name(value)} into Go struct field .{name} of type string"
-        raise self.refused(f"couldn't get version/kind; json parse error: {reason}")
+        raise self.invalid_patch_error(f"couldn't get version/kind; json parse error: {reason}")
 
-    def refused(self, reason: str) -> ApiError:
-        """422 for a result that is no object of the type."""
+    def invalid_patch_error(self, reason: str) -> ApiError:
+        """Build the 422 error for a patch whose result cannot be decoded."""
         if self._redact:
             value, reason = REDACTED, redact_message(reason)
         elif self._patch_kind == "strategic":
             value = format_go_value(self._patch)
         else:
-            named = {"apiVersion": self._api_version, "kind": self._kind, **self._patched}
-            value = _to_sorted_json({name: item for name, item in named.items() if item is not None})
+            document = {"apiVersion": self._api_version, "kind": self._kind, **self._patched}
+            value = _to_sorted_json({name: item for name, item in document.items() if item is not None})
         return errors.invalid("", "", "", [errors.invalid_value("patch", value, reason)])
 
 

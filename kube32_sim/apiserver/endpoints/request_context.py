@@ -28,19 +28,23 @@ from kube32_sim.apimachinery import errors
 
 
 class RequestContext:
-    """accepted: the form of the answer.  stream_headers: of an answer that is a stream.  warnings: of the body, told
-    also where the request is refused in the end.  seen: the newest revision that the answer tells of; 0: of whatever
-    there was.  stale: why what is read may be out of date.  stream: what makes the stream of a watch, if it is
-    not as others.
+    """The state of one resource request.
+
+    Attributes:
+        accepted: The negotiated response format.
+        warnings: Warnings to send even if the request is later rejected.
+        observed_revision: The newest revision that the response exposes, or 0 for the store's current revision.
+        stale_reason: Why the data read may be out of date, if it is.
+        stream: A factory that replaces `WatchStream` for this request, if set.
     """
 
     __slots__ = (
         "accepted",
         "info",
+        "observed_revision",
         "query",
         "request",
         "resource_type",
-        "seen",
         "stale_reason",
         "stream",
         "stream_headers",
@@ -60,26 +64,38 @@ class RequestContext:
         self.accepted = negotiation.DEFAULT_FORMAT
         self.stream_headers = CIMultiDict(JSON_HEADERS)
         self.warnings: list[str] = []
-        self.seen = 0
+        self.observed_revision = 0
         self.stale_reason = ""
         self.stream: Callable[..., WatchStream] | None = None
 
     def build_stream_headers(self) -> CIMultiDict[str]:
-        """Those of an answer that is a stream."""
+        """Return the headers for a streamed response, with a warning if the data may be stale."""
         if self.stale_reason:
             self.stream_headers.add(*warning_header(self.stale_reason))
         return self.stream_headers
 
-    def to_write_request(self, wanted: options.WriteOptions = options.DEFAULT_WRITE_OPTIONS) -> WriteRequest:
+    def to_write_request(self, write_options: options.WriteOptions = options.DEFAULT_WRITE_OPTIONS) -> WriteRequest:
         info = self.info
-        manager = manager_name(wanted.field_manager, self.request.headers.get("User-Agent", ""))
+        manager = manager_name(write_options.field_manager, self.request.headers.get("User-Agent", ""))
         return WriteRequest(
-            self.resource_type, info.namespace, info.name, info.subresource, wanted.dry_run, self.user, manager, wanted
+            self.resource_type,
+            info.namespace,
+            info.name,
+            info.subresource,
+            write_options.dry_run,
+            self.user,
+            manager,
+            write_options,
         )
 
 
 async def read_body(request: web.BaseRequest) -> bytes:
-    """All of it.  Raises ApiError 400, or HTTPRequestEntityTooLarge: at once where the client says beforehand."""
+    """Read the entire request body.
+
+    Raises:
+        ApiError: 400 if the body cannot be read.
+        HTTPRequestEntityTooLarge: The body or its declared Content-Length exceeds the limit.
+    """
     _send_continue(request)
     try:
         return await request.read()
@@ -88,12 +104,12 @@ async def read_body(request: web.BaseRequest) -> bytes:
 
 
 def _send_continue(request: web.BaseRequest) -> None:
-    """Tell a client that waits for it (`Expect: 100-continue`) to send its body, unless that is too large."""
+    """Reject an oversized Content-Length, and send `100 Continue` if the client expects it."""
     if request.content.is_eof():
         return
-    most, length = request.client_max_size, request.content_length
-    if length is not None and length > most:
-        raise web.HTTPRequestEntityTooLarge(max_size=most, actual_size=length)
+    max_size, length = request.client_max_size, request.content_length
+    if length is not None and length > max_size:
+        raise web.HTTPRequestEntityTooLarge(max_size=max_size, actual_size=length)
     if request.headers.get("Expect", "").lower() != "100-continue":
         return
     if request.transport is not None and request.version >= HttpVersion11 and not request.content.total_bytes:
@@ -101,5 +117,5 @@ def _send_continue(request: web.BaseRequest) -> None:
 
 
 def sanitize_text(text: str) -> str:
-    """A header or path, without what is no text, so that it can be written as JSON."""
+    """Replace the lone surrogates in a header or path so that it can be encoded as JSON."""
     return text.encode("utf-8", "replace").decode()

@@ -1,6 +1,6 @@
 """Build HTTP responses: headers, warnings, body encoding and compression.
 
-Everything makes its answers as JSON; `encode_response` puts them into what their Content-Type says, at the end.
+Handlers always produce JSON. As the last step, `encode_response` converts it to the response's Content-Type.
 """
 
 from __future__ import annotations
@@ -21,24 +21,17 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.types import JsonObject
 
-# How JSON leaves for those who want something else: as YAML, as protobuf, or indented for people. Objects are kept as
-# JSON bytes and most clients take them so; here are the ways from there, for whole answers and for long lists in pieces
-# (`Listing`). All is plain computing; who calls sees to it that others are served meanwhile.
-
 _YAML_STRING_TAG = "tag:yaml.org,2002:str"
 _TIME = r"[0-9]{1,2}:[0-9]{1,2}:[0-9]{1,2}(?:[.,][0-9]+)?"
 _AMBIGUOUS_SCALAR = re.compile(
     rf"[0-9]{{4}}-[0-9]{{1,2}}-[0-9]{{1,2}}(?:[Tt]{_TIME}(?:Z|[-+][0-9]{{2}}:[0-9]{{2}})| {_TIME})?"
     r"|[-+]?[0-9][0-9_]*(?::[0-5]?[0-9])+(?:\.[0-9_]*)?|<<"
 )
-"""Times, numbers to the base of 60 and the merge key, as Go's YAML knows them."""
+"""Strings that Go's YAML parser reads as timestamps, base-60 numbers or the merge key."""
 
 
 class LazyList(NamedTuple):
-    """A list whose items are made as they are asked for.
-
-    head: all but the items, as JSON.  items_key: what the items are called, `items` or `rows`.  items: JSON of each.
-    """
+    """A list whose items are encoded on demand. `head` is the list's JSON without the `items_key` field."""
 
     head: bytes
     items_key: str
@@ -46,12 +39,12 @@ class LazyList(NamedTuple):
 
 
 def get_encoding(content_type: str) -> str:
-    """`json`, `yaml` or `protobuf`; "" for an answer that is no object."""
+    """Return `json`, `yaml` or `protobuf` for a content type, or an empty string for any other type."""
     return negotiation.ENCODINGS.get(content_type.partition(";")[0], "")
 
 
 def transcode(body: bytes, encoding: str) -> bytes:
-    """An object's JSON in the encoding, which may also be `pretty`."""
+    """Convert JSON to the encoding `json`, `pretty`, `yaml` or `protobuf`."""
     if encoding == "json":
         return body
     obj = orjson.loads(body)
@@ -67,14 +60,14 @@ def to_protobuf(obj: JsonObject) -> bytes:
 
 
 def protobuf_frame(kind: str, obj: bytes) -> bytes:
-    """A watch event in protobuf, from the JSON of its object."""
+    """Encode a watch event as protobuf, given the JSON of its object."""
     from kube32_sim.apimachinery.serializer import protobuf
 
     return protobuf.encode_event(kind, to_protobuf(orjson.loads(obj)))
 
 
 def to_yaml(value: Any) -> bytes:
-    """YAML that readers of YAML 1.1 and of 1.2 take for the same."""
+    """Serialize a value as YAML that YAML 1.1 and 1.2 parsers interpret identically."""
     import yaml
 
     data: bytes = yaml.dump(value, Dumper=_get_yaml_dumper(), allow_unicode=True, encoding="utf-8", width=1 << 30)
@@ -91,59 +84,56 @@ def _get_yaml_dumper() -> Any:
         def ignore_aliases(self, data: Any) -> bool:
             return True
 
-    def text_node(dumper: Any, text: str) -> Any:
-        """Text that Go might read as something else has double quotes; PyYAML alone would not have, or single ones."""
+    def represent_string(dumper: Any, text: str) -> Any:
+        """Double-quote strings that Go could parse as another type, which PyYAML would not do by default."""
         plain = is_plain_string(text) and _AMBIGUOUS_SCALAR.fullmatch(text) is None
         style = "|" if "\n" in text else None if plain else '"'
         return dumper.represent_scalar(_YAML_STRING_TAG, text, style=style)
 
-    Dumper.add_representer(str, text_node)
+    Dumper.add_representer(str, represent_string)
     return Dumper
 
 
-def encode_chunks(listing: LazyList, encoding: str) -> Iterator[bytes]:
-    """A list that has items, as JSON, YAML or `pretty`."""
+def encode_chunks(lazy_list: LazyList, encoding: str) -> Iterator[bytes]:
+    """Encode a non-empty list incrementally as `json`, `pretty` or `yaml`."""
     if encoding == "yaml":
-        return _encode_yaml_chunks(listing)
-    return _encode_pretty_chunks(listing) if encoding == "pretty" else _encode_json_chunks(listing)
+        return _encode_yaml_chunks(lazy_list)
+    return _encode_pretty_chunks(lazy_list) if encoding == "pretty" else _encode_json_chunks(lazy_list)
 
 
-def _encode_json_chunks(listing: LazyList) -> Iterator[bytes]:
-    before = listing.head[:-1] + b',"%b":[' % listing.items_key.encode()
-    for item in listing.items:
-        yield before
+def _encode_json_chunks(lazy_list: LazyList) -> Iterator[bytes]:
+    prefix = lazy_list.head[:-1] + b',"%b":[' % lazy_list.items_key.encode()
+    for item in lazy_list.items:
+        yield prefix
         yield item
-        before = b","
+        prefix = b","
     yield b"]}\n"
 
 
-def _encode_pretty_chunks(listing: LazyList) -> Iterator[bytes]:
-    before = transcode(listing.head, "pretty")[:-2] + b',\n  "%b": [\n    ' % listing.items_key.encode()
-    for item in listing.items:
-        yield before
-        yield transcode(item, "pretty").replace(b"\n", b"\n    ")  # a line never ends within a string
-        before = b",\n    "
+def _encode_pretty_chunks(lazy_list: LazyList) -> Iterator[bytes]:
+    prefix = transcode(lazy_list.head, "pretty")[:-2] + b',\n  "%b": [\n    ' % lazy_list.items_key.encode()
+    for item in lazy_list.items:
+        yield prefix
+        yield transcode(item, "pretty").replace(b"\n", b"\n    ")  # JSON strings contain no raw newlines
+        prefix = b",\n    "
     yield b"\n  ]\n}"
 
 
-def _encode_yaml_chunks(listing: LazyList) -> Iterator[bytes]:
-    """Keys are sorted, as everywhere; items stand at the margin."""
-    head = orjson.loads(listing.head)
-    yield to_yaml({name: value for name, value in head.items() if name < listing.items_key})
-    yield b"%b:\n" % listing.items_key.encode()
-    for item in listing.items:
+def _encode_yaml_chunks(lazy_list: LazyList) -> Iterator[bytes]:
+    """Yield a list as YAML with sorted keys and unindented items."""
+    head = orjson.loads(lazy_list.head)
+    yield to_yaml({name: value for name, value in head.items() if name < lazy_list.items_key})
+    yield b"%b:\n" % lazy_list.items_key.encode()
+    for item in lazy_list.items:
         yield to_yaml([orjson.loads(item)])
-    rest = {name: value for name, value in head.items() if name > listing.items_key}
+    rest = {name: value for name, value in head.items() if name > lazy_list.items_key}
     yield to_yaml(rest) if rest else b""
 
 
-GZIP_THRESHOLD = 128 << 10
-"""Answers of more than this size are compressed for clients that accept it (as upstream)."""
-OFFLOAD_THRESHOLD = 256 << 10
-"""Beyond this size others are served while a thread encodes or compresses."""
+GZIP_THRESHOLD = 128 << 10  # as in upstream, only larger responses are compressed
+OFFLOAD_THRESHOLD = 256 << 10  # larger bodies are encoded and compressed in a thread
 MAX_TOTAL_WARNING_LENGTH = 4096
-MAX_WARNING_LENGTH = 256
-"""Characters of all warnings together, and of each where that is not enough (as upstream)."""
+MAX_WARNING_LENGTH = 256  # applies only if the total is exceeded, as in upstream
 JSON_HEADERS = (("Content-Type", negotiation.JSON), ("Cache-Control", "no-cache, private"))
 
 
@@ -159,22 +149,22 @@ def build_response(
 
 
 def _truncate_warnings(warnings: Sequence[str]) -> Sequence[str]:
-    """Warnings as long as all fit; else each cut short, and only the first of them: clients bound their headers."""
+    """Shorten and drop warnings to fit the total length limit, because clients limit header sizes."""
     if sum(map(len, warnings)) <= MAX_TOTAL_WARNING_LENGTH:
         return warnings
-    kept: list[str] = []
-    left = MAX_TOTAL_WARNING_LENGTH
+    result: list[str] = []
+    remaining = MAX_TOTAL_WARNING_LENGTH
     for text in warnings:
-        cut = text[:MAX_WARNING_LENGTH]
-        left -= len(cut)
-        if left < 0:
+        truncated = text[:MAX_WARNING_LENGTH]
+        remaining -= len(truncated)
+        if remaining < 0:
             break
-        kept.append(cut)
-    return kept
+        result.append(truncated)
+    return result
 
 
 def warning_header(text: str) -> tuple[str, str]:
-    """A header with a quoted-string of RFC 7230; control characters cannot be said in one."""
+    """Build a Warning header with an RFC 7230 quoted string, dropping unprintable characters."""
     clean = "".join(c for c in text if c.isprintable()).replace("\\", "\\\\").replace('"', '\\"')
     return "Warning", f'299 - "{clean}"'
 
@@ -189,21 +179,20 @@ def plain_not_found() -> web.Response:
 
 
 class EncodedResponse(web.Response):
-    """An answer that leaves as it is."""
+    """A response that is already encoded and is sent unchanged."""
 
 
-_PRETTY_USER_AGENTS = ("curl", "Wget", "Mozilla/5.0")
-"""How the user agents of people begin: they get JSON indented (as upstream)."""
+_PRETTY_USER_AGENTS = ("curl", "Wget", "Mozilla/5.0")  # upstream indents JSON for these prefixes
 _TRUE_VALUES = frozenset(("1", "t", "T", "true", "TRUE", "True"))
 
 
 def wants_pretty(request: web.BaseRequest) -> bool:
-    """Whether JSON is to be indented: as the query says, or as those get it who are people, or ask for it by Accept."""
+    """Return whether to indent JSON, based on the `pretty` parameter, User-Agent and Accept header."""
     query = request.rel_url.raw_query_string
     if "pretty" in query:
-        asked = paths.parse_query(query).get("pretty", ("",))[0]
-        if asked:
-            return asked in _TRUE_VALUES
+        value = paths.parse_query(query).get("pretty", ("",))[0]
+        if value:
+            return value in _TRUE_VALUES
     headers = request.headers
     return headers.get("User-Agent", "").startswith(_PRETTY_USER_AGENTS) or ";pretty=1" in headers.get("Accept", "")
 
@@ -214,7 +203,7 @@ def accepts_gzip(request: web.BaseRequest) -> bool:
 
 
 async def encode_response(request: web.BaseRequest, response: web.Response) -> None:
-    """Put an answer into the encoding that its Content-Type says, and compress a large one where that is accepted."""
+    """Convert a response body to its Content-Type, and gzip it if it is large and the client accepts that."""
     body = response.body
     if not isinstance(body, bytes) or not body:
         return
@@ -234,9 +223,9 @@ async def encode_response(request: web.BaseRequest, response: web.Response) -> N
         response.headers.add("Vary", "Accept-Encoding")
 
 
-async def _offload_if_large(change: Callable[..., bytes], body: bytes, *more: str) -> bytes:
-    """What becomes of a body; in a thread where that takes long."""
-    return change(body, *more) if len(body) < OFFLOAD_THRESHOLD else await asyncio.to_thread(change, body, *more)
+async def _offload_if_large(transform: Callable[..., bytes], body: bytes, *args: str) -> bytes:
+    """Apply `transform` to a body, in a worker thread if the body is large."""
+    return transform(body, *args) if len(body) < OFFLOAD_THRESHOLD else await asyncio.to_thread(transform, body, *args)
 
 
 def _gzip(body: bytes) -> bytes:

@@ -1,7 +1,4 @@
-"""Types that store nothing: a POST is answered from what the server knows (SubjectAccessReview and its like).
-
-Binding is one of them: what is posted to `bindings` binds the pod of its name.
-"""
+"""Handle POSTs to resources that store nothing, such as SubjectAccessReview, TokenReview and Binding."""
 
 from __future__ import annotations
 
@@ -18,12 +15,12 @@ from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 async def handle_review(
     registry: Registry, request: WriteRequest, obj: JsonObject, user: User, tokens: BearerTokenAuthenticator
 ) -> JsonObject:
-    """The answer to a POST, with apiVersion and kind.  tokens: by which callers are known."""
+    """Process a posted object and return the response object, with apiVersion and kind."""
     if request.resource_type.kind == "Binding":
         return await create_binding(registry, request, obj)
-    answering = registry.virtual.get_post_handler(request.resource_type)
-    if answering is not None:
-        return await answering(request, obj)
+    handler = registry.virtual.get_post_handler(request.resource_type)
+    if handler is not None:
+        return await handler(request, obj)
     ensure_namespace_matches(request, obj.setdefault("metadata", {}))
     context = reviews.ReviewContext(user, registry.clock.timestamp(), registry.authorizer, tokens)
     return reviews.review(request.resource_type, obj, context)

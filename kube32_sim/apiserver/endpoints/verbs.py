@@ -1,7 +1,4 @@
-"""What a request about a resource asks for: options and body -> registry -> the form of the answer.
-
-What the verbs mean is the registry's business; streams are `watch`'s.
-"""
+"""Handle resource requests: parse the options and body, call the registry and format the response."""
 
 from __future__ import annotations
 
@@ -50,6 +47,8 @@ READ_VERBS = frozenset(("get", "list", "watch"))
 
 
 class ResourceHandler:
+    """HTTP handler for all verbs of resources and subresources. `tokens` is used for TokenReviews."""
+
     def __init__(
         self,
         registry: Registry,
@@ -57,7 +56,6 @@ class ResourceHandler:
         streams: StreamTracker,
         tokens: BearerTokenAuthenticator | None = None,
     ) -> None:
-        """tokens: by which callers are known, for who asks whose one is."""
         self._registry = registry
         self._tokens = tokens or BearerTokenAuthenticator(
             None, registry.clock.now, registry.lookup, registry.signing_key
@@ -90,33 +88,32 @@ class ResourceHandler:
         return await self._verbs[verb](context)
 
     async def wait_for_durable_response(self, context: RequestContext, response: web.StreamResponse) -> bool:
-        """Wait until everything that an answer tells of is kept for good.
+        """Wait until all state that a response exposes is durable.
 
-        False where a read has to be repeated, because it told of what was undone; raises Unavailable for a write.
+        Return False if a read saw rolled-back data and must be retried. For a write, raise StoreUnavailableError
+        instead.
         """
         if response.prepared:
             return True
-        seen = context.seen or self._registry.store.revision
+        revision = context.observed_revision or self._registry.store.revision
         if context.info.verb in READ_VERBS:
-            return await self._wait_until_durable(seen)
-        await self._registry.store.wait_until_durable(seen)
+            return await self._wait_until_durable(revision)
+        await self._registry.store.wait_until_durable(revision)
         return True
 
     async def wait_for_durable_error(self, context: RequestContext, error: ApiError) -> bool:
-        """The same of a refusal: False where what there was or was not for a read is otherwise now."""
+        """Wait until the state behind a read's error is durable. Return False if the read must be retried."""
         if context.info.verb not in READ_VERBS or isinstance(error, StoreUnavailableError):
             return True
         return await self._wait_until_durable(self._registry.store.revision)
 
     async def _wait_until_durable(self, revision: int) -> bool:
-        """Wait until it is; False where it was undone."""
+        """Wait until a revision is durable. Return False if it was rolled back."""
         try:
             await self._registry.store.wait_until_durable(revision)
         except StoreUnavailableError:
             return False
         return True
-
-    # forms
 
     def _select_format(self, context: RequestContext, *, is_list: bool) -> ResponseFormat:
         accepted = context.accepted
@@ -145,7 +142,7 @@ class ResourceHandler:
     def _respond_with_object(
         self, context: RequestContext, obj: JsonObject, status: int = 200, warnings: Sequence[str] = ()
     ) -> web.Response:
-        """An answer that is not an object of the call's type; a Status has no other form than its own."""
+        """Respond with an object of any kind. A Status is never converted to a Table or to metadata."""
         if context.accepted.form == "object" or obj["kind"] == "Status":
             return self._respond(context.accepted, orjson.dumps(obj), status, warnings)
         group, _, version = obj["apiVersion"].rpartition("/")
@@ -159,8 +156,6 @@ class ResourceHandler:
             warnings,
         )
 
-    # reading
-
     async def _wait_for_revision(self, version: int | None) -> None:
         if version is not None and not await self._registry.store.wait_for_revision(version):
             raise errors.timeout_rv_too_large(version, self._registry.store.revision)
@@ -170,33 +165,33 @@ class ResourceHandler:
         response_format = self._select_format(context, is_list=False)
         context.stale_reason = await self._registry.ensure_fresh(context.resource_type)
         stored = self._registry.get(context.to_write_request())
-        context.seen = stored.revision
+        context.observed_revision = stored.revision
         body = response_format.encode_object(context.resource_type, stored)
         if context.accepted is negotiation.DEFAULT_FORMAT:
             return web.Response(body=body, headers=CIMultiDict(JSON_HEADERS))
         return self._respond(context.accepted, body)
 
     async def _list(self, context: RequestContext) -> web.StreamResponse:
-        wanted = options.parse_list_options(context.query, context.resource_type)
+        opts = options.parse_list_options(context.query, context.resource_type)
         response_format = self._select_format(context, is_list=True)
-        version = wanted.resource_version
+        version = opts.resource_version
         await self._wait_for_revision(version)
-        exact = wanted.match == "Exact" or (version and wanted.limit and not wanted.match)
+        exact = opts.match == "Exact" or (version and opts.limit and not opts.match)
         context.stale_reason = await self._registry.ensure_fresh(context.resource_type)
-        selection = build_selection(context.resource_type, context.info.namespace, wanted.labels, wanted.fields)
+        selection = build_selection(context.resource_type, context.info.namespace, opts.labels, opts.fields)
         if not context.resource_type.stored:
-            page = self._registry.virtual.page(context.resource_type, selection, wanted.continue_)
+            page = self._registry.virtual.page(context.resource_type, selection, opts.continue_)
             return self._respond(context.accepted, response_format.encode_list(context.resource_type, page))
         page = list_page(
             self._registry.store,
             context.resource_type,
             selection,
             revision=version if exact else None,
-            limit=0 if version == 0 and not wanted.continue_ else wanted.limit,
-            continue_token=wanted.continue_,
+            limit=0 if version == 0 and not opts.continue_ else opts.limit,
+            continue_token=opts.continue_,
         )
-        context.seen = page.revision
-        if not await self._wait_until_durable(page.revision):  # a stream cannot be repeated once it has begun
+        context.observed_revision = page.revision
+        if not await self._wait_until_durable(page.revision):  # a streamed response cannot be retried
             return await self._list(context)
         return await send_list(
             context.request,
@@ -209,31 +204,31 @@ class ResourceHandler:
 
     async def _watch(self, context: RequestContext) -> web.StreamResponse:
         name = context.info.name
-        wanted = options.parse_list_options(context.query, context.resource_type, watch=True, name=name)
+        opts = options.parse_list_options(context.query, context.resource_type, watch=True, name=name)
         response_format = self._select_format(context, is_list=False)
         context.stale_reason = await self._registry.ensure_fresh(context.resource_type)
-        version, initial = wanted.resource_version, wanted.send_initial_events
+        version, initial = opts.resource_version, opts.send_initial_events
         await self._wait_for_revision(version)
         if initial is not None:
-            since, present = (None, True) if initial else (version or None, False)
+            since, send_initial = (None, True) if initial else (version or None, False)
         else:
-            since, present = (version or None), True
+            since, send_initial = (version or None), True
         self.streams.admit()
-        timeout = wanted.timeout_seconds or self.streams.next_timeout()
-        watching = WatchOptions(
-            since, present, bool(initial and wanted.allow_bookmarks), wanted.allow_bookmarks, timeout
+        timeout = opts.timeout_seconds or self.streams.next_timeout()
+        watch_options = WatchOptions(
+            since, send_initial, bool(initial and opts.allow_bookmarks), opts.allow_bookmarks, timeout
         )
-        selection = build_selection(context.resource_type, context.info.namespace, wanted.labels, wanted.fields)
+        selection = build_selection(context.resource_type, context.info.namespace, opts.labels, opts.fields)
         protobuf = context.accepted.encoding == "protobuf"
-        make = context.stream or WatchStream
-        stream = make(
+        stream_factory = context.stream or WatchStream
+        stream = stream_factory(
             context.request,
             self._registry,
             self._broadcaster,
             context.resource_type,
             selection,
             response_format,
-            watching,
+            watch_options,
             protobuf,
         )
         context.stream_headers["Content-Type"] = negotiation.stream_type(context.accepted)
@@ -246,8 +241,6 @@ class ResourceHandler:
             return EncodedResponse(body=stream.encode_expired(error), headers=context.stream_headers)
         return response
 
-    # writing
-
     async def _decode_body(
         self, context: RequestContext, validation: str, resource_type: ResourceType | None = None
     ) -> tuple[JsonObject, list[str]]:
@@ -256,69 +249,69 @@ class ResourceHandler:
             context.request.headers.get("Content-Type", ""), protobuf=not context.resource_type.names_in_list
         )
         if not context.resource_type.stored and "update" in context.resource_type.verbs:
-            validation = STRICT  # what is passed over would not do what was meant, and nobody finds it stored
+            validation = STRICT  # nothing is stored, so an ignored field would go unnoticed
         obj, warnings = bodies.decode_body(data, kind, resource_type or context.resource_type, validation)
         context.warnings.extend(warnings)
         return obj, warnings
 
     async def _create(self, context: RequestContext) -> web.StreamResponse:
-        wanted = options.parse_create_options(context.query)
-        obj, warnings = await self._decode_body(context, wanted.field_validation)
+        opts = options.parse_create_options(context.query)
+        obj, warnings = await self._decode_body(context, opts.field_validation)
         if not context.resource_type.stored and "get" in context.resource_type.verbs:
-            result = await self._registry.virtual.create(context.to_write_request(wanted), obj)
+            result = await self._registry.virtual.create(context.to_write_request(opts), obj)
             return self._respond_with_result(context, replace(result, warnings=warnings))
         if not context.resource_type.stored:
-            answered = await reviews.handle_review(
-                self._registry, context.to_write_request(wanted), obj, context.user, self._tokens
+            review = await reviews.handle_review(
+                self._registry, context.to_write_request(opts), obj, context.user, self._tokens
             )
-            return self._respond_with_object(context, answered, 201, warnings)
+            return self._respond_with_object(context, review, 201, warnings)
         result = await self._registry.create(
-            context.to_write_request(wanted), self._codec.stored(context.resource_type, obj)
+            context.to_write_request(opts), self._codec.stored(context.resource_type, obj)
         )
         return self._respond_with_result(context, replace(result, warnings=[*warnings, *result.warnings]))
 
     async def _update(self, context: RequestContext) -> web.StreamResponse:
-        wanted = options.parse_update_options(context.query)
-        obj, warnings = await self._decode_body(context, wanted.field_validation)
+        opts = options.parse_update_options(context.query)
+        obj, warnings = await self._decode_body(context, opts.field_validation)
         if not context.resource_type.stored:
             return self._respond_with_object(
-                context, await self._registry.virtual.update(context.to_write_request(wanted), obj), 200, warnings
+                context, await self._registry.virtual.update(context.to_write_request(opts), obj), 200, warnings
             )
         result = await self._registry.update(
-            context.to_write_request(wanted), self._codec.stored(context.resource_type, obj)
+            context.to_write_request(opts), self._codec.stored(context.resource_type, obj)
         )
         return self._respond_with_result(context, replace(result, warnings=[*warnings, *result.warnings]))
 
     async def _patch(self, context: RequestContext) -> web.StreamResponse:
-        patcher, wanted = await self._read_patch(context, context.resource_type)
+        patcher, opts = await self._read_patch(context, context.resource_type)
         if not context.resource_type.stored:
-            return await self._patch_virtual(context, patcher, wanted)
+            return await self._patch_virtual(context, patcher, opts)
         if isinstance(patcher, ApplyConfiguration):
-            result = await self._registry.apply(context.to_write_request(wanted), patcher, force=wanted.force)
+            result = await self._registry.apply(context.to_write_request(opts), patcher, force=opts.force)
             return self._respond_with_result(context, replace(result, warnings=[*patcher.warnings, *result.warnings]))
         warnings = context.warnings
 
-        def change(current: JsonObject) -> JsonObject:
-            shown = self._codec.view(context.resource_type, current)
-            obj, found = patcher.apply(shown, wanted.field_validation, context.info.subresource)
-            warnings.extend(found)
+        def apply_patch(current: JsonObject) -> JsonObject:
+            versioned = self._codec.view(context.resource_type, current)
+            obj, patch_warnings = patcher.apply(versioned, opts.field_validation, context.info.subresource)
+            warnings.extend(patch_warnings)
             return self._codec.stored(context.resource_type, obj)
 
         try:
-            result = await self._registry.patch(context.to_write_request(wanted), change)
+            result = await self._registry.patch(context.to_write_request(opts), apply_patch)
         except ApiError as error:
-            raise (redact_error_values(error) if patcher.reveals else error) from None
-        told = [REDACTED] if patcher.reveals and result.warnings else result.warnings
-        return self._respond_with_result(context, replace(result, warnings=[*warnings, *told]))
+            raise (redact_error_values(error) if patcher.may_expose_secrets else error) from None
+        result_warnings = [REDACTED] if patcher.may_expose_secrets and result.warnings else result.warnings
+        return self._respond_with_result(context, replace(result, warnings=[*warnings, *result_warnings]))
 
     async def _patch_virtual(
-        self, context: RequestContext, patcher: bodies.Patcher | ApplyConfiguration, wanted: options.WriteOptions
+        self, context: RequestContext, patcher: bodies.Patcher | ApplyConfiguration, opts: options.WriteOptions
     ) -> web.StreamResponse:
         if isinstance(patcher, ApplyConfiguration):
             raise errors.unsupported_media_type(
                 f"server-side apply of {context.resource_type.plural} is not supported: use PUT"
             )
-        request = context.to_write_request(wanted)
+        request = context.to_write_request(opts)
         obj, warnings = patcher.apply(self._registry.get(request).object(), STRICT, "")
         return self._respond_with_object(context, await self._registry.virtual.update(request, obj), 200, warnings)
 
@@ -329,8 +322,8 @@ class ResourceHandler:
         patcher = bodies.create_patcher(data, context.request.headers.get("Content-Type", ""), resource_type)
         if patcher.kind != "apply":
             return patcher, options.parse_patch_options(context.query)
-        wanted = options.parse_patch_options(context.query, apply=True)
-        return ApplyConfiguration(data, resource_type, wanted.field_validation), wanted
+        opts = options.parse_patch_options(context.query, apply=True)
+        return ApplyConfiguration(data, resource_type, opts.field_validation), opts
 
     async def _delete_options(self, context: RequestContext) -> options.DeleteOptions:
         data = await read_body(context.request)
@@ -340,12 +333,12 @@ class ResourceHandler:
         return options.parse_delete_options(context.query, bodies.decode_untyped(data, kind))
 
     async def _delete(self, context: RequestContext) -> web.StreamResponse:
-        wanted = await self._delete_options(context)
+        opts = await self._delete_options(context)
         context.warnings.extend(
-            self._registry.deletion_warnings(context.resource_type, wanted)
+            self._registry.deletion_warnings(context.resource_type, opts)
         )  # Also sent if the delete fails.
-        doing = self._registry if context.resource_type.stored else self._registry.virtual
-        result = await doing.delete(context.to_write_request(), wanted)
+        backend = self._registry if context.resource_type.stored else self._registry.virtual
+        result = await backend.delete(context.to_write_request(), opts)
         if not result.removed or context.resource_type.strategy.returns_deleted:
             return self._respond_with_result(context, result)
         return self._respond_with_object(
@@ -353,22 +346,22 @@ class ResourceHandler:
         )
 
     async def _delete_collection(self, context: RequestContext) -> web.StreamResponse:
-        selected = options.parse_list_options(context.query, context.resource_type)
-        wanted = await self._delete_options(context)
+        list_options = options.parse_list_options(context.query, context.resource_type)
+        opts = await self._delete_options(context)
         response_format = self._select_format(context, is_list=True)
-        selection = build_selection(context.resource_type, context.info.namespace, selected.labels, selected.fields)
+        selection = build_selection(
+            context.resource_type, context.info.namespace, list_options.labels, list_options.fields
+        )
         page = list_page(
             self._registry.store,
             context.resource_type,
             selection,
-            limit=selected.limit,
-            continue_token=selected.continue_,
+            limit=list_options.limit,
+            continue_token=list_options.continue_,
         )
-        warnings = await self._registry.delete_collection(context.to_write_request(), page.items, wanted)
+        warnings = await self._registry.delete_collection(context.to_write_request(), page.items, opts)
         page = replace(page, revision=self._registry.store.revision)
         return self._respond(context.accepted, response_format.encode_list(context.resource_type, page), 200, warnings)
-
-    # subresources
 
     async def _subresource(self, context: RequestContext, accept: str) -> web.StreamResponse:
         name, verb = context.info.subresource, context.info.verb
@@ -387,11 +380,11 @@ class ResourceHandler:
         return await self._verbs[verb](context)
 
     async def _log(self, context: RequestContext) -> web.StreamResponse:
-        wanted = options.parse_log_options(context.query, context.info.name)
-        log = logs.read(self._registry, context.to_write_request(), wanted)
+        opts = options.parse_log_options(context.query, context.info.name)
+        log = logs.read(self._registry, context.to_write_request(), opts)
         if log is None:
             return web.Response(status=204)
-        if wanted.follow and log.run is not None:
+        if opts.follow and log.run is not None:
             self.streams.admit()
             return await LogStream(context.request, context.to_write_request(), log, log.run).run(
                 self._broadcaster, self.streams
@@ -399,10 +392,10 @@ class ResourceHandler:
         return build_response(log.body, 200, TEXT_CONTENT_TYPE)
 
     async def _post_subresource(self, context: RequestContext, sub: Subresource) -> web.StreamResponse:
-        wanted = options.parse_create_options(context.query)
+        opts = options.parse_create_options(context.query)
         resource_type = bodies.get_subresource_body_type(context.resource_type, sub, await read_body(context.request))
-        body, warnings = await self._decode_body(context, wanted.field_validation, resource_type)
-        obj = await subresources.create(self._registry, context.to_write_request(wanted), body)
+        body, warnings = await self._decode_body(context, opts.field_validation, resource_type)
+        obj = await subresources.create(self._registry, context.to_write_request(opts), body)
         return self._respond_with_object(context, obj, 201, warnings)
 
     async def _scale(self, context: RequestContext) -> web.StreamResponse:
@@ -414,12 +407,12 @@ class ResourceHandler:
             await self._wait_for_revision(options.parse_get_options(context.query))
             obj = subresources.get_scale(self._registry, context.to_write_request())
         elif context.info.verb == "update":
-            wanted = options.parse_update_options(context.query)
-            body, _ = await self._decode_body(context, wanted.field_validation, expected)
-            obj = await subresources.put_scale(self._registry, context.to_write_request(wanted), lambda _: body)
+            opts = options.parse_update_options(context.query)
+            body, _ = await self._decode_body(context, opts.field_validation, expected)
+            obj = await subresources.put_scale(self._registry, context.to_write_request(opts), lambda _: body)
         else:
-            patcher, wanted = await self._read_patch(context, expected)
+            patcher, opts = await self._read_patch(context, expected)
             obj = await subresources.patch_scale(
-                self._registry, context.to_write_request(wanted), patcher, wanted, context.warnings
+                self._registry, context.to_write_request(opts), patcher, opts, context.warnings
             )
         return self._respond_with_object(context, obj, 200, list(dict.fromkeys(context.warnings)))

@@ -1,8 +1,8 @@
-"""Watches over HTTP: one stream from its first event to its end.
+"""Serve watches over HTTP.
 
-The stream registers with the hub, sends what is past (the present state, or events since a revision), then goes live:
-from there on the hub's joined chunks go straight to the transport, without a task or a queue in between.  Who does not
-read is cut off when too much waits for him, so that nobody else pays for it.
+A stream registers with the broadcaster, sends the current state or the events since a revision, and then goes live.
+Live events are written directly to the transport, with no task or queue in between. A client whose backlog grows too
+large is disconnected so that it cannot affect others.
 """
 
 from __future__ import annotations
@@ -29,27 +29,27 @@ from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.objects import StoredObject
 from kube32_sim.storage.watch import Selection, WatchBroadcaster, Watcher
 
-BATCH_BYTES = 256 << 10
-"""Past events are sent in pieces of about this size, waiting for the reader in between."""
-SLOW_READER_BYTES = 256 << 10
-"""Bytes unread from which a reader is counted among those who are behind."""
+BATCH_BYTES = 256 << 10  # initial events are written in batches of about this size
+SLOW_READER_BYTES = 256 << 10  # backlog above which a client counts as slow
 BACKLOG_FLAGS = f"{flag_name('max_watch_backlog_bytes')} or {flag_name('max_total_backlog_bytes')}"
-BACKLOG_LOW_WATERMARK = 0.75
-"""What may be left of the bound on what all leave unread once it was passed, so that it is not soon passed again."""
-WRITE_TIMEOUT = 60.0
-"""Seconds that one piece of the past may take to be read."""
-TIMEOUT_JITTER_STEP = 0.618034
-"""Watches that begin together end apart: each so much further round between the shortest and the longest one."""
+BACKLOG_LOW_WATERMARK = 0.75  # eviction reduces the total backlog to this fraction of its limit
+WRITE_TIMEOUT = 60.0  # seconds for the client to read one batch of initial events
+TIMEOUT_JITTER_STEP = 0.618034  # the golden ratio spreads the timeouts of consecutive watches evenly
 BOOKMARK_SECONDS = 60.0
 INITIAL_EVENTS_END = "k8s.io/initial-events-end"
-TYPE_REMOVAL_GRACE_SECONDS = 1.0
-"""How long watches outlive their type, from upstream's handler of custom resources."""
+TYPE_REMOVAL_GRACE_SECONDS = 1.0  # how long watches outlive their CRD, as in upstream
 
 
 @dataclass(frozen=True, slots=True)
 class WatchOptions:
-    """since: replay events after this revision; None: start with the present state as ADDED events (or, with
-    `initial` False, just from now on).  timeout: seconds."""
+    """Parameters of a watch stream.
+
+    Attributes:
+        since: Replay the events after this revision. If None, start at the current revision.
+        initial: If `since` is None, first send existing objects as ADDED events.
+        initial_end: Send a bookmark after the initial events.
+        timeout: Duration of the watch in seconds.
+    """
 
     since: int | None
     initial: bool
@@ -59,7 +59,7 @@ class WatchOptions:
 
 
 class ClosableStream(Protocol):
-    """An answer that goes on until something ends it.  group_resource: of the type it is about."""
+    """A long-running response. `end` finishes it gracefully, and `close` also disconnects a slow client."""
 
     group_resource: GroupResource
 
@@ -69,16 +69,15 @@ class ClosableStream(Protocol):
 
 
 class StreamTracker:
-    """All open watches and followed logs of a server: closing it ends them."""
+    """Tracker of a server's open watches and log streams, which enforces limits on their number and backlog."""
 
     def __init__(self, limits: Limits = DEFAULT_LIMITS, rejections: RejectionCounter | None = None) -> None:
         self.rejections = rejections or RejectionCounter()
         self._open: set[ClosableStream] = set()
-        self._real_clock = RealClock()  # of the clients, whatever time it is in here
+        self._real_clock = RealClock()  # clients run in real time even if the cluster does not
         self._limits = limits
         self._started_count = 0
-        self._backlogs: dict[WatchStream, int] = {}
-        """Who has left how much unread, when that was last looked at."""
+        self._backlogs: dict[WatchStream, int] = {}  # last known unread bytes per stream
         self._total_backlog = 0
 
     def add(self, stream: ClosableStream) -> None:
@@ -92,59 +91,61 @@ class StreamTracker:
     def __len__(self) -> int:
         return len(self._open)
 
-    def about(self, group_resource: GroupResource) -> int:
-        """How many are about this type."""
+    def count_for(self, group_resource: GroupResource) -> int:
+        """Return the number of open streams for a group-resource."""
         return sum(stream.group_resource == group_resource for stream in self._open)
 
     def admit(self) -> None:
-        """Raises ApiError 429 where there are as many as there may be."""
+        """Raise a 429 ApiError if the limit on open streams has been reached."""
         maximum = self._limits.max_watches
         if len(self._open) >= maximum:
             raise errors.too_many_requests(
                 f"too many watches: {maximum} are open ({flag_name('max_watches')}); try again later",
-                bound=flag_name("max_watches"),
+                limit=flag_name("max_watches"),
             )
 
     def next_timeout(self) -> float:
-        """Seconds that a watch lasts whose client does not say: between the least and twice that, as upstream."""
+        """Return a default watch timeout in seconds, between one and two times the minimum, as in upstream."""
         self._started_count += 1
         return self._limits.min_request_timeout * (1.0 + self._started_count * TIMEOUT_JITTER_STEP % 1.0)
 
     @property
     def max_backlog_bytes(self) -> int:
-        """Bytes that one reader may leave unread."""
+        """The maximum number of unread bytes per client."""
         return self._limits.max_watch_backlog_bytes
 
-    def behind(self, stream: WatchStream, unread: int) -> None:
-        """A reader has left so much unread, which may be more than all together may."""
+    def record_backlog(self, stream: WatchStream, unread: int) -> None:
+        """Record a stream's unread bytes, and evict slow clients if the total exceeds its limit."""
         self._total_backlog += unread - self._backlogs.get(stream, 0)
         self._backlogs[stream] = unread
         if self._total_backlog > self._limits.max_total_backlog_bytes:
             self._evict_slow_readers()
 
     def _evict_slow_readers(self) -> None:
-        """Look at all of them again; cut off who is furthest behind, and the next, until there is room."""
+        """Remeasure the backlogs, and disconnect the slowest clients until the total is below the low watermark."""
         self._backlogs = {
             stream: unread for stream in self._backlogs if (unread := stream.backlog_bytes()) > SLOW_READER_BYTES
         }
         self._total_backlog = sum(self._backlogs.values())
-        for stream in sorted(self._backlogs, key=lambda one: self._backlogs[one], reverse=True):
+        for stream in sorted(self._backlogs, key=lambda reader: self._backlogs[reader], reverse=True):
             if self._total_backlog <= BACKLOG_LOW_WATERMARK * self._limits.max_total_backlog_bytes:
                 break
             self._total_backlog -= self._backlogs.pop(stream)
             stream.terminate()
 
-    def stop_for_resource(self, group_resource: GroupResource, gone: bool) -> None:
-        """End what is about a type that is another one now: clients ask anew.
+    def stop_for_resource(self, group_resource: GroupResource, deleted: bool) -> None:
+        """End the streams of a resource whose definition changed, so that clients reconnect.
 
-        gone: there is no such type any more.  Then they end a little later, as upstream's do: clients that watch the
-        definitions too have heard of it by then, and ask no more; kopf's operators would fail if they did.
+        If the resource was deleted, wait briefly first, as upstream does. Clients that also watch CRDs then see the
+        deletion and do not reconnect, which would make kopf operators fail.
         """
-        about = [stream for stream in self._open if stream.group_resource == group_resource]
-        if gone:
-            self._real_clock.call_at(self._real_clock.now() + TYPE_REMOVAL_GRACE_SECONDS, partial(_stop_streams, about))
+        streams = [stream for stream in self._open if stream.group_resource == group_resource]
+        if deleted:
+            self._real_clock.call_at(
+                self._real_clock.now() + TYPE_REMOVAL_GRACE_SECONDS, partial(_stop_streams, streams)
+            )
         else:
-            _stop_streams(about)
+            _stop_streams(streams)
 
     def close(self) -> None:
         for stream in tuple(self._open):
@@ -157,6 +158,8 @@ def _stop_streams(streams: Iterable[ClosableStream]) -> None:
 
 
 class WatchStream:
+    """The response stream of one watch request."""
+
     def __init__(
         self,
         request: web.BaseRequest,
@@ -178,14 +181,14 @@ class WatchStream:
         self._options = options
         self._done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._watcher: Watcher | None = None
-        self._real_clock = RealClock()  # of the client, which asks to be told within its own time
+        self._real_clock = RealClock()  # clients measure timeouts in real time
         self._timers: list[Callable[[], None]] = []
         self._live = False
         self._start = 0
         self._streams = StreamTracker()
 
     async def run(self, response: web.StreamResponse, streams: StreamTracker) -> None:
-        """Send the stream to its end.  The response is not prepared yet."""
+        """Prepare `response` and stream events until the watch ends."""
         self._streams = streams
         maximum = streams.max_backlog_bytes
         self._watcher = self._broadcaster.add_watcher(
@@ -198,11 +201,11 @@ class WatchStream:
         )
         streams.add(self)
         try:
-            past = self._initial_events()
+            initial_events = self._initial_events()
             await response.prepare(self._request)
-            await self._catch_up(response, past)
+            await self._catch_up(response, initial_events)
             await self._done
-            self._watcher.stop()  # the end may have to wait for its reader: nothing may be written after it
+            self._watcher.stop()  # write_eof can block, and no event may be written after it
             await response.write_eof()
         finally:
             streams.discard(self)
@@ -215,54 +218,52 @@ class WatchStream:
             self._done.set_result(None)
 
     def close(self) -> None:
-        """The server stops: end, and wait for no reader who is behind."""
+        """End the stream for server shutdown, without waiting for a slow client."""
         self.end()
         transport = self._request.transport
         if transport is not None and (not self._live or _is_write_buffer_full(transport)):
             transport.abort()
 
     def encode_expired(self, error: CompactedError) -> bytes:
-        """What a watch from before the kept history is told, in its stream."""
+        """Encode the ERROR event for a watch whose starting revision has been compacted."""
         return self._encoder.frame(
             "ERROR", orjson.dumps(errors.resource_version_too_old(error.requested, error.oldest).status())
         )
 
-    # the past
-
     def _initial_events(self) -> list[tuple[str, StoredObject]]:
-        """What to send before going live, from one instant (raises Compacted before anything was sent)."""
+        """Return the events to send before going live. Raise CompactedError if they are no longer available."""
         since = self._options.since
-        self._start = at = self._broadcaster.position
+        self._start = revision = self._broadcaster.position
         if since is None:
-            present = (
+            existing = (
                 self._options.initial
-                and list_page(self._store, self._resource_type, self._selection, revision=at).items
+                and list_page(self._store, self._resource_type, self._selection, revision=revision).items
             )
-            return [("ADDED", stored) for stored in present or ()]
+            return [("ADDED", stored) for stored in existing or ()]
         events = self._store.events_since(self._resource_type.group_resource, since)
-        seen = (self._selection.transition(event) for event in events if event.revision <= at)
-        return [step for step in seen if step is not None]
+        transitions = (self._selection.transition(event) for event in events if event.revision <= revision)
+        return [step for step in transitions if step is not None]
 
-    async def _catch_up(self, response: web.StreamResponse, past: list[tuple[str, StoredObject]]) -> None:
-        self._encoder.mark_caught_up(bool(past))
-        waiting, size, first = [], 0, True
-        for kind, stored in past:
+    async def _catch_up(self, response: web.StreamResponse, initial_events: list[tuple[str, StoredObject]]) -> None:
+        self._encoder.mark_caught_up(bool(initial_events))
+        batch, size, first = [], 0, True
+        for kind, stored in initial_events:
             data = self._encoder.first(kind, stored) if first else self._encoder.encode(kind, stored)
             first = False
-            waiting.append(data)
+            batch.append(data)
             size += len(data)
             if size >= BATCH_BYTES:
-                await self._write(response, b"".join(waiting))
-                await yield_to_loop()  # a quick reader does not keep us waiting
-                waiting, size = [], 0
+                await self._write(response, b"".join(batch))
+                await yield_to_loop()  # writes to a fast client never block, so yield explicitly
+                batch, size = [], 0
         if self._options.initial_end:
-            waiting.append(self._bookmark(self._start, {INITIAL_EVENTS_END: "true"}))
-        if waiting:
-            await self._write(response, b"".join(waiting))
+            batch.append(self._bookmark(self._start, {INITIAL_EVENTS_END: "true"}))
+        if batch:
+            await self._write(response, b"".join(batch))
         timeout = self._options.timeout
         self._call_later(timeout, self._time_out)
         if self._options.bookmarks:
-            # as upstream: every minute, and shortly before the end
+            # As in upstream, send a bookmark every minute and shortly before the timeout.
             first_at = min(BOOKMARK_SECONDS, max(timeout - 2.0, 0.0))
             self._call_later(first_at, self._send_bookmark)
         self._live = True
@@ -270,15 +271,13 @@ class WatchStream:
             self._watcher.go_live()
 
     async def _write(self, response: web.StreamResponse, data: bytes) -> None:
-        """One piece; who does not read it keeps neither the past nor what happens meanwhile waiting for ever."""
+        """Write a batch of initial events, disconnecting a client that does not read it in time."""
         try:
             async with asyncio.timeout(WRITE_TIMEOUT):
                 await response.write(data)
         except TimeoutError:
             self.terminate()
-            raise ConnectionResetError("the past of a watch was not read in time") from None
-
-    # live
+            raise ConnectionResetError("timed out sending the initial events of a watch") from None
 
     def _deliver(self, data: bytes) -> None:
         transport = self._request.transport
@@ -291,30 +290,30 @@ class WatchStream:
             if unread > self._streams.max_backlog_bytes:
                 self.terminate()
             else:
-                self._streams.behind(self, unread)
+                self._streams.record_backlog(self, unread)
 
     def backlog_bytes(self) -> int:
-        """Bytes that wait for the reader."""
+        """Return the number of bytes buffered for the client."""
         transport = self._request.transport
         return 0 if transport is None else transport.get_write_buffer_size()
 
     def terminate(self) -> None:
-        """Cut off a reader that has fallen behind: it will list and watch anew."""
-        self._streams.rejections.log_limit(BACKLOG_FLAGS, "a watcher that does not read was cut off")
+        """Disconnect a slow client, which is expected to list and watch again."""
+        self._streams.rejections.log_limit(BACKLOG_FLAGS, "disconnected a watch client that was reading too slowly")
         transport = self._request.transport
         if transport is not None:
             transport.abort()
         self.end()
 
     def _bookmark(self, revision: int, annotations: dict[str, str] | None = None) -> bytes:
-        """Says that everything up to a revision has been sent."""
+        """Encode a bookmark which states that all events up to `revision` have been sent."""
         metadata: dict[str, object] = {"resourceVersion": str(revision)}
         if annotations:
             metadata["annotations"] = annotations
         return self._encoder.bookmark(metadata)
 
     def _bookmark_now(self) -> None:
-        self._broadcaster.flush()  # what has happened in this turn comes before the bookmark that covers it
+        self._broadcaster.flush()  # pending events must precede the bookmark that covers them
         self._deliver(self._encoder.join([self._bookmark(self._broadcaster.position)]))
 
     def _send_bookmark(self) -> None:
@@ -332,5 +331,4 @@ class WatchStream:
 
 
 def _is_write_buffer_full(transport: asyncio.WriteTransport) -> bool:
-    """Whether so much waits for the reader that writing has to wait."""
     return transport.get_write_buffer_size() > transport.get_write_buffer_limits()[1]

@@ -1,12 +1,8 @@
 """Limit the number, body size and duration of in-flight requests, and throttle writes.
 
-A request takes a seat before its verb runs and gives it back with its answer; where all are taken it waits its turn,
-first come, first served.  Who waits too long, or where too many wait already, is told to come again (429).  Reads and
-writes have seats of their own: writers who wait for webhooks keep nobody from reading.  Watches and followed logs take
-none (`apiserver.endpoints.watch.StreamTracker` counts them), nor does an advance of the clock, which may last, nor the
-reading of one object, which never does.
-
-Time here is the clients': whatever time it is in the cluster, theirs passes.
+A request holds a seat while it is processed. If none is free, it joins a FIFO queue, and gets a 429 if the queue is
+full or the wait is too long. Reads and writes have separate seats, so slow webhooks cannot block reads. Watches, logs,
+clock advances and plain single-object GETs are exempt. All timeouts use real time.
 """
 
 from __future__ import annotations
@@ -24,66 +20,59 @@ from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.options import Limits, flag_name
 
-# Taking turns on one event loop: a crowd of writers keeps nobody from reading. All that is ready in a turn of the loop
-# is done before the loop looks for what has arrived. Of two hundred writes that would be a tenth of a second, in which
-# nobody who came later gets a word in. So only some begin in each turn; the others wait, first come, first served, and
-# what arrives meanwhile and is no write overtakes them.
-
-WRITES_PER_ITERATION = 8
-"""Writes that begin in one turn: some two milliseconds."""
+WRITES_PER_ITERATION = 8  # about 2 ms of work
 
 
 class WriteThrottle:
-    def __init__(self, each: int = WRITES_PER_ITERATION) -> None:
-        self._limit = each
-        self._remaining = each
-        """How many may begin in this turn yet."""
+    """Limit on the writes started per event loop iteration, so that a burst of writes cannot starve reads.
+
+    The loop runs all ready tasks before it polls for I/O, so 200 writes would delay new requests by about 100 ms.
+    """
+
+    def __init__(self, limit: int = WRITES_PER_ITERATION) -> None:
+        self._limit = limit
+        self._remaining = limit  # writes that can still start in this iteration
         self._waiting: deque[asyncio.Future[None]] = deque()
         self._ticking = False
 
     async def take(self) -> None:
-        """Go on at once, or where enough have in this turn already, in a later one."""
+        """Wait, in FIFO order, for an event loop iteration in which another write can start."""
         if self._remaining and not self._waiting:
             self._remaining -= 1
             if not self._ticking:
                 self._schedule_tick()
             return
-        turn: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._waiting.append(turn)
-        await turn
+        waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._waiting.append(waiter)
+        await waiter
 
     def _schedule_tick(self) -> None:
         self._ticking = True
         asyncio.get_running_loop().call_soon(self._tick)
 
     def _tick(self) -> None:
-        """The next turn: those who have gone away meanwhile do not count."""
+        """Reset the allowance and wake the next waiters, skipping those that were cancelled."""
         self._ticking = False
         self._remaining = self._limit
         while self._remaining and self._waiting:
-            turn = self._waiting.popleft()
-            if not turn.done():
-                turn.set_result(None)
+            waiter = self._waiting.popleft()
+            if not waiter.done():
+                waiter.set_result(None)
                 self._remaining -= 1
         if self._remaining < self._limit:
             self._schedule_tick()
 
 
 HandlerFunc = Callable[[RequestContext, str], Awaitable[web.StreamResponse]]
-QUEUE_LENGTH_PER_SEAT = 25
-"""As many requests may wait for a seat for each seat that there is: connections are the scarcer thing."""
-QUEUE_TIMEOUT_DIVISOR = 4
-"""A request may wait this part of its time for a seat (as upstream's priority and fairness)."""
-MAX_INFLIGHT_BODY_BYTES = 256 << 20
-"""Bytes of bodies that do not come in one piece with their head, over all requests under way."""
-MIN_TIMEOUT = 1e-4
-"""Seconds in which nothing can be answered: who wants it sooner is told so at once, whatever the machine."""
-CHECK_INTERVAL = 1.0
-"""Seconds between two looks for what takes too long."""
+QUEUE_LENGTH_PER_SEAT = 25  # generous, because connections run out first
+QUEUE_TIMEOUT_DIVISOR = 4  # a request can queue for a quarter of its timeout, as in upstream
+MAX_INFLIGHT_BODY_BYTES = 256 << 20  # total for bodies that arrive after their headers
+MIN_TIMEOUT = 1e-4  # seconds; shorter timeouts always fail, regardless of machine speed
+CHECK_INTERVAL = 1.0  # seconds between scans for expired deadlines
 
 
 class ConcurrencyLimiter:
-    """So many of one sort may be worked on at a time."""
+    """A fixed number of request seats with a bounded FIFO queue."""
 
     def __init__(self, maximum: int, wait_seconds: float, option: str) -> None:
         """Admit `maximum` requests, as set by the flag `option`. Others wait for up to `wait_seconds`."""
@@ -91,59 +80,54 @@ class ConcurrencyLimiter:
         self._timeout = wait_seconds
         self._limit = maximum
         self._option = option
-        self._queue: OrderedDict[asyncio.Future[None], None] = OrderedDict()
-        """Those who wait, the first first; one who has given up may still be in it, or be out of it already."""
+        self._queue: OrderedDict[asyncio.Future[None], None] = OrderedDict()  # may contain cancelled waiters
 
     @property
     def in_use(self) -> int:
         return self._limit - self.free
 
     async def wait(self) -> None:
-        """For a seat that somebody gives back; raises ApiError 429."""
+        """Wait for a seat to be released. Raise a 429 ApiError if the queue is full or the wait times out."""
         if len(self._queue) >= QUEUE_LENGTH_PER_SEAT * self._limit:
             raise self._rejection_error()
-        turn: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._queue[turn] = None
+        waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._queue[waiter] = None
         try:
             async with asyncio.timeout(self._timeout):
-                await turn
+                await waiter
         except BaseException as error:
-            if turn.done() and not turn.cancelled():
-                self.release()  # it had come just before
+            if waiter.done() and not waiter.cancelled():
+                self.release()  # the seat was granted just before the interruption
             else:
-                self._queue.pop(turn, None)  # `leave` may have passed him over since he was called off
+                self._queue.pop(waiter, None)  # `release` may already have removed it
             if isinstance(error, TimeoutError):
                 raise self._rejection_error() from None
             raise
 
     def release(self) -> None:
         while self._queue:
-            turn, _ = self._queue.popitem(last=False)
-            if not turn.done():
-                turn.set_result(None)
+            waiter, _ = self._queue.popitem(last=False)
+            if not waiter.done():
+                waiter.set_result(None)
                 return
         self.free += 1
 
     def _rejection_error(self) -> errors.ApiError:
         return errors.too_many_requests(
-            f"too many requests: {self._limit} are worked on ({self._option}), and others wait; please try again later",
-            bound=self._option,
+            f"too many requests: {self._limit} are in flight ({self._option}); please try again later",
+            limit=self._option,
         )
 
 
 class Deadline:
-    """One request's.
-
-    at: on the event loop's clock.  alarm: of an earlier one, which the client wants.  late: it has passed, and the task
-    was cancelled for it.
-    """
+    """The deadline of one request. `expires_at` is in event loop time; `timer` enforces a shorter client timeout."""
 
     __slots__ = ("expired", "expires_at", "request", "task", "timer")
 
-    def __init__(self, request: web.BaseRequest, task: asyncio.Task[object] | None, at: float) -> None:
+    def __init__(self, request: web.BaseRequest, task: asyncio.Task[object] | None, expires_at: float) -> None:
         self.request = request
         self.task = task
-        self.expires_at = at
+        self.expires_at = expires_at
         self.timer: asyncio.TimerHandle | None = None
         self.expired = False
 
@@ -153,41 +137,40 @@ class Deadline:
             self.task.cancel()
 
     def timeout_error(self) -> errors.ApiError | ConnectionError:
-        """Instead of the cancellation: the answer, or where that has begun, its end."""
+        """Convert the cancellation to a 504, or abort the connection if the response has already started."""
         if self.task is not None:
             self.task.uncancel()
         if self.request.writer.output_size == 0:
             error = errors.timeout()
-            if self.timer is None:  # else it is the client who wants no more
+            if self.timer is None:  # otherwise the client's own timeout expired
                 error.limit = flag_name("request_timeout")
             return error
         if self.request.transport is not None:
             self.request.transport.abort()
-        return ConnectionResetError("the answer was not read in time")
+        return ConnectionResetError("timed out sending the response")
 
 
 class DeadlineTracker:
-    """Of all requests that are no watches: looked at now and then, which costs a request next to nothing."""
+    """Enforcer of request timeouts. It scans periodically, which is cheaper than one timer per request."""
 
     def __init__(self, seconds: float) -> None:
         self.seconds = seconds
-        self._in_flight: dict[Deadline, None] = {}
-        """The first to end first."""
+        self._in_flight: dict[Deadline, None] = {}  # ordered by expiry
         self._check_scheduled = False
 
     def __len__(self) -> int:
         return len(self._in_flight)
 
     def start(self, request: web.BaseRequest, seconds: float = 0.0) -> Deadline:
-        """seconds: as the client wants, within what may be; 0: that."""
+        """Start a request's deadline. A nonzero `seconds` shortens the server's timeout but cannot extend it."""
         loop = asyncio.get_running_loop()
-        made = Deadline(request, asyncio.current_task(), loop.time() + self.seconds)
-        self._in_flight[made] = None
+        deadline = Deadline(request, asyncio.current_task(), loop.time() + self.seconds)
+        self._in_flight[deadline] = None
         if not self._check_scheduled:
             self._schedule_check(loop)
         if 0 < seconds < self.seconds:
-            made.timer = loop.call_later(seconds, self._expire, made)
-        return made
+            deadline.timer = loop.call_later(seconds, self._expire, deadline)
+        return deadline
 
     def stop(self, deadline: Deadline) -> None:
         self._in_flight.pop(deadline, None)
@@ -215,24 +198,26 @@ class DeadlineTracker:
 
 
 class BodyBudget:
-    """Bytes of those bodies that arrive by and by: half-open connections with large ones must not fill the memory."""
+    """Memory budget for request bodies that arrive slowly, so that stalled uploads cannot exhaust memory."""
 
-    def __init__(self, each: int) -> None:
-        self._max_body_bytes = each
-        self.free = max(MAX_INFLIGHT_BODY_BYTES, each)
+    def __init__(self, max_body_bytes: int) -> None:
+        self._max_body_bytes = max_body_bytes
+        self.free = max(MAX_INFLIGHT_BODY_BYTES, max_body_bytes)
 
     def reserve(self, request: web.BaseRequest) -> int:
-        """How much: what the client says, or as much as may be; raises ApiError 429."""
+        """Reserve and return the body's size, or the maximum if unknown. Raise a 429 ApiError if it does not fit."""
         length = request.content_length
-        wanted = self._max_body_bytes if length is None else min(length, self._max_body_bytes)
-        if wanted > self.free:
-            reason = "too many bodies of requests are under way; please try again later"
-            raise errors.too_many_requests(reason, bound="the bound on bodies under way")
-        self.free -= wanted
-        return wanted
+        size = self._max_body_bytes if length is None else min(length, self._max_body_bytes)
+        if size > self.free:
+            reason = "too many request bodies are being uploaded; please try again later"
+            raise errors.too_many_requests(reason, limit="in-flight request body limit")
+        self.free -= size
+        return size
 
 
 class InflightLimiter:
+    """The combined concurrency, body size and time limits of a server."""
+
     def __init__(self, limits: Limits) -> None:
         timeout = limits.request_timeout / QUEUE_TIMEOUT_DIVISOR
         self.reads = ConcurrencyLimiter(limits.max_requests_inflight, timeout, flag_name("max_requests_inflight"))
@@ -244,20 +229,20 @@ class InflightLimiter:
         self.body_budget = BodyBudget(limits.max_request_body_bytes)
 
     def counts(self) -> Mapping[str, int]:
-        """How many requests are worked on, by kind as metrics name it."""
+        """Return the number of in-flight requests by `request_kind` metric label."""
         return {"mutating": self.writes.in_use, "readOnly": self.reads.in_use}
 
-    async def run(self, context: RequestContext, accept: str, work: HandlerFunc) -> web.StreamResponse:
-        """Have a request worked on in its turn and its time; raises ApiError 429 or 504, and what the work raises."""
+    async def run(self, context: RequestContext, accept: str, handler: HandlerFunc) -> web.StreamResponse:
+        """Run `handler` within the limits. Raise a 429 ApiError on overload, or a 504 on timeout."""
         if (context.info.verb == "get" and not context.query) or is_long_running(
             context
-        ):  # one object is answered at once
-            return await work(context, accept)
+        ):  # A plain GET of one object returns immediately, so it needs no seat.
+            return await handler(context, accept)
         seats = self.reads if context.info.verb in READ_VERBS else self.writes
-        deadline, room, seated = self._start_deadline(context), 0, False
+        deadline, reserved, seated = self._start_deadline(context), 0, False
         try:
             if seats is self.writes and not context.request.content.is_eof():
-                room = self.body_budget.reserve(context.request)
+                reserved = self.body_budget.reserve(context.request)
                 await read_body(context.request)
             if seats.free:
                 seats.free -= 1
@@ -266,14 +251,14 @@ class InflightLimiter:
             seated = True
             if seats is self.writes:
                 await self.write_throttle.take()
-            return await work(context, accept)
+            return await handler(context, accept)
         except asyncio.CancelledError:
             if deadline.expired:
                 raise deadline.timeout_error() from None
             raise
         finally:
             self.deadlines.stop(deadline)
-            self.body_budget.free += room
+            self.body_budget.free += reserved
             if seated:
                 seats.release()
 
@@ -285,7 +270,7 @@ class InflightLimiter:
 
 
 def parse_timeout(query: Query) -> float:
-    """Seconds; 0: whatever the server allows.  Raises ApiError 400 in upstream's words."""
+    """Return the `timeout` parameter in seconds, or 0 for the default. Raise a 400 ApiError if it is invalid."""
     text = query["timeout"][0]
     if not text or text == "0" or text.startswith("-"):
         return 0.0
@@ -300,7 +285,7 @@ def parse_timeout(query: Query) -> float:
 
 
 def is_long_running(context: RequestContext) -> bool:
-    """Whether a request may take as long as it likes."""
+    """Return whether a request is exempt from the timeout and concurrency limits."""
     info = context.info
     if info.verb == "watch" or info.subresource == "log":
         return True

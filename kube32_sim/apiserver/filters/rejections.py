@@ -1,7 +1,4 @@
-"""What was refused because a bound was met: counted for `/metrics`, and told in the log, of each bound once a minute.
-
-Who looks after a server sees there which bound others meet, and the option that sets it (`docs/limits.md`).
-"""
+"""Count requests rejected by a limit, and log each limit at most once a minute (see docs/reference/limits.md)."""
 
 from __future__ import annotations
 
@@ -13,48 +10,47 @@ from kube32_sim.apimachinery.util.clock import RealClock
 
 log = logging.getLogger(__name__)
 
-LOG_INTERVAL = 60.0
-"""How long nothing more is said of the same thing, in real time."""
+LOG_INTERVAL = 60.0  # real seconds between messages with the same key
 
 
 class LogRateLimiter:
-    """Says whether something may be told again, and counts what was not told meanwhile."""
+    """Rate limiter for repeated log messages that counts the ones it suppresses."""
 
     def __init__(self) -> None:
         self._clock = RealClock()
         self._quiet_until: dict[str, float] = {}
         self._suppressed: Counter[str] = Counter()
 
-    def more(self, what: str) -> int | None:
-        """How many were not told since the last that was; None where this one is not to be told either.
+    def acquire(self, key: str) -> int | None:
+        """Return the number of messages suppressed since the last one, or None to suppress this one too.
 
-        what: out of a few, for they are remembered.
+        Keys are never evicted, so they must come from a small set.
         """
         now = self._clock.now()
-        if now < self._quiet_until.get(what, now):
-            self._suppressed[what] += 1
+        if now < self._quiet_until.get(key, now):
+            self._suppressed[key] += 1
             return None
-        self._quiet_until[what] = now + LOG_INTERVAL
-        return self._suppressed.pop(what, 0)
+        self._quiet_until[key] = now + LOG_INTERVAL
+        return self._suppressed.pop(key, 0)
 
 
 class RejectionCounter:
-    """Of one server.  counts: how many by status code."""
+    """Counts of a server's limit rejections, by status code."""
 
     def __init__(self) -> None:
         self.counts: Counter[int] = Counter()
         self._log_limiter = LogRateLimiter()
 
     def record(self, error: ApiError) -> None:
-        """Take notice of an answer, if it is for a bound."""
+        """Count and log an error if a limit caused it."""
         if not error.limit:
             return
         self.counts[error.code] += 1
         self.log_limit(error.limit, f"a client got {error.code}, {error.message}")
 
-    def log_limit(self, bound: str, what: str) -> None:
-        """Log that a bound was met, unless it was a moment ago."""
-        more = self._log_limiter.more(bound)
-        if more is not None:
-            besides = f" ({more} more since this was last told)" if more else ""
-            log.warning("%s: %s%s", bound, what, besides)
+    def log_limit(self, limit: str, message: str) -> None:
+        """Log that a limit was reached, unless it was logged recently."""
+        suppressed = self._log_limiter.acquire(limit)
+        if suppressed is not None:
+            suffix = f" ({suppressed} similar messages suppressed)" if suppressed else ""
+            log.warning("%s: %s%s", limit, message, suffix)

@@ -1,7 +1,6 @@
-"""What browsers are told of every answer: that it is no page, is not to be guessed at, framed or kept.
+"""Add headers that stop browsers from executing, sniffing, framing or caching API responses.
 
-Answers of the API are data.  Nothing here, or anywhere, lets pages of other origins read answers (CORS): that would be
-for them only.
+The server deliberately sends no CORS headers, so pages from other origins cannot read responses.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ NO_CACHE = "no-cache, private"
 
 
 def add_security_headers(headers: CIMultiDict[str]) -> None:
-    """Add to the headers of an answer what it does not say itself; versions of libraries are nobody's business."""
+    """Add the default security headers, and remove the Server header, which reveals library versions."""
     headers.pop("Server", None)
     headers[_NOSNIFF_HEADER] = "nosniff"
     if _CSP_HEADER not in headers:

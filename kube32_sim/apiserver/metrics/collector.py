@@ -30,8 +30,8 @@ class MetricsCollector:
     Hot paths update plain counters, which are converted on each scrape. The first scrape imports `prometheus_client`.
 
     Args:
-        leads: Returns whether this replica is the leader, or None without leader election.
-        refused: Number of requests rejected by a limit, by status code.
+        is_leader: Returns whether this replica is the leader, or None without leader election.
+        rejections: Number of requests rejected by a limit, by status code.
         inflight: Returns the number of requests in flight, by kind.
     """
 
@@ -40,15 +40,15 @@ class MetricsCollector:
         store: Store,
         broadcaster: WatchBroadcaster,
         clock: Clock,
-        traffic: RequestMetrics,
+        request_metrics: RequestMetrics,
         meters: ClusterMetrics,
-        leads: Callable[[], bool | None] = lambda: None,
-        refused: Mapping[int, int] = MappingProxyType({}),
+        is_leader: Callable[[], bool | None] = lambda: None,
+        rejections: Mapping[int, int] = MappingProxyType({}),
         inflight: InflightCounter = dict,
     ) -> None:
         self._store, self._broadcaster, self._clock = store, broadcaster, clock
-        self._request_metrics, self._meters = traffic, meters
-        self._is_leader, self._rejections, self._inflight = leads, refused, inflight
+        self._request_metrics, self._meters = request_metrics, meters
+        self._is_leader, self._rejections, self._inflight = is_leader, rejections, inflight
 
     def text(self) -> str:
         """Render the cluster's metrics in the Prometheus text format."""
@@ -67,29 +67,29 @@ class MetricsCollector:
     def collect(self) -> Iterator[Metric]:
         """Yield the metric families that have samples."""
         families = chain(
-            self._server(),
+            self._collect_server(),
             self._collect_requests(),
             self._collect_storage(),
-            self._scheduler(),
+            self._collect_scheduler(),
             self._collect_controllers(),
             self._collect_process(),
         )
         return (metric for metric in families if metric.samples)
 
     def _collect_requests(self) -> Iterator[Metric]:
-        about = "Number of requests, by verb, resource and status code."
-        yield build_family("apiserver_request_total", "counter", about, self._request_metrics.counts())
-        about = "Request latency in seconds, excluding long-running requests such as watches and logs."
-        yield build_histograms("apiserver_request_duration_seconds", about, self._request_metrics.durations())
+        help_text = "Number of requests, by verb, resource and status code."
+        yield build_family("apiserver_request_total", "counter", help_text, self._request_metrics.counts())
+        help_text = "Request latency in seconds, excluding long-running requests such as watches and logs."
+        yield build_histograms("apiserver_request_duration_seconds", help_text, self._request_metrics.durations())
 
-    def _server(self) -> Iterator[Metric]:
+    def _collect_server(self) -> Iterator[Metric]:
         version = {"git_version": GIT_VERSION, "simulator_version": VERSION}
-        yield build_family("kubernetes_build_info", "gauge", "Which version is served, and by which.", [(version, 1)])
+        yield build_family("kubernetes_build_info", "gauge", "Kubernetes and simulator versions.", [(version, 1)])
         yield build_family(
             "apiserver_current_inflight_requests",
             "gauge",
-            "Number of requests that are worked on, by kind; those of one object are answered at once.",
-            [({"request_kind": kind}, number) for kind, number in self._inflight().items()],
+            "Number of in-flight requests by kind, excluding plain single-object GETs.",
+            [({"request_kind": kind}, count) for kind, count in self._inflight().items()],
         )
         watches = [({"verb": "WATCH"}, self._broadcaster.count())]
         yield build_family("apiserver_longrunning_requests", "gauge", "Number of open watches.", watches)
@@ -98,22 +98,24 @@ class MetricsCollector:
             "counter",
             "Number of events that were sent to watches, by resource.",
             (
-                ({"group": group, "resource": plural}, number)
-                for (group, plural), number in sorted(self._broadcaster.events_sent.items())
+                ({"group": group, "resource": plural}, count)
+                for (group, plural), count in sorted(self._broadcaster.events_sent.items())
             ),
         )
         yield build_family(
             "apiserver_request_terminations_total",
             "counter",
-            "Number of requests that met a bound, by status code.",
+            "Number of requests rejected by a limit, by status code.",
             (
-                ({"code": str(code), "component": "apiserver"}, number)
-                for code, number in sorted(self._rejections.items())
+                ({"code": str(code), "component": "apiserver"}, count)
+                for code, count in sorted(self._rejections.items())
             ),
         )
-        if (leads := self._is_leader()) is not None:
-            about = "Whether this replica runs the control loops."
-            yield build_family("leader_election_master_status", "gauge", about, [({"name": "kube32-sim"}, int(leads))])
+        if (is_leader := self._is_leader()) is not None:
+            help_text = "Whether this replica runs the control loops."
+            yield build_family(
+                "leader_election_master_status", "gauge", help_text, [({"name": "kube32-sim"}, int(is_leader))]
+            )
 
     def _collect_storage(self) -> Iterator[Metric]:
         store = self._store
@@ -126,53 +128,57 @@ class MetricsCollector:
                 for group, plural in sorted(store.group_resources())
             ],
         )
-        about = "Newest resourceVersion."
-        yield build_family("kube32_sim_store_revision", "gauge", about, [({}, store.revision)])
-        about = "Whether what is written can be kept now (1) or not (0)."
-        yield build_family("kube32_sim_store_up", "gauge", about, [({}, int(not store.health_error))])
-        about = "The time that it is in the cluster, in seconds since 1970."
+        help_text = "Newest resourceVersion."
+        yield build_family("kube32_sim_store_revision", "gauge", help_text, [({}, store.revision)])
+        help_text = "Whether the store can persist writes (1) or not (0)."
+        yield build_family("kube32_sim_store_up", "gauge", help_text, [({}, int(not store.health_error))])
+        help_text = "Current cluster time, in seconds since the Unix epoch."
         labels = {"mode": self._clock.mode}
-        yield build_family("kube32_sim_clock_seconds", "gauge", about, [(labels, self._clock.now())])
+        yield build_family("kube32_sim_clock_seconds", "gauge", help_text, [(labels, self._clock.now())])
 
-    def _scheduler(self) -> Iterator[Metric]:
+    def _collect_scheduler(self) -> Iterator[Metric]:
         meter, scheduler = self._meters.scheduling, self._meters.scheduler
         profile = {"profile": scheduler.profile if scheduler is not None else ""}
         yield build_family(
             "scheduler_schedule_attempts_total",
             "counter",
             "Number of attempts to find a node for a pod, by result.",
-            (({**profile, "result": result}, number) for result, number in sorted(meter.attempts.items())),
+            (({**profile, "result": result}, count) for result, count in sorted(meter.attempts.items())),
         )
         yield build_histograms(
             "scheduler_scheduling_attempt_duration_seconds",
-            "How long attempts take, in seconds of the machine's time.",
-            (({**profile, "result": result}, one) for result, one in sorted(meter.durations.items())),
+            "Duration of scheduling attempts, in real seconds.",
+            (({**profile, "result": result}, histogram) for result, histogram in sorted(meter.durations.items())),
         )
         if scheduler is not None:
-            about, waiting = "Number of pods that wait for a node.", len(scheduler.cache.waiting)
-            yield build_family("scheduler_pending_pods", "gauge", about, [({"queue": "unschedulable"}, waiting)])
+            help_text, waiting = "Number of pods that wait for a node.", len(scheduler.cache.waiting)
+            yield build_family("scheduler_pending_pods", "gauge", help_text, [({"queue": "unschedulable"}, waiting)])
 
     def _collect_controllers(self) -> Iterator[Metric]:
-        loops = [({"name": name}, meter) for name, meter in sorted(self._meters.loops.items())]
-        for name, kind, about, value in (
-            ("workqueue_adds_total", "counter", "Number of keys that a loop looked at.", "adds"),
-            ("workqueue_retries_total", "counter", "Number of them that had failed before.", "retries"),
+        controllers = [({"name": name}, meter) for name, meter in sorted(self._meters.controllers.items())]
+        for name, kind, help_text, value in (
+            ("workqueue_adds_total", "counter", "Number of keys processed by a controller.", "adds"),
+            ("workqueue_retries_total", "counter", "Number of keys retried after a failure.", "retries"),
             ("workqueue_depth", "gauge", "Number of keys that wait for the next pass.", "depth"),
-            ("kube32_sim_loop_passes_total", "counter", "Number of passes of a loop.", "passes"),
+            ("kube32_sim_loop_passes_total", "counter", "Number of reconcile passes of a controller.", "passes"),
         ):
-            yield build_family(name, kind, about, [(labels, getattr(meter, value)) for labels, meter in loops])
+            yield build_family(
+                name, kind, help_text, [(labels, getattr(meter, value)) for labels, meter in controllers]
+            )
         yield build_histograms(
             "workqueue_work_duration_seconds",
-            "How long a loop works on a key, in seconds of the machine's time.",
-            [(labels, meter.duration) for labels, meter in loops],
+            "Time spent reconciling a key, in real seconds.",
+            [(labels, meter.duration) for labels, meter in controllers],
         )
 
     def _collect_process(self) -> Iterator[Metric]:
         times = os.times()
-        about = "Processor time of the process, in seconds."
-        yield build_family("process_cpu_seconds_total", "counter", about, [({}, round(times.user + times.system, 3))])
-        about = "When the process began, in seconds since 1970."
-        yield build_family("process_start_time_seconds", "gauge", about, [({}, round(_PROCESS_START_TIME, 3))])
+        help_text = "Processor time of the process, in seconds."
+        yield build_family(
+            "process_cpu_seconds_total", "counter", help_text, [({}, round(times.user + times.system, 3))]
+        )
+        help_text = "Start time of the process, in seconds since the Unix epoch."
+        yield build_family("process_start_time_seconds", "gauge", help_text, [({}, round(_PROCESS_START_TIME, 3))])
         if sys.platform == "linux":
             yield from _collect_procfs()
 
@@ -181,11 +187,13 @@ def _collect_procfs() -> Iterator[Metric]:
     with open("/proc/self/statm", encoding="ascii") as file:
         pages = file.read().split()
     size = os.sysconf("SC_PAGE_SIZE")
-    about = "Memory of the process, in bytes."
-    yield build_family("process_resident_memory_bytes", "gauge", about, [({}, int(pages[1]) * size)])
-    yield build_family("process_virtual_memory_bytes", "gauge", "Addresses, in bytes.", [({}, int(pages[0]) * size)])
-    number = len(os.listdir("/proc/self/fd")) - 1  # without the one by which they are listed
-    yield build_family("process_open_fds", "gauge", "Number of open files and connections.", [({}, number)])
+    help_text = "Resident memory size in bytes."
+    yield build_family("process_resident_memory_bytes", "gauge", help_text, [({}, int(pages[1]) * size)])
+    yield build_family(
+        "process_virtual_memory_bytes", "gauge", "Virtual memory size in bytes.", [({}, int(pages[0]) * size)]
+    )
+    count = len(os.listdir("/proc/self/fd")) - 1  # exclude the descriptor that listdir opens
+    yield build_family("process_open_fds", "gauge", "Number of open files and connections.", [({}, count)])
 
 
 def build_family(name: str, kind: str, help_text: str, samples: Iterable[tuple[dict[str, str], float]]) -> Metric:

@@ -1,4 +1,4 @@
-"""Requests as kube-apiserver counts them: by what they ask for, and how long their answers took."""
+"""Record request counts and latencies with kube-apiserver's labels."""
 
 from __future__ import annotations
 
@@ -8,15 +8,13 @@ from kube32_sim.apimachinery.paths import RequestInfo
 from kube32_sim.apimachinery.util.metrics import REQUEST_BUCKETS, Histogram
 
 _LabelPairs = tuple[tuple[str, str], ...]
-_VERB_LABELS = {"create": "POST", "update": "PUT"}
-"""What upstream calls them in metrics; the others are called as they are, in capitals."""
+_VERB_LABELS = {"create": "POST", "update": "PUT"}  # other verbs are simply uppercased
 _NON_RESOURCE_ROUTES = frozenset(("health", "version", "metrics", "openapi", "discovery"))
-_LONG_RUNNING_VERBS = frozenset(("watch", "connect"))
-"""Verbs whose durations say nothing."""
+_LONG_RUNNING_VERBS = frozenset(("watch", "connect"))  # excluded from latency histograms
 
 
 class _Series:
-    """One answer code of one thing that is asked for."""
+    """The request count and latency histogram for one label set and status code."""
 
     __slots__ = ("count", "duration", "labels")
 
@@ -27,17 +25,14 @@ class _Series:
 
 
 class RequestMetrics:
-    """All requests so far.
-
-    Only paths that are served have labels of their own: clients cannot fill the memory with what there is not.
-    """
+    """Cumulative request metrics. Unknown paths share their labels, so clients cannot create unbounded series."""
 
     def __init__(self) -> None:
         self._series: dict[object, _Series] = {}
         self._durations: dict[_LabelPairs, Histogram] = {}
 
     def record(self, info: RequestInfo | None, method: str, code: int, seconds: float) -> None:
-        """An answer.  info: None where nothing is served at the path.  seconds: from the request to its answer."""
+        """Record a completed request and its latency. `info` is None for an unknown path."""
         if info is None:
             key: object = (method, code)
         else:
@@ -52,8 +47,10 @@ class RequestMetrics:
 
     def _create_series(self, info: RequestInfo | None, method: str, code: int) -> _Series:
         labels = _build_labels(info, method)
-        lasts = info is not None and (info.verb in _LONG_RUNNING_VERBS or info.subresource == "log")
-        duration = None if lasts else self._durations.setdefault(tuple(labels.items()), Histogram(REQUEST_BUCKETS))
+        long_running = info is not None and (info.verb in _LONG_RUNNING_VERBS or info.subresource == "log")
+        duration = (
+            None if long_running else self._durations.setdefault(tuple(labels.items()), Histogram(REQUEST_BUCKETS))
+        )
         return _Series((("code", str(code)), *labels.items()), duration)
 
     def counts(self) -> list[tuple[dict[str, str], int]]:

@@ -1,7 +1,7 @@
-"""Writes that webhooks and policies are asked about before they are stored.
+"""Run admission webhooks and policies before a write is stored.
 
-They may take long, and meanwhile everything else goes on.  So what they were asked about is `AdmissionResult` for one
-revision of the object only; if there is another when it is to be stored, the write begins anew (as upstream's).
+Other writes continue while webhooks are called, so a result is valid for only one revision of the object. If the object
+changes in the meantime, the write is retried, as in upstream.
 """
 
 from __future__ import annotations
@@ -31,17 +31,16 @@ from kube32_sim.apiserver.registry.steps import TransformFunc, UpdateMode, Write
 from kube32_sim.storage.interface import KeyNotFoundError, Store
 from kube32_sim.storage.objects import StoredObject
 
-MAX_ATTEMPTS = 100
-"""How often a write begins anew because its object has changed meanwhile; then it is a conflict."""
+MAX_ATTEMPTS = 100  # after this many concurrent changes, the write fails with a conflict
 
 
 class ObjectChangedError(Exception):
-    """The object is no longer in the state that everybody was asked about."""
+    """The object changed while admission was running."""
 
 
 @dataclass(frozen=True, slots=True)
 class AdmissionResult:
-    """What was asked about.  obj: what the object is to become; None: it is to go."""
+    """The outcome of admission for one revision of an object. `obj` is empty for a deletion."""
 
     obj: JsonObject
     old: JsonObject
@@ -49,74 +48,81 @@ class AdmissionResult:
     warnings: Sequence[str]
     deletion: bool = False
 
-    def check(self, request: WriteRequest, current: StoredObject, steps: WritePipeline) -> None:
-        """To be called in the moment of storing; raises Moved, and ApiError where it is not allowed any more."""
+    def check(self, request: WriteRequest, current: StoredObject, pipeline: WritePipeline) -> None:
+        """Verify the result just before it is stored.
+
+        Raises:
+            ObjectChangedError: The object has a different revision.
+            ApiError: The write is no longer allowed.
+        """
         if current.revision != self.revision:
             raise ObjectChangedError
         if not self.deletion:
-            steps.readmit(request, self.obj, self.old)
+            pipeline.readmit(request, self.obj, self.old)
 
 
 class DynamicAdmissionRunner:
-    """One method a kind of write: what all who are asked make of it."""
+    """Runner for the dynamic admission steps of each type of write."""
 
-    def __init__(self, store: Store, steps: WritePipeline, dynamic: DynamicAdmission) -> None:
+    def __init__(self, store: Store, pipeline: WritePipeline, dynamic: DynamicAdmission) -> None:
         self._store = store
-        self._pipeline = steps
+        self._pipeline = pipeline
         self._dynamic = dynamic
 
     async def mutate_create(self, request: WriteRequest, obj: JsonObject) -> tuple[AdmissionAttempt, Sequence[str]]:
-        """The stage of a new object after all have changed it who want to, and warnings."""
-        stage = self._dynamic.create_attempt(
+        """Run mutating admission on a new object. Return the attempt, still to be validated, and the warnings."""
+        attempt = self._dynamic.create_attempt(
             request, CREATE, obj, None, encode_write_options("CreateOptions", request.options)
         )
-        return stage, await stage.mutate(partial(self._pipeline.mutate_create, request))
+        return attempt, await attempt.mutate(partial(self._pipeline.mutate_create, request))
 
     async def admit_update(
-        self, request: WriteRequest, change: TransformFunc, update: UpdateMode, view: SubresourceView | None
+        self, request: WriteRequest, transform: TransformFunc, update: UpdateMode, view: SubresourceView | None
     ) -> AdmissionResult:
-        """What becomes of the object as it is now.  Raises KeyNotFoundError, ApiError."""
-        seen, steps = self._current(request), self._pipeline
-        old = seen.object()
-        obj = change(old) if update.patch else orjson.loads(orjson.dumps(change({})))  # it may be asked for again
-        warnings = steps.begin_update(request, obj, old, update)
+        """Compute and admit an update of the current object. Raise KeyNotFoundError or ApiError on failure."""
+        current, pipeline = self._current(request), self._pipeline
+        old = current.object()
+        obj = (
+            transform(old) if update.patch else orjson.loads(orjson.dumps(transform({})))
+        )  # copy, so a retry can reuse it
+        warnings = pipeline.begin_update(request, obj, old, update)
         options = encode_write_options("PatchOptions" if update.patch else "UpdateOptions", request.options)
-        stage = self._dynamic.create_attempt(request, UPDATE, obj, old, options, through=view)
-        warnings += await stage.mutate(lambda changed: steps.mutate_update(request, changed, old))
-        steps.validate_update(request, stage.obj, old, update, more=True)
-        warnings += await stage.validate(request.name, stage.obj)
-        return AdmissionResult(stage.obj, old, seen.revision, warnings)
+        attempt = self._dynamic.create_attempt(request, UPDATE, obj, old, options, view=view)
+        warnings += await attempt.mutate(lambda changed: pipeline.mutate_update(request, changed, old))
+        pipeline.validate_update(request, attempt.obj, old, update, defer_quota=True)
+        warnings += await attempt.validate(request.name, attempt.obj)
+        return AdmissionResult(attempt.obj, old, current.revision, warnings)
 
     async def admit_delete(self, request: WriteRequest, options: DeleteOptions) -> AdmissionResult:
-        """Raises KeyNotFoundError, ApiError."""
-        seen = self._current(request)
-        old = seen.object()
+        """Admit the deletion of the current object. Raise KeyNotFoundError or ApiError on failure."""
+        current = self._current(request)
+        old = current.object()
         check_preconditions(request.resource_type, request.name, old["metadata"], options)
         self._pipeline.admit_deletion(request, old)
         request = request._replace(dry_run=options.dry_run)
-        stage = self._dynamic.create_attempt(request, DELETE, None, old, encode_delete_options(options))
-        warnings = [*await stage.mutate(), *await stage.validate(request.name, None)]
-        return AdmissionResult({}, old, seen.revision, warnings, deletion=True)
+        attempt = self._dynamic.create_attempt(request, DELETE, None, old, encode_delete_options(options))
+        warnings = [*await attempt.mutate(), *await attempt.validate(request.name, None)]
+        return AdmissionResult({}, old, current.revision, warnings, deletion=True)
 
     async def admit_post(
         self, request: WriteRequest, operation: str, obj: JsonObject, body: ResourceType
     ) -> JsonObject:
-        """What becomes of a body that is not stored."""
+        """Admit a request body that is not stored, such as a Binding, and return it after mutation."""
         options = encode_write_options("CreateOptions", request.options) if operation == CREATE else None
-        stage = self._dynamic.create_attempt(request, operation, obj, None, options, body=body)
-        await stage.mutate()
-        await stage.validate(request.name, stage.obj)
-        return stage.obj
+        attempt = self._dynamic.create_attempt(request, operation, obj, None, options, body=body)
+        await attempt.mutate()
+        await attempt.validate(request.name, attempt.obj)
+        return attempt.obj
 
     def _current(self, request: WriteRequest) -> StoredObject:
-        seen = self._store.get(request.resource_type.group_resource, request.key)
-        if seen is None:
+        current = self._store.get(request.resource_type.group_resource, request.key)
+        if current is None:
             raise KeyNotFoundError(request.key)
-        return seen
+        return current
 
 
 async def retry_on_conflict(request: WriteRequest, write: Callable[[], Awaitable[StoredObject]]) -> StoredObject:
-    """What `write` answers, as soon as it does not raise Moved; ApiError 409 where that is too often."""
+    """Call `write` until it stops raising ObjectChangedError. Raise a 409 ApiError after MAX_ATTEMPTS."""
     for _ in range(MAX_ATTEMPTS):
         try:
             return await write()
@@ -128,7 +134,7 @@ async def retry_on_conflict(request: WriteRequest, write: Callable[[], Awaitable
 
 
 def adopt_mutated_name(request: WriteRequest, obj: JsonObject) -> WriteRequest:
-    """Others may have given a new object its name, but no other namespace and no revision."""
+    """Return the request with the name that admission set. The namespace and resourceVersion cannot be set."""
     metadata = obj.setdefault("metadata", {})
     ensure_namespace_matches(request, metadata)
     metadata.pop("resourceVersion", None)

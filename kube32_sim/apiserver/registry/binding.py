@@ -1,4 +1,4 @@
-"""The subresource `binding` of pods, and the old collection `bindings`: a pod gets its node."""
+"""Bind pods to nodes through the `pods/binding` subresource and the legacy `bindings` resource."""
 
 from __future__ import annotations
 
@@ -10,13 +10,12 @@ from kube32_sim.apiserver.registry.identity import ensure_namespace_matches, pre
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 
-SCHEDULER_USER = "system:kube-scheduler"
-"""As whom the scheduler binds; what others bind is their own affair."""
+SCHEDULER_USER = "system:kube-scheduler"  # only this user's bindings are rechecked for fit
 SUCCESS: JsonObject = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201}
 
 
 async def create_binding(registry: Registry, request: WriteRequest, binding: JsonObject) -> JsonObject:
-    """POST to the collection `bindings`: the Binding itself names the pod."""
+    """Handle a POST to `bindings`, where the Binding's name identifies the pod."""
     metadata = binding.setdefault("metadata", {})
     ensure_namespace_matches(request, metadata)
     request = request._replace(name=metadata.get("name", ""))
@@ -26,14 +25,14 @@ async def create_binding(registry: Registry, request: WriteRequest, binding: Jso
 
 
 async def bind(registry: Registry, request: WriteRequest, binding: JsonObject) -> JsonObject:
-    """Assign a pod to the node that binding.target names; a pod that has one already is a 409."""
+    """Assign a pod to the binding's target node. Raise a 409 ApiError if the pod cannot be bound."""
     metadata = binding.get("metadata") or {}
     if metadata.get("name", "") != request.name:
         raise errors.bad_request("name in URL does not match name in Binding object")
     node = _validate_target(request, binding.get("target") or {})
     labels = get_topology_labels(node, registry.context(request))
 
-    def change(pod: JsonObject) -> JsonObject:
+    def assign_node(pod: JsonObject) -> JsonObject:
         _check_preconditions(request, pod["metadata"], metadata)
         _check_bindable(request, pod)
         if registry.store.optimistic and request.user.name == SCHEDULER_USER:
@@ -54,23 +53,23 @@ async def bind(registry: Registry, request: WriteRequest, binding: JsonObject) -
         status["conditions"] = [*others, scheduled]
         return pod
 
-    await registry.update_without_strategy(request, change, decides=True)
+    await registry.update_without_strategy(request, assign_node, guarded=True)
     return dict(SUCCESS)
 
 
 def _validate_target(request: WriteRequest, target: JsonObject) -> str:
-    """The node that is meant; 422 for what is wrong with that (upstream's words, where it says 500)."""
+    """Return the target node's name. An invalid target gets upstream's message, but with 422 instead of 500."""
     kind, node = target.get("kind", ""), str(target.get("name", ""))
-    wrong = [errors.not_supported("target.kind", kind, ["Node", "<empty>"])] if kind not in ("", "Node") else []
+    field_errors = [errors.not_supported("target.kind", kind, ["Node", "<empty>"])] if kind not in ("", "Node") else []
     if not node:
-        wrong.append(errors.required("target.name"))
-    if wrong:
-        raise errors.invalid("", "Binding", request.name, wrong)
+        field_errors.append(errors.required("target.name"))
+    if field_errors:
+        raise errors.invalid("", "Binding", request.name, field_errors)
     return node
 
 
 def _check_fit(registry: Registry, request: WriteRequest, pod: JsonObject, node: str) -> None:
-    """The scheduler chose a moment ago; another server may have put a pod there since.  It tries again then."""
+    """Raise a 409 ApiError, so that the scheduler retries, if another server has filled the node meanwhile."""
     reason = registry.check_fit(pod, node)
     if reason:
         raise errors.conflict(
@@ -78,11 +77,11 @@ def _check_fit(registry: Registry, request: WriteRequest, pod: JsonObject, node:
         )
 
 
-def _check_preconditions(request: WriteRequest, found: JsonObject, wanted: JsonObject) -> None:
-    """A Binding may say which pod it means by uid, and which state of it by resourceVersion."""
-    for shown, key in (("UID", "uid"), ("ResourceVersion", "resourceVersion")):
-        if wanted.get(key) and wanted[key] != found.get(key):
-            raise precondition_failed(request, shown, wanted[key], found.get(key, ""))
+def _check_preconditions(request: WriteRequest, actual: JsonObject, expected: JsonObject) -> None:
+    """Check the Binding's optional uid and resourceVersion against the pod."""
+    for label, key in (("UID", "uid"), ("ResourceVersion", "resourceVersion")):
+        if expected.get(key) and expected[key] != actual.get(key):
+            raise precondition_failed(request, label, expected[key], actual.get(key, ""))
 
 
 def _check_bindable(request: WriteRequest, pod: JsonObject) -> None:

@@ -1,9 +1,8 @@
-"""Endpoints and EndpointSlices: computed from Services and Pods, current at every read.
+"""Compute Endpoints and EndpointSlices lazily from Services and Pods.
 
-They are kept in the store like other objects, so that lists, watches and resourceVersions need nothing special, but
-only brought up to date when somebody looks: before a read, and at the end of a turn of the event loop while there are
-watchers of the type.  Services are found by the labels of the pod that changed, and what each pod contributes to each
-is kept once somebody has looked, so a change costs the Services and the one pod it concerns.
+They are stored like any other object, so lists, watches and resourceVersions work as usual. They are refreshed only
+before a read, or right after a change if there are watchers. Services are indexed by selector label and cache each
+pod's entries, so a pod change does not rescan other pods.
 """
 
 from __future__ import annotations
@@ -28,17 +27,14 @@ log = logging.getLogger(__name__)
 SERVICES, PODS = ("", "services"), ("", "pods")
 ENDPOINTS, SLICES = ("", "endpoints"), ("discovery.k8s.io", "endpointslices")
 COMPUTED_RESOURCES = (ENDPOINTS, SLICES)
-KUBERNETES_SERVICE_KEY = "default/kubernetes"
-"""The Service of the API server itself, whose endpoints nobody computes."""
+KUBERNETES_SERVICE_KEY = "default/kubernetes"  # its endpoints come from bootstrap instead
 
-RETRY_INTERVAL = 1.0
-"""Seconds after which watchers are told of what could not be stored."""
-LabelIndexKey = tuple[str, str, str]
-"""(namespace, label, value): where Services that select this label are found."""
+RETRY_INTERVAL = 1.0  # seconds to wait after a store failure
+LabelIndexKey = tuple[str, str, str]  # namespace, label key, label value
 
 
 class ServiceState:
-    """A Service that selects pods.  entries: by the pods' keys; None until somebody looks."""
+    """A Service with a selector, and its endpoints by pod key. `entries` is None until it is first needed."""
 
     def __init__(self, stored: StoredObject) -> None:
         self.key = stored.key
@@ -53,14 +49,14 @@ class ServiceState:
         return pod_endpoints(self.service, pod.object()) if self.matches(pod.labels) else ()
 
     def load_entries(self, pods: Iterable[StoredObject]) -> list[PodEndpoint]:
-        """All entries; the namespace's pods are looked at the first time only."""
+        """Return all of the Service's endpoints. `pods` is scanned only on the first call."""
         if self.entries is None:
-            found = ((pod.key, self.entries_for_pod(pod)) for pod in pods)
-            self.entries = {key: entries for key, entries in found if entries}
+            by_pod = ((pod.key, self.entries_for_pod(pod)) for pod in pods)
+            self.entries = {key: entries for key, entries in by_pod if entries}
         return [entry for entries in self.entries.values() for entry in entries]
 
     def handle_pod_event(self, event: Event) -> bool:
-        """Take in a pod's change; answers whether it matters."""
+        """Update a pod's cached entries, and return whether the endpoints may have changed."""
         if self.entries is None:
             return True
         key = event.stored.key
@@ -74,20 +70,20 @@ class ServiceState:
 
 
 class ComputedEndpoints:
+    """Implementation of `ComputedResources` for Endpoints and EndpointSlices."""
+
     group_resources = frozenset(COMPUTED_RESOURCES)
 
-    def __init__(self, store: Store, hubs: Iterable[WatchBroadcaster], clock: Clock, ids: IdGenerator) -> None:
-        """hubs: where watchers are."""
+    def __init__(self, store: Store, broadcasters: Iterable[WatchBroadcaster], clock: Clock, ids: IdGenerator) -> None:
         self._store = store
-        self._broadcasters = tuple(hubs)
+        self._broadcasters = tuple(broadcasters)
         self._locks = {group_resource: asyncio.Lock() for group_resource in COMPUTED_RESOURCES}
         self._clock = clock
         self._ids = ids
         self._services: dict[str, ServiceState] = {}
         self._label_index: dict[LabelIndexKey, dict[str, ServiceState]] = {}
         self._slices: dict[str, set[str]] = {}
-        self._made_for: dict[str, str] = {}
-        """uids of the Services that the stored Endpoints are of."""
+        self._service_uids: dict[str, str] = {}  # the Service that each Endpoints object was built for
         self._dirty: dict[GroupResource, dict[str, None]] = {
             group_resource: {} for group_resource in COMPUTED_RESOURCES
         }
@@ -101,7 +97,7 @@ class ComputedEndpoints:
             store.subscribe(self._endpoints_changed, COMPUTED_RESOURCES)
 
     def _mark_stored_dirty(self) -> None:
-        """What an earlier run has computed is to be looked at: what it is of may have gone."""
+        """Mark objects from a previous run for recomputation, because their Services may have been deleted."""
         for stored in self._store.list(SLICES):
             key = f"{stored.namespace}/{stored.labels.get(SERVICE_LABEL, '')}"
             if stored.labels.get(MANAGED_BY) == MANAGER:
@@ -111,38 +107,36 @@ class ComputedEndpoints:
             if stored.key != KUBERNETES_SERVICE_KEY and self._store.get(SERVICES, stored.key) is None:
                 self._dirty[ENDPOINTS][stored.key] = None
 
-    # what changes
-
     def _track_service(self, stored: StoredObject) -> None:
         if selects_pods(stored.object()):
-            selecting = self._services[stored.key] = ServiceState(stored)
-            self._label_index.setdefault(selecting.index_key, {})[stored.key] = selecting
+            service_state = self._services[stored.key] = ServiceState(stored)
+            self._label_index.setdefault(service_state.index_key, {})[stored.key] = service_state
             self._mark_dirty(stored.key)
 
     def _service_changed(self, event: Event) -> None:
         key = event.stored.key
-        before = self._services.pop(key, None)
-        if before is not None:
-            at = self._label_index[before.index_key]
-            del at[key]
-            if not at:
-                del self._label_index[before.index_key]
+        previous = self._services.pop(key, None)
+        if previous is not None:
+            bucket = self._label_index[previous.index_key]
+            del bucket[key]
+            if not bucket:
+                del self._label_index[previous.index_key]
             self._mark_dirty(key)
         if event.type != "DELETED":
             self._track_service(event.stored)
 
     def _pod_changed(self, event: Event) -> None:
         states = [event.stored] if event.previous is None else [event.stored, event.previous]
-        concerned: dict[str, ServiceState] = {}
+        candidates: dict[str, ServiceState] = {}
         for state in states:
             for pair in state.labels.items():
-                concerned.update(self._label_index.get((state.namespace, *pair), ()))
-        for key, selecting in concerned.items():
-            if any(selecting.matches(state.labels) for state in states) and selecting.handle_pod_event(event):
+                candidates.update(self._label_index.get((state.namespace, *pair), ()))
+        for key, service_state in candidates.items():
+            if any(service_state.matches(state.labels) for state in states) and service_state.handle_pod_event(event):
                 self._mark_dirty(key)
 
     def _endpoints_changed(self, event: Event) -> None:
-        """Where that is not our doing, something that we wrote could not be kept: it is computed anew."""
+        """Recompute an object after a change that was not ours, which means that our write was rolled back."""
         stored = event.stored
         if self._writing or stored.key == KUBERNETES_SERVICE_KEY:
             return
@@ -153,13 +147,13 @@ class ComputedEndpoints:
             self._slices.setdefault(key, set()).add(stored.key)
             self._mark_dirty(key, [SLICES])
 
-    def _mark_dirty(self, key: str, storages: Iterable[GroupResource] = COMPUTED_RESOURCES) -> None:
-        for group_resource in storages:
+    def _mark_dirty(self, key: str, group_resources: Iterable[GroupResource] = COMPUTED_RESOURCES) -> None:
+        for group_resource in group_resources:
             self._dirty[group_resource][key] = None
         self._schedule_sync()
 
     def _schedule_sync(self) -> None:
-        """If there are watchers."""
+        """Schedule a refresh if any computed resource is being watched."""
         if not self._scheduled and any(map(self._watched, COMPUTED_RESOURCES)):
             self._scheduled = True
             self._clock.spawn(self._sync_watched(), "computed endpoints")
@@ -173,13 +167,11 @@ class ComputedEndpoints:
             try:
                 await self.refresh(group_resource)
             except StoreUnavailableError as error:
-                log.warning("watchers of %s are not told of changes yet: %s", group_resource[1], error)
+                log.warning("failed to update %s for watchers, will retry: %s", group_resource[1], error)
                 self._clock.call_at(self._clock.now() + RETRY_INTERVAL, self._schedule_sync)
 
-    # what follows
-
     async def ensure_fresh(self, group_resource: GroupResource) -> str:
-        """See `interfaces.ComputedResources`: while nothing can be written, what is stored is read."""
+        """Refresh a resource before a read. If the store is unavailable, return a staleness warning."""
         if group_resource in self.group_resources:
             try:
                 await self.refresh(group_resource)
@@ -188,11 +180,11 @@ class ComputedEndpoints:
         return ""
 
     async def refresh(self, group_resource: GroupResource) -> None:
-        """Make what is stored of a type follow from the present Services and Pods; raises Unavailable."""
-        turns = self._locks[group_resource]
-        if not self._dirty[group_resource] and not turns.locked():
+        """Recompute all outdated objects of a resource. Raise StoreUnavailableError if they cannot be stored."""
+        lock = self._locks[group_resource]
+        if not self._dirty[group_resource] and not lock.locked():
             return
-        async with turns:  # who comes while another is at it waits for him
+        async with lock:  # concurrent readers wait for the refresh in progress
             while self._dirty[group_resource]:
                 key = next(iter(self._dirty[group_resource]))
                 del self._dirty[group_resource][key]
@@ -202,39 +194,47 @@ class ComputedEndpoints:
                     self._dirty[group_resource][key] = None
                     raise
 
-    def _entries(self, selecting: ServiceState) -> list[PodEndpoint]:
-        return selecting.load_entries(self._store.list(PODS, selecting.namespace) if selecting.entries is None else ())
+    def _entries(self, service_state: ServiceState) -> list[PodEndpoint]:
+        return service_state.load_entries(
+            self._store.list(PODS, service_state.namespace) if service_state.entries is None else ()
+        )
 
     async def _refresh_endpoints(self, key: str) -> None:
-        selecting = self._services.get(key)
-        if selecting is None:
-            self._made_for.pop(key, None)
+        service_state = self._services.get(key)
+        if service_state is None:
+            self._service_uids.pop(key, None)
             await self._drop(ENDPOINTS, key)
             return
-        uid = selecting.service["metadata"]["uid"]
-        if self._made_for.get(key, uid) != uid:  # another Service of that name, whose Endpoints are others too
+        uid = service_state.service["metadata"]["uid"]
+        if self._service_uids.get(key, uid) != uid:  # the Service was recreated, so recreate its Endpoints
             await self._drop(ENDPOINTS, key)
-        self._made_for[key] = uid
-        await self._put(selecting, ENDPOINTS, key, build_endpoints(selecting.service, self._entries(selecting)))
+        self._service_uids[key] = uid
+        await self._put(
+            service_state, ENDPOINTS, key, build_endpoints(service_state.service, self._entries(service_state))
+        )
 
     async def _refresh_slices(self, key: str) -> None:
-        selecting = self._services.get(key)
-        there = sorted(self._slices.get(key, ()))
-        before = [stored.object() for one in there if (stored := self._store.get(SLICES, one)) is not None]
-        made = build_slices(selecting.service, self._entries(selecting), before) if selecting is not None else []
-        wanted = {f"{obj['metadata']['namespace']}/{obj['metadata']['name']}": obj for obj in made}
-        for stale in (one for one in there if one not in wanted):
+        service_state = self._services.get(key)
+        existing = sorted(self._slices.get(key, ()))
+        previous = [stored.object() for old_key in existing if (stored := self._store.get(SLICES, old_key)) is not None]
+        slices = (
+            build_slices(service_state.service, self._entries(service_state), previous)
+            if service_state is not None
+            else []
+        )
+        desired = {f"{obj['metadata']['namespace']}/{obj['metadata']['name']}": obj for obj in slices}
+        for stale in (old_key for old_key in existing if old_key not in desired):
             await self._drop(SLICES, stale)
-        self._slices[key] = set(wanted)
-        if not wanted:
+        self._slices[key] = set(desired)
+        if not desired:
             del self._slices[key]
-        if selecting is not None:
-            for slice_key, obj in wanted.items():
-                await self._put(selecting, SLICES, slice_key, obj)
+        if service_state is not None:
+            for slice_key, obj in desired.items():
+                await self._put(service_state, SLICES, slice_key, obj)
 
     @contextmanager
     def _mark_own_writes(self) -> Iterator[None]:
-        """What is written meanwhile is; where writes may be undone they are done at once."""
+        """Make `_endpoints_changed` ignore these writes. Stores that can roll back apply them synchronously."""
         self._writing = True
         try:
             yield
@@ -246,19 +246,19 @@ class ComputedEndpoints:
             with suppress(KeyNotFoundError), self._mark_own_writes():
                 await self._store.delete(group_resource, key, lambda _: None)
 
-    async def _put(self, selecting: ServiceState, group_resource: GroupResource, key: str, obj: JsonObject) -> None:
+    async def _put(self, service_state: ServiceState, group_resource: GroupResource, key: str, obj: JsonObject) -> None:
         metadata = obj["metadata"]
-        # They have been there since the Service was, whenever somebody first looked.
-        metadata["creationTimestamp"] = selecting.service["metadata"]["creationTimestamp"]
+        # Use the Service's timestamp so that the result does not depend on when it was first read.
+        metadata["creationTimestamp"] = service_state.service["metadata"]["creationTimestamp"]
         stored = self._store.get(group_resource, key)
         if stored is None:
             metadata["uid"] = self._ids.uid()
-            with suppress(KeyExistsError), self._mark_own_writes():  # another process has computed the same
+            with suppress(KeyExistsError), self._mark_own_writes():  # another server created it first
                 await self._store.create(group_resource, key, obj)
             return
         old = stored.object()
-        kept = ("uid", "generation", "resourceVersion")
-        metadata.update({name: old["metadata"][name] for name in kept if name in old["metadata"]})
+        preserved = ("uid", "generation", "resourceVersion")
+        metadata.update({name: old["metadata"][name] for name in preserved if name in old["metadata"]})
         if obj == old:
             return
         if "generation" in metadata and {**obj, "metadata": None} != {**old, "metadata": None}:

@@ -1,4 +1,4 @@
-"""Subresources that need what runs on a real node: exec, attach, portforward and proxy are checked, then refused."""
+"""Validate exec, attach, portforward and proxy requests, then reject them because no containers run."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _FLAGS = ("stdin", "stdout", "stderr", "tty")
 
 
 async def admit(registry: Registry, request: WriteRequest, query: Query) -> None:
-    """Ask those who want to know of connections; raises ApiError where one of them forbids it."""
+    """Run admission for a CONNECT request. Raise ApiError if it is denied."""
     sub = request.resource_type.subresource(request.subresource)
     if sub is not None:
         kind = build_body_type(request.resource_type.group, request.resource_type.version, sub.kind)
@@ -25,24 +25,24 @@ async def admit(registry: Registry, request: WriteRequest, query: Query) -> None
 
 
 def _build_connect_options(kind: str, query: Query) -> JsonObject:
-    """The query as the object that it stands for: PodExecOptions and the like."""
+    """Convert query parameters to an options object such as PodExecOptions."""
     first = {name: values[0] for name, values in query.items() if values}
-    made: JsonObject = {name: True for name in _FLAGS if first.get(name, "").lower() in ("1", "t", "true")}
+    options: JsonObject = {name: True for name in _FLAGS if first.get(name, "").lower() in ("1", "t", "true")}
     if kind == "PodPortForwardOptions":
         ports = [int(port) for values in query.get("ports", ()) for port in values.split(",") if port.isdecimal()]
         return {"ports": ports} if ports else {}
     for name in ("container", "path"):
         if first.get(name):
-            made[name] = first[name]
+            options[name] = first[name]
     if query.get("command"):
-        made["command"] = list(query["command"])
-    return made
+        options["command"] = list(query["command"])
+    return options
 
 
 async def connect_error(registry: Registry, request: WriteRequest, container: str = "") -> errors.ApiError:
-    """What to answer, since no containers run here; raises ApiError for what upstream refuses before it connects."""
-    what, port = request.subresource, ""
-    if what == "proxy":
+    """Return the 501 error for a connection, after raising any error that upstream would before connecting."""
+    action, port = request.subresource, ""
+    if action == "proxy":
         name, port = _split_proxy_target(request)
         request = request._replace(name=name)
     if request.resource_type.kind == "Service":
@@ -52,10 +52,10 @@ async def connect_error(registry: Registry, request: WriteRequest, container: st
         if request.resource_type.kind == "Pod":
             _check_pod(registry, obj, request, container)
     message = (
-        f"{what} is not supported: {request.resource_type.kind.lower()} {request.name} is simulated, nothing runs in it"
+        f"{action} is not supported: {request.resource_type.kind.lower()} {request.name} is simulated and runs no code"
     )
-    if what == "attach":  # who attaches waits for the end
-        message += f"; its annotation {RUN_SECONDS} says when it ends"
+    if action == "attach":  # a client that attaches usually waits for the container to exit
+        message += f"; the {RUN_SECONDS} annotation controls when it exits"
     return errors.not_implemented(message)
 
 
@@ -72,7 +72,7 @@ def _check_pod(registry: Registry, pod: JsonObject, request: WriteRequest, conta
 
 
 def _is_reachable(pod: JsonObject) -> bool:
-    """Whether the pod has an address that a proxy may connect to."""
+    """Return whether the pod has an IP that a proxy is allowed to connect to."""
     status = pod.get("status") or {}
     addresses = status.get("podIPs") or [{"ip": status.get("podIP", "")}]
     address = parse_ip_sloppy(addresses[0].get("ip", ""))
@@ -82,7 +82,7 @@ def _is_reachable(pod: JsonObject) -> bool:
 
 
 async def _check_service(registry: Registry, request: WriteRequest, port: str) -> None:
-    """A port that is given by its number is looked up in the Service; where to go then, in its Endpoints."""
+    """Raise 404 as upstream would: the Endpoints must exist, and so must the Service for a numeric port."""
     if port.isdecimal():
         registry.get(request)
     resource_type = registry.table.by_group_resource(("", "endpoints"))
@@ -91,7 +91,7 @@ async def _check_service(registry: Registry, request: WriteRequest, port: str) -
 
 
 def _split_proxy_target(request: WriteRequest) -> tuple[str, str]:
-    """The object and the port in `name`, `name:port` or `scheme:name:port`."""
+    """Return the name and port from `name`, `name:port` or `scheme:name:port`."""
     parts = request.name.split(":")
     scheme, name = (parts[0], parts[1]) if len(parts) == 3 else ("", parts[0])
     if len(parts) > 3 or not name or scheme not in ("", "http", "https"):

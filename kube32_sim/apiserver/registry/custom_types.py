@@ -1,8 +1,8 @@
 """Register and remove custom resource types as CRDs are written, and finish interrupted CRD operations.
 
-After every write of a definition (`RegistryHooks.after_write`) its names are accepted or not, its status says so, its
-rows are in the table, and there are APIServices for its versions; so the answer to a create comes when the type is
-served.  A definition that is deleted goes when the last of its objects has gone.
+After every CRD write (`RegistryHooks.after_write`), the controller checks the names for conflicts, updates the status,
+registers the resource types and creates an APIService for each version. A type is therefore served by the time the
+create request returns. A deleted CRD is removed after the last of its custom resources.
 """
 
 from __future__ import annotations
@@ -47,28 +47,24 @@ log = logging.getLogger(__name__)
 API_SERVICES: GroupResource = ("apiregistration.k8s.io", "apiservices")
 AUTOMANAGED_LABEL = "kube-aggregator.kubernetes.io/automanaged"
 MANAGER = "kube-apiserver"
-MAX_ATTEMPTS = 5
-"""To give a definition its status, where others change it each time."""
+MAX_ATTEMPTS = 5  # status writes per CRD, in case a webhook modifies the status every time
 _HOLDS_NAMING_LOCK: ContextVar[bool] = ContextVar("naming", default=False)
-"""Whether this is within `CRDController._lock_names`."""
 _SORT_KEYS = orjson.OPT_SORT_KEYS
 
 
 @dataclass(slots=True)
 class _CRDInfo:
-    """What the table has of one definition.  fingerprint: tells one state of the definition from another."""
+    """The resource types registered for one CRD, and a fingerprint of the spec they were built from."""
 
     type: CustomType
     fingerprint: bytes = b""
-    announced_fingerprint: bytes = b""
-    """The state for which there are APIServices."""
+    synced_fingerprint: bytes = b""  # the fingerprint at the last APIService sync
     resource_types: list[ResourceType] = field(default_factory=list)
     unwatch: Callable[[], None] | None = None
 
 
 @contextmanager
 def _ignore_api_error(reason: str) -> Iterator[None]:
-    """A refusal for that reason is none."""
     try:
         yield
     except errors.ApiError as error:
@@ -77,86 +73,86 @@ def _ignore_api_error(reason: str) -> Iterator[None]:
 
 
 class CRDController:
-    """ended: called with the storage of a type whose rows are others now, so that open watches of it end, and whether
-    it has none any more."""
+    """Controller that establishes, serves and finalizes CRDs.
 
-    def __init__(self, registry: Registry, ended: Callable[[GroupResource, bool], None]) -> None:
+    Args:
+        on_type_changed: Called when a group-resource's types are replaced or removed, so that its open watches can be
+            closed. The second argument is true if the types were removed.
+    """
+
+    def __init__(self, registry: Registry, on_type_changed: Callable[[GroupResource, bool], None]) -> None:
         self._registry = registry
         self._store = registry.store
         self._table = registry.table
-        self._on_type_changed = ended
+        self._on_type_changed = on_type_changed
         self._served: dict[str, _CRDInfo] = {}
-        self._names: dict[str, JsonObject] = {}
-        """The accepted names of each definition."""
-        self._taken: dict[str, UsedNames] = {}
-        """All of them, by group."""
-        self._telling: dict[str, int] = {}
-        """How often the status of a definition is being written: a webhook may change it as soon as it is."""
+        self._names: dict[str, JsonObject] = {}  # accepted names by CRD name
+        self._used_names: dict[str, UsedNames] = {}  # by API group
+        self._status_writes: dict[str, int] = {}  # nested status writes in progress, by CRD name
 
     async def start(self) -> None:
-        """Serve what is stored already."""
-        definitions = self._store.list(CRD_RESOURCE)
-        for stored in definitions:
+        """Serve the stored CRDs and delete stale APIServices."""
+        crds = self._store.list(CRD_RESOURCE)
+        for stored in crds:
             crd = stored.object()
             self._record_names(crd, self._names_used_by_others(crd["spec"]["group"], stored.name))
-        for stored in definitions:
+        for stored in crds:
             await self.resume(stored)
         for group in {stored.object()["spec"].get("group", "") for stored in self._store.list(API_SERVICES)}:
             try:
                 await self._prune_api_services(group)
             except errors.ApiError as error:
-                log.warning("the APIServices of %s are left as they are at the start: %s", group, error.message)
+                log.warning("failed to delete stale APIServices of group %s at startup: %s", group, error.message)
 
     async def resume(self, stored: StoredObject) -> None:
-        """One that is half done: its status may not be stored, and its deletion may be under way.
+        """Finish establishing or deleting a CRD.
 
-        A start goes on without a definition that others do not let us write.
+        API errors are only logged, so that a webhook that denies the write cannot prevent startup.
         """
         try:
             if stored.deleting and is_condition_true(stored.object(), "Established"):
-                await self._serve(stored)  # its objects have to go first
+                await self._serve(stored)  # needed to delete its custom resources
             await self.sync(stored)
         except errors.ApiError as error:
-            log.warning("the definition %s is left as it is for now: %s", stored.name, error.message)
+            log.warning("failed to sync CRD %s: %s", stored.name, error.message)
 
     async def _prune_api_services(self, group: str) -> None:
-        """Those of a group of which no version is served any more."""
+        """Delete a group's auto-managed APIServices whose version is no longer served."""
         for stored in self._store.list(API_SERVICES):
             if stored.name.endswith(f".{group}") and stored.labels.get(AUTOMANAGED_LABEL) == "true":
                 spec = stored.object()["spec"]
                 if spec.get("group", "") == group and not self._table.resource_types(group, spec["version"]):
                     await self._drop_api_service(group, spec["version"])
 
-    # where others write too
-
     def handle_event(self, event: Event) -> None:
-        """A definition was written, perhaps by another process: serve what it says.
+        """Update the served types after a CRD write, which may come from another process.
 
-        Whatever else follows from it is written by the process that wrote it, or if that has ended, by the leader.
+        This writes nothing to the store. The process that wrote the CRD performs the follow-up writes, or the leader
+        does if that process has exited.
         """
         stored = event.stored
         current = self._store.get(CRD_RESOURCE, stored.key)
         group, name = stored.object()["spec"]["group"], stored.name
-        taken = self._names_used_by_others(group, name)
+        used_names = self._names_used_by_others(group, name)
         if current is None or (event.previous is not None and event.previous.uid != current.uid):
             self._unregister_types(name)
         if current is None:
-            if not taken:
-                del self._taken[group]
+            if not used_names:
+                del self._used_names[group]
             return
         crd = current.object()
-        self._record_names(crd, taken)
+        self._record_names(crd, used_names)
         if is_condition_true(crd, "Established"):
             self._register_types(current)
             self._served[name].type.terminating = current.deleting and is_condition_true(crd, "Terminating")
 
     async def sync(self, stored: StoredObject) -> None:
-        """A definition was written or deleted; stored: its last state."""
+        """Reconcile a CRD that was just written or deleted, given its last stored state."""
         current = self._store.get(CRD_RESOURCE, stored.key)
         if current is None or current.uid != stored.uid:
             group = stored.object()["spec"]["group"]
             if not self._names_used_by_others(group, stored.name):
-                del self._taken[group]
+                del self._used_names[group]
             self._unregister_types(stored.name)
             await self._prune_api_services(group)
             await self._retry_name_conflicts(group)
@@ -167,14 +163,12 @@ class CRDController:
         else:
             await self._establish(current)
 
-    # names and status
-
     async def _establish(self, stored: StoredObject) -> None:
         crd = stored.object()
         group = crd["spec"]["group"]
         freed = is_condition_true(crd, "NamesAccepted") and crd["status"].get("acceptedNames") != crd["spec"]["names"]
         if self._compute_status(crd) != crd.get("status"):
-            if self._telling.get(stored.name, 0) < MAX_ATTEMPTS:
+            if self._status_writes.get(stored.name, 0) < MAX_ATTEMPTS:
                 async with self._lock_names(group):
                     await self._write_status(stored, self._compute_status)
             if freed:
@@ -184,15 +178,15 @@ class CRDController:
             await self._serve(stored)
 
     def _compute_status(self, crd: JsonObject) -> JsonObject:
-        """What the status of a definition should be, as long as others have the names that they have now."""
-        taken = self._names_used_by_others(crd["spec"]["group"], crd["metadata"]["name"])
-        status = compute_status(crd, taken, self._registry.clock.timestamp())
-        self._record_names(crd, taken)
+        """Compute a CRD's desired status, given the names that other CRDs currently use."""
+        used_names = self._names_used_by_others(crd["spec"]["group"], crd["metadata"]["name"])
+        status = compute_status(crd, used_names, self._registry.clock.timestamp())
+        self._record_names(crd, used_names)
         return status
 
     @asynccontextmanager
     async def _lock_names(self, group: str) -> AsyncIterator[None]:
-        """While it lasts nobody else gives names of a group; what follows from a status is a part of it."""
+        """Hold a reentrant lock on the CRD names of an API group."""
         if _HOLDS_NAMING_LOCK.get():
             yield
             return
@@ -204,48 +198,46 @@ class CRDController:
                 _HOLDS_NAMING_LOCK.reset(token)
 
     def _names_used_by_others(self, group: str, name: str) -> UsedNames:
-        """The names of the others of a group; the definition itself has none of them until it is put there again."""
-        taken = self._taken.setdefault(group, UsedNames())
-        taken.remove(self._names.pop(name, {}))
-        return taken
+        """Release a CRD's names until the next `_record_names` call, and return the group's remaining names."""
+        used_names = self._used_names.setdefault(group, UsedNames())
+        used_names.remove(self._names.pop(name, {}))
+        return used_names
 
-    def _record_names(self, crd: JsonObject, taken: UsedNames) -> None:
-        """A definition has the names that its status says; taken: those of the others."""
+    def _record_names(self, crd: JsonObject, used_names: UsedNames) -> None:
+        """Mark a CRD's accepted names as used."""
         names = (crd.get("status") or {}).get("acceptedNames") or {}
         self._names[crd["metadata"]["name"]] = names
-        taken.add(names)
+        used_names.add(names)
 
     async def _retry_name_conflicts(self, group: str) -> None:
-        """Names have become free: who was refused may have them now."""
+        """Retry the group's CRDs that had a name conflict, after some names were released."""
         for other in self._store.list(CRD_RESOURCE):
             crd = other.object()
             if crd["spec"]["group"] == group and not other.deleting and not is_condition_true(crd, "NamesAccepted"):
                 await self._establish(other)
 
-    async def _write_status(self, stored: StoredObject, status: Callable[[JsonObject], JsonObject]) -> None:
-        """status: of the definition as it is when the status is stored."""
+    async def _write_status(self, stored: StoredObject, build_status: Callable[[JsonObject], JsonObject]) -> None:
+        """Patch a CRD's status with the result of calling `build_status` on its current state."""
         request = self._build_request(CRD_RESOURCE, "", stored.name)._replace(subresource="status")
 
-        def changed(current: JsonObject) -> JsonObject:
-            return {**current, "metadata": dict(current["metadata"]), "status": status(current)}
+        def set_status(current: JsonObject) -> JsonObject:
+            return {**current, "metadata": dict(current["metadata"]), "status": build_status(current)}
 
-        self._telling[stored.name] = self._telling.get(stored.name, 0) + 1
+        self._status_writes[stored.name] = self._status_writes.get(stored.name, 0) + 1
         try:
-            await self._registry.patch(request, changed)
+            await self._registry.patch(request, set_status)
         finally:
-            self._telling[stored.name] -= 1
-            if not self._telling[stored.name]:
-                del self._telling[stored.name]
+            self._status_writes[stored.name] -= 1
+            if not self._status_writes[stored.name]:
+                del self._status_writes[stored.name]
 
     def _build_request(self, group_resource: GroupResource, namespace: str, name: str) -> WriteRequest:
         return WriteRequest(self._table.by_group_resource(group_resource), namespace, name, manager=MANAGER)
 
-    # rows
-
     async def _serve(self, stored: StoredObject) -> None:
         self._register_types(stored)
         served = self._served[stored.name]
-        if served.announced_fingerprint == served.fingerprint:
+        if served.synced_fingerprint == served.fingerprint:
             return
         for group, version in sorted(
             {
@@ -256,44 +248,47 @@ class CRDController:
         ):
             await self._ensure_api_service(group, version)
         await self._prune_api_services(stored.object()["spec"]["group"])
-        served.announced_fingerprint = served.fingerprint
+        served.synced_fingerprint = served.fingerprint
 
     def _register_types(self, stored: StoredObject) -> None:
-        """The table has what a definition says, and objects are what they are by it."""
+        """Replace a CRD's resource types in the table and migrate its stored objects, if the CRD has changed."""
         crd = stored.object()
         from kube32_sim.apis.apiextensions.resource_types import (
-            build_resource_types,  # with all that knows schemas: a start can do without
+            build_resource_types,  # imported lazily to speed up startup
         )
         from kube32_sim.apis.apiextensions.version import CustomType
 
         served = self._served.setdefault(stored.name, _CRDInfo(CustomType(stored.name)))
-        made_of = orjson.dumps([crd["spec"], crd["status"]["acceptedNames"]], option=_SORT_KEYS)
-        if made_of == served.fingerprint:
+        fingerprint = orjson.dumps([crd["spec"], crd["status"]["acceptedNames"]], option=_SORT_KEYS)
+        if fingerprint == served.fingerprint:
             return
         for resource_type in served.resource_types:
             self._table.remove(resource_type)
-        made = build_resource_types(crd, served.type)
-        before, served.resource_types, served.fingerprint = (
+        new_types = build_resource_types(crd, served.type)
+        old_types, served.resource_types, served.fingerprint = (
             served.resource_types,
-            [] if self._is_shadowed(made[0]) else made,
-            made_of,
+            [] if self._is_shadowed(new_types[0]) else new_types,
+            fingerprint,
         )
-        served.announced_fingerprint = b""
+        served.synced_fingerprint = b""
         for resource_type in served.resource_types:
             self._table.add(resource_type)
         for first in served.resource_types[:1]:
             if first.custom is not None:
                 self._store.update_type(first.group_resource, first, first.custom.migrate)
-        if before:
-            self._on_type_changed(before[0].group_resource, False)
+        if old_types:
+            self._on_type_changed(old_types[0].group_resource, False)
 
-    def _is_shadowed(self, wanted: ResourceType) -> bool:
-        """Whether the server has a type of that name or kind itself, which is served then: upstream asks it first."""
+    def _is_shadowed(self, custom_type: ResourceType) -> bool:
+        """Return whether a built-in type has the same plural or kind. As upstream, the built-in type wins."""
         built_in = (
-            resource_type for resource_type in self._table.resource_types(wanted.group) if resource_type.custom is None
+            resource_type
+            for resource_type in self._table.resource_types(custom_type.group)
+            if resource_type.custom is None
         )
         return any(
-            resource_type.plural == wanted.plural or resource_type.kind == wanted.kind for resource_type in built_in
+            resource_type.plural == custom_type.plural or resource_type.kind == custom_type.kind
+            for resource_type in built_in
         )
 
     async def _ensure_api_service(self, group: str, version: str) -> None:
@@ -302,7 +297,7 @@ class CRDController:
             return
         spec = {"group": group, "version": version, "groupPriorityMinimum": 1000, "versionPriority": 100}
         obj: JsonObject = {"metadata": {"name": name, "labels": {AUTOMANAGED_LABEL: "true"}}, "spec": spec}
-        with _ignore_api_error("AlreadyExists"):  # another process makes the same
+        with _ignore_api_error("AlreadyExists"):  # another process may have created it
             await self._registry.create(self._build_request(API_SERVICES, "", name), obj)
 
     async def _drop_api_service(self, group: str, version: str) -> None:
@@ -325,23 +320,21 @@ class CRDController:
             self._store.update_type(group_resource, self._table.by_group_resource(group_resource), lambda obj: obj)
             self._on_type_changed(group_resource, True)
 
-    # the end
-
     async def _finalize(self, stored: StoredObject) -> None:
-        """The definition is being deleted: its objects go first."""
+        """Delete a terminating CRD's custom resources, then remove its cleanup finalizer."""
         served = self._served.get(stored.name)
         if FINALIZER not in stored.object()["metadata"].get("finalizers", ()):
             return
         if served is not None and served.resource_types:
             served.type.terminating = True
-            left = await self._delete_objects(served.resource_types[0])
-            if left:
+            remaining = await self._delete_objects(served.resource_types[0])
+            if remaining:
                 await self._wait_for_objects(stored, served)
                 return
-        await self._release(stored.name)
+        await self._remove_finalizer(stored.name)
 
     async def _delete_objects(self, resource_type: ResourceType) -> int:
-        """Ask for the deletion of all objects; answers how many have something that holds them."""
+        """Request the deletion of all objects of a type and return how many remain."""
         for stored in self._store.list(resource_type.group_resource):
             if not stored.deleting:
                 request = WriteRequest(resource_type, stored.namespace, stored.name, manager=MANAGER)
@@ -349,7 +342,7 @@ class CRDController:
                     await self._registry.delete(request, DeleteOptions(uid=stored.uid))
                 except errors.ApiError as error:
                     log.info(
-                        "%s %s cannot be deleted with its definition: %s",
+                        "failed to delete %s %s while deleting its CRD: %s",
                         resource_type.plural,
                         stored.key,
                         error.message,
@@ -357,85 +350,87 @@ class CRDController:
         return self._store.count(resource_type.group_resource)
 
     async def _wait_for_objects(self, stored: StoredObject, served: _CRDInfo) -> None:
-        told = "True", "InstanceDeletionInProgress", "CustomResource deletion is in progress"
+        condition = "True", "InstanceDeletionInProgress", "CustomResource deletion is in progress"
         now = self._registry.clock.timestamp()
         if served.unwatch is None:
             name, group_resource = stored.name, served.resource_types[0].group_resource
 
-            def gone(event: Event) -> None:
+            def on_event(event: Event) -> None:
                 if event.type == "DELETED" and not self._store.count(group_resource):
-                    self._registry.clock.spawn(self._release_emptied(name), f"end of {name}")
+                    self._registry.clock.spawn(self._try_remove_finalizer(name), f"finalize CRD {name}")
 
-            served.unwatch = self._store.subscribe(gone, [group_resource])
-        if terminating_status(stored.object(), *told, now) != stored.object().get("status"):
-            await self._write_status(stored, lambda current: terminating_status(current, *told, now))
+            served.unwatch = self._store.subscribe(on_event, [group_resource])
+        if terminating_status(stored.object(), *condition, now) != stored.object().get("status"):
+            await self._write_status(stored, lambda current: terminating_status(current, *condition, now))
 
-    async def _release_emptied(self, name: str) -> None:
-        """After the last of its objects has gone, when nobody waits for it."""
+    async def _try_remove_finalizer(self, name: str) -> None:
+        """Remove the cleanup finalizer in the background, logging API errors."""
         try:
-            await self._release(name)
+            await self._remove_finalizer(name)
         except errors.ApiError as error:
-            log.warning("the definition %s stays although its objects have gone: %s", name, error.message)
+            log.warning("failed to remove the cleanup finalizer from CRD %s: %s", name, error.message)
 
-    async def _release(self, name: str) -> None:
-        """Nothing is left: the definition may go."""
+    async def _remove_finalizer(self, name: str) -> None:
+        """Remove the cleanup finalizer from a CRD that has no custom resources left."""
         stored = self._store.get(CRD_RESOURCE, name)
         if stored is None or not stored.deleting:
             return
 
-        def released(current: JsonObject) -> JsonObject:
+        def without_finalizer(current: JsonObject) -> JsonObject:
             metadata = dict(current["metadata"])
-            left = [each for each in metadata.get("finalizers", ()) if each != FINALIZER]
+            remaining = [finalizer for finalizer in metadata.get("finalizers", ()) if finalizer != FINALIZER]
             metadata.pop("finalizers", None)
-            return {**current, "metadata": {**metadata, "finalizers": left} if left else metadata}
+            return {**current, "metadata": {**metadata, "finalizers": remaining} if remaining else metadata}
 
         try:
-            await self._registry.patch(self._build_request(CRD_RESOURCE, "", name), released)
+            await self._registry.patch(self._build_request(CRD_RESOURCE, "", name), without_finalizer)
         except errors.ApiError as error:
             if error.code != 404:
                 raise
-        held = self._store.get(CRD_RESOURCE, name)
-        if held is not None and held.deleting:
-            await self._resume_serving(held)
+        latest = self._store.get(CRD_RESOURCE, name)
+        if latest is not None and latest.deleting:
+            await self._resume_serving(latest)
 
     async def _resume_serving(self, stored: StoredObject) -> None:
-        """Somebody else holds a definition whose objects have gone: until he lets go it is served as before."""
+        """Serve an emptied CRD again while another finalizer delays its deletion."""
         served = self._served.get(stored.name)
         if served is not None:
             served.type.terminating = False
-        told = "False", "InstanceDeletionCompleted", "removed all instances"
+        condition = "False", "InstanceDeletionCompleted", "removed all instances"
         now = self._registry.clock.timestamp()
-        await self._write_status(stored, lambda current: terminating_status(current, *told, now))
+        await self._write_status(stored, lambda current: terminating_status(current, *condition, now))
 
 
-# Resume CRD operations that were interrupted by a process exit or a failed write.
-
-CHECK_INTERVAL = 5.0
-"""Seconds between two looks."""
+CHECK_INTERVAL = 5.0  # seconds
 
 
 def is_unfinished(stored: StoredObject) -> bool:
+    """Return whether a CRD is terminating, is not established, or has names that are not accepted."""
     crd = stored.object()
     accepted = (crd.get("status") or {}).get("acceptedNames") == crd["spec"]["names"]
     return stored.deleting or not accepted or not is_condition_true(crd, "Established")
 
 
 class CRDRecovery:
-    """go_on_with: called with a definition that is half done; fails for nothing that others can repair."""
+    """Poller that resumes CRD operations interrupted by a process exit or a failed write.
 
-    def __init__(self, store: Store, clock: Clock, go_on_with: Callable[[StoredObject], Awaitable[None]]) -> None:
-        self._store, self._clock, self._resume = store, clock, go_on_with
+    Args:
+        resume: Called with each unfinished CRD. It must not raise for recoverable errors.
+    """
+
+    def __init__(self, store: Store, clock: Clock, resume: Callable[[StoredObject], Awaitable[None]]) -> None:
+        self._store, self._clock, self._resume = store, clock, resume
         self._task: asyncio.Task[None] | None = None
 
     async def run(self) -> None:
-        """For as long as this runs."""
+        """Poll for unfinished CRDs until cancelled."""
         while True:
             await self._poll()
 
     def handle_event(self, event: Event) -> None:
-        """A definition was written, or that was undone: it is looked after until it is as it should be."""
+        """Start polling if a write or a rollback has left a CRD unfinished."""
         if is_unfinished(event.stored) and (self._task is None or self._task.done()):
-            self._task = self._clock.spawn(self._poll_until_done(), "unfinished definitions")
+            self._task = self._clock.spawn(self._poll_until_done(), "CRD recovery")
 
     async def stop(self) -> None:
         if self._task is not None:
@@ -443,13 +438,13 @@ class CRDRecovery:
             await asyncio.gather(self._task, return_exceptions=True)
 
     async def _poll_until_done(self) -> None:
-        while self._unfinished():
+        while self._list_unfinished():
             await self._poll()
 
-    def _unfinished(self) -> list[StoredObject]:
+    def _list_unfinished(self) -> list[StoredObject]:
         return list(filter(is_unfinished, self._store.list(CRD_RESOURCE)))
 
     async def _poll(self) -> None:
         await self._clock.sleep(CHECK_INTERVAL)
-        for stored in self._unfinished():
+        for stored in self._list_unfinished():
             await self._resume(stored)

@@ -1,4 +1,4 @@
-"""What a DELETE does to an object: graceful end, finalizers, preconditions.  Pure."""
+"""Pure functions that compute the effect of a DELETE: preconditions, finalizers and grace periods."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time, rfc3339
 
 FOREGROUND, ORPHAN = "foregroundDeletion", "orphan"
-MAX_TIMESTAMP = 253_402_300_799.0
-"""9999-12-31T23:59:59Z, the last moment that RFC 3339 can tell; a pod's grace may be longer."""
+MAX_TIMESTAMP = 253_402_300_799.0  # 9999-12-31T23:59:59Z, the RFC 3339 maximum; a grace period can exceed it
 
 
 def check_preconditions(resource_type: ResourceType, name: str, metadata: JsonObject, options: DeleteOptions) -> None:
+    """Raise a 409 if the object does not match the UID or resourceVersion precondition."""
     if options.uid is not None and options.uid != metadata.get("uid"):
         reason = (
             f"the UID in the precondition ({options.uid}) does not match the UID in record ({metadata.get('uid')}). "
@@ -32,7 +32,7 @@ def check_preconditions(resource_type: ResourceType, name: str, metadata: JsonOb
 
 
 def _compute_gc_finalizers(finalizers: list[str], resource_type: ResourceType, options: DeleteOptions) -> list[str]:
-    """The garbage collector's finalizers as the propagation policy wants them; the others as they are."""
+    """Return the finalizers with the garbage collector's entries set according to the propagation policy."""
     propagation = options.propagation
     if not propagation:
         if ORPHAN in finalizers or FOREGROUND in finalizers:
@@ -46,16 +46,16 @@ def _compute_gc_finalizers(finalizers: list[str], resource_type: ResourceType, o
 def plan_deletion(
     resource_type: ResourceType, current: JsonObject, options: DeleteOptions, now: float
 ) -> tuple[JsonObject, bool]:
-    """What DELETE makes of an object: (its next state, whether it goes then).
+    """Return an object's state after a DELETE, and whether to remove it from the store now.
 
-    Kinds without a graceful end that nothing holds back go as they are: their next state is `current` itself.
+    If the object has no grace period and nothing blocks its deletion, the returned state is `current` itself.
     """
     old: dict[str, Any] = current["metadata"]
     metadata = dict(old)
     obj = {**current, "metadata": metadata}
     finalizers = _compute_gc_finalizers(list(metadata.get("finalizers", [])), resource_type, options)
     if "deletionTimestamp" not in old:
-        finalizers += [each for each in resource_type.strategy.deletion_finalizers(current) if each not in finalizers]
+        finalizers += [name for name in resource_type.strategy.deletion_finalizers(current) if name not in finalizers]
     metadata.pop("finalizers", None)
     if finalizers:
         metadata["finalizers"] = finalizers
@@ -65,11 +65,13 @@ def plan_deletion(
         return current, True
     seconds = grace or 0
     if "deletionTimestamp" in old:
-        before = old.get("deletionGracePeriodSeconds", 0)
-        if options.grace is None or seconds >= before:
-            seconds = before
+        old_seconds = old.get("deletionGracePeriodSeconds", 0)
+        if options.grace is None or seconds >= old_seconds:
+            seconds = old_seconds
         else:
-            metadata["deletionTimestamp"] = _add_seconds(parse_time(old["deletionTimestamp"]) - before, seconds, now)
+            metadata["deletionTimestamp"] = _add_seconds(
+                parse_time(old["deletionTimestamp"]) - old_seconds, seconds, now
+            )
     else:
         metadata["deletionTimestamp"] = _add_seconds(now, seconds, now)
         if (
@@ -81,22 +83,22 @@ def plan_deletion(
     if resource_type.strategy.counts_deletion:
         metadata["deletionGracePeriodSeconds"] = seconds
     resource_type.strategy.mark_deleting(obj)
-    gone = not finalizers and seconds == 0 and resource_type.strategy.can_delete(obj)
-    return obj, gone
+    remove_now = not finalizers and seconds == 0 and resource_type.strategy.can_delete(obj)
+    return obj, remove_now
 
 
 def _add_seconds(start: float, seconds: int, now: float) -> str:
-    """The time some seconds after a start, or after now where a start was beyond what can be written."""
+    """Return `start + seconds` as a capped RFC 3339 timestamp, counting from `now` if `start` is not positive."""
     return rfc3339(min((start if start > 0 else now) + seconds, MAX_TIMESTAMP))
 
 
 def success_status(resource_type: ResourceType, name: str, obj: JsonObject) -> JsonObject:
-    """The Status that tells of an object's end."""
+    """Build the Status response for a completed deletion."""
     details = {"name": name, **({"group": resource_type.group} if resource_type.group else {})}
     details |= {"kind": resource_type.plural, "uid": obj["metadata"].get("uid", "")}
     return {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "details": details}
 
 
 def default_to_background(options: DeleteOptions) -> DeleteOptions:
-    """kube32's rule while its garbage collector runs: dependents go unless they are explicitly kept."""
+    """Default the propagation policy to Background, as kube32 does while its garbage collector runs."""
     return options if options.propagation else replace(options, propagation="Background")

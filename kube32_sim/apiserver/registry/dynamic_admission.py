@@ -1,9 +1,8 @@
-"""What webhooks and policies have to say of a write: the part of admission that others configure, and that may wait.
+"""Run admission policies and webhooks for a write.
 
-The registry asks whether a write `concerns` anybody; if so it makes a `AdmissionAttempt` of it, through which the
-object goes after the built-in mutators (`mutate`) and once more after validation (`validate`).  Upstream's order:
-mutating policies, mutating webhooks, all of that again where the object was changed (with the built-in mutators, and
-those webhooks that want it), and later validating policies, validating webhooks.
+If `DynamicAdmission.handles` a write, the registry creates an `AdmissionAttempt`. It calls `mutate` after the built-in
+mutating plugins and `validate` after built-in validation. The order matches upstream: mutating policies, mutating
+webhooks, one reinvocation round if the object changed, validating policies, validating webhooks.
 """
 
 from __future__ import annotations
@@ -31,23 +30,26 @@ _OPTIONS_API_VERSION = "meta.k8s.io/v1"
 
 
 class WebhookDispatcher(Protocol):
-    """All webhooks that there are, as `PolicyDispatcher` are; the answers take their time."""
+    """Dispatcher for all admission webhooks; the asynchronous counterpart of `PolicyDispatcher`."""
 
     @property
     def active(self) -> bool: ...
 
     def handles(self, resource_type: ResourceType, subresource: str, operation: str) -> bool: ...
 
-    async def mutate(self, request: AdmissionRequest, *, again: bool) -> Sequence[str]: ...
+    async def mutate(self, request: AdmissionRequest, *, reinvocation: bool) -> Sequence[str]: ...
 
     async def validate(self, request: AdmissionRequest) -> Sequence[str]: ...
 
 
 class SubresourceView(NamedTuple):
-    """Another object as which webhooks and policies see what is written, such as the Scale of a Deployment.
+    """The form in which webhooks and policies see a subresource write, such as the Scale of a Deployment.
 
-    from_parent: it, of an object.  to_parent: the object, of itself and the other one as it has become.  Neither
-    changes anything.
+    Neither conversion function modifies its arguments.
+
+    Attributes:
+        from_parent: Builds the subresource object from its parent.
+        to_parent: Builds the updated parent from the parent and the mutated subresource object.
     """
 
     subresource: str
@@ -57,7 +59,7 @@ class SubresourceView(NamedTuple):
 
 
 class DynamicAdmission:
-    """All that is asked.  Nobody is until `register` says who."""
+    """The registered admission policy and webhook dispatchers."""
 
     def __init__(self, table: ResourceTable, cluster: ObjectReader) -> None:
         self._table = table
@@ -67,7 +69,7 @@ class DynamicAdmission:
         self._plugins: tuple[PolicyDispatcher | WebhookDispatcher, ...] = ()
 
     def register(self, *policies: PolicyDispatcher, webhooks: WebhookDispatcher | None = None) -> None:
-        """Ask these too: policies in the order given, and webhooks after all policies."""
+        """Add dispatchers. Policies run in registration order, and webhooks run after all policies."""
         self.policies = (*self.policies, *policies)
         self.webhooks = webhooks or self.webhooks
         self._plugins = (*self.policies, *([self.webhooks] if self.webhooks is not None else []))
@@ -77,44 +79,49 @@ class DynamicAdmission:
         return any(plugin.active for plugin in self._plugins)
 
     def handles(self, resource_type: ResourceType, subresource: str, operation: str) -> bool:
-        """Whether anybody could want to know of such a write; asked for every write."""
+        """Return whether any policy or webhook could match a write."""
         return any(plugin.active and plugin.handles(resource_type, subresource, operation) for plugin in self._plugins)
 
     def create_attempt(
         self,
-        asked: WriteRequest,
+        write: WriteRequest,
         operation: str,
         obj: JsonObject | None,
         old: JsonObject | None,
         options: JsonObject | None,
         *,
-        through: SubresourceView | None = None,
+        view: SubresourceView | None = None,
         body: ResourceType | None = None,
     ) -> AdmissionAttempt:
-        """body: the type of the objects where it is not the row's; `through` says it itself."""
-        shown, shown_old = obj, old
-        if through is not None:
-            shown, shown_old = (None if one is None else through.from_parent(one) for one in (obj, old))
+        """Start the admission of one write.
+
+        Args:
+            view: Converts the objects if admission should see a subresource instead.
+            body: Type of the objects, if it differs from the request's resource type. Ignored if `view` is set.
+        """
+        new_body, old_body = obj, old
+        if view is not None:
+            new_body, old_body = (None if parent is None else view.from_parent(parent) for parent in (obj, old))
         request = AdmissionRequest(
-            asked.resource_type,
+            write.resource_type,
             operation,
-            asked.namespace,
-            asked.name,
+            write.namespace,
+            write.name,
             self._table,
             self._cluster,
-            subresource=through.subresource if through is not None else asked.subresource,
-            user=asked.user,
-            dry_run=asked.dry_run,
+            subresource=view.subresource if view is not None else write.subresource,
+            user=write.user,
+            dry_run=write.dry_run,
             options=options,
-            obj=shown,
-            old=shown_old,
-            body=through.body if through is not None else body,
+            obj=new_body,
+            old=old_body,
+            body=view.body if view is not None else body,
         )
-        return AdmissionAttempt(self, request, obj, through)
+        return AdmissionAttempt(self, request, obj, view)
 
 
 class AdmissionAttempt:
-    """One write on its way.  obj: the object wanted, as it has become."""
+    """The admission of one write. `obj` holds the object with all mutations so far."""
 
     def __init__(
         self,
@@ -127,99 +134,102 @@ class AdmissionAttempt:
         self._request = request
         self._view = view
         self.obj = obj or {}
-        self._warnings: list[str] = []
-        """By those who were asked before."""
+        self._warnings: list[str] = []  # from the mutating phase
 
     async def mutate(self, built_in: Callable[[JsonObject], Sequence[str]] | None = None) -> list[str]:
-        """Ask all who may change the object; answers warnings, raises ApiError to refuse.
+        """Run the mutating policies and webhooks and return their warnings.
 
-        built_in: changes an object as the built-in mutators do, and answers their warnings.
+        Args:
+            built_in: Reruns the built-in mutating plugins in place and returns their warnings.
+
+        Raises:
+            ApiError: The request was denied.
         """
-        request, found = self._request, list[str]()
+        request, warnings = self._request, list[str]()
         managers = managed_fields_of(request.obj)
-        await self._run_with_warnings(found, self._run_mutators(found, again=False))
+        await self._run_with_warnings(warnings, self._run_mutators(warnings, reinvocation=False))
         if request.changes and request.obj is not None:
             if built_in is not None and self._view is None:
                 before = orjson.dumps(request.obj)
-                found += built_in(request.obj)
+                warnings += built_in(request.obj)
                 request.changes += orjson.dumps(request.obj) != before
-            await self._run_with_warnings(found, self._run_mutators(found, again=True))
+            await self._run_with_warnings(warnings, self._run_mutators(warnings, reinvocation=True))
         if request.changes and request.obj is not None:
-            found += _revert_invalid_managed_fields(request.obj, managers)
+            warnings += _revert_invalid_managed_fields(request.obj, managers)
             changed = request.obj
             self.obj = changed if self._view is None else self._view.to_parent(self.obj, changed)
-        self._warnings += found
-        return found
+        self._warnings += warnings
+        return warnings
 
     async def validate(self, name: str, obj: JsonObject | None) -> list[str]:
-        """Ask all who may refuse the object as it is to be stored.  name: it has got one by now."""
-        request, found = self._request, list[str]()
+        """Run the validating policies and webhooks on the final name and object, and return their warnings."""
+        request, warnings = self._request, list[str]()
         request.name = name
         if obj is not None:
             request.obj = obj if self._view is None else self._view.from_parent(obj)
-        await self._run_with_warnings(found, self._run_validators(found))
-        return found
+        await self._run_with_warnings(warnings, self._run_validators(warnings))
+        return warnings
 
-    async def _run_mutators(self, found: list[str], *, again: bool) -> None:
+    async def _run_mutators(self, warnings: list[str], *, reinvocation: bool) -> None:
         request, webhooks = self._request, self._dynamic.webhooks
         for policies in self._dynamic.policies:
             if policies.active:
-                found += policies.mutate(request, again=again)
+                warnings += policies.mutate(request, reinvocation=reinvocation)
         if webhooks is not None and webhooks.active:
-            found += await webhooks.mutate(request, again=again)
+            warnings += await webhooks.mutate(request, reinvocation=reinvocation)
 
-    async def _run_validators(self, found: list[str]) -> None:
+    async def _run_validators(self, warnings: list[str]) -> None:
         request, webhooks = self._request, self._dynamic.webhooks
         for policies in self._dynamic.policies:
             if policies.active:
-                found += policies.validate(request)
+                warnings += policies.validate(request)
         if webhooks is not None and webhooks.active:
-            found += await webhooks.validate(request)
+            warnings += await webhooks.validate(request)
 
-    async def _run_with_warnings(self, found: list[str], step: Awaitable[None]) -> None:
-        """Who is refused is told of the warnings so far too."""
+    async def _run_with_warnings(self, warnings: list[str], step: Awaitable[None]) -> None:
+        """Await an admission step, attaching the warnings collected so far to any ApiError."""
         try:
             await step
         except errors.ApiError as error:
-            error.warnings = (*self._warnings, *found, *error.warnings)
+            error.warnings = (*self._warnings, *warnings, *error.warnings)
             raise
 
 
 def _revert_invalid_managed_fields(obj: JsonObject, before: object) -> Sequence[str]:
-    """managedFields that nobody can read any more are as they were, with a warning."""
-    now = managed_fields_of(obj)
-    if not now or now == before or entries.decode_managed_fields(now):
+    """Restore the previous managedFields and return a warning if a mutation has corrupted them."""
+    after = managed_fields_of(obj)
+    if not after or after == before or entries.decode_managed_fields(after):
         return ()
     metadata = {name: value for name, value in obj["metadata"].items() if name != "managedFields"}
     obj["metadata"] = {**metadata, "managedFields": before} if before else metadata
     return (INVALID_MANAGED_FIELDS_WARNING,)
 
 
-def encode_write_options(kind: str, given: WriteOptions) -> JsonObject:
-    """The options of a request as JSON.  kind: CreateOptions, UpdateOptions or PatchOptions."""
-    options: JsonObject = {"kind": kind, "apiVersion": _OPTIONS_API_VERSION}
-    if given.dry_run:
-        options["dryRun"] = ["All"]
-    if given.field_manager:
-        options["fieldManager"] = given.field_manager
-    if given.field_validation != DEFAULT_WRITE_OPTIONS.field_validation:
-        options["fieldValidation"] = given.field_validation
-    if given.force:
-        options["force"] = True
-    return options
+def encode_write_options(kind: str, options: WriteOptions) -> JsonObject:
+    """Encode a request's options as a CreateOptions, UpdateOptions or PatchOptions object."""
+    encoded: JsonObject = {"kind": kind, "apiVersion": _OPTIONS_API_VERSION}
+    if options.dry_run:
+        encoded["dryRun"] = ["All"]
+    if options.field_manager:
+        encoded["fieldManager"] = options.field_manager
+    if options.field_validation != DEFAULT_WRITE_OPTIONS.field_validation:
+        encoded["fieldValidation"] = options.field_validation
+    if options.force:
+        encoded["force"] = True
+    return encoded
 
 
-def encode_delete_options(given: DeleteOptions) -> JsonObject:
-    """The DeleteOptions of a request as JSON."""
-    options: JsonObject = {"kind": "DeleteOptions", "apiVersion": _OPTIONS_API_VERSION}
-    if given.grace is not None:
-        options["gracePeriodSeconds"] = given.grace
-    named = {"uid": given.uid, "resourceVersion": given.resource_version}
-    preconditions = {name: value for name, value in named.items() if value is not None}
+def encode_delete_options(options: DeleteOptions) -> JsonObject:
+    """Encode a request's options as a DeleteOptions object."""
+    encoded: JsonObject = {"kind": "DeleteOptions", "apiVersion": _OPTIONS_API_VERSION}
+    if options.grace is not None:
+        encoded["gracePeriodSeconds"] = options.grace
+    fields = {"uid": options.uid, "resourceVersion": options.resource_version}
+    preconditions = {name: value for name, value in fields.items() if value is not None}
     if preconditions:
-        options["preconditions"] = preconditions
-    if given.propagation:
-        options["propagationPolicy"] = given.propagation
-    if given.dry_run:
-        options["dryRun"] = ["All"]
-    return options
+        encoded["preconditions"] = preconditions
+    if options.propagation:
+        encoded["propagationPolicy"] = options.propagation
+    if options.dry_run:
+        encoded["dryRun"] = ["All"]
+    return encoded

@@ -1,7 +1,7 @@
-"""The subresource `eviction` of pods: a deletion that PodDisruptionBudgets may refuse.
+"""Implement the pods/eviction subresource: a deletion that respects PodDisruptionBudgets.
 
-A budget's status says how many of its pods may go; `kube32_controllers.disruption` counts it.  What is taken from it
-here is noted beside the pod's name, so that two evictions at once cannot both have the last one.
+`kube32_controllers.disruption` computes how many disruptions a budget allows. Each eviction decrements that number and
+records the pod in the budget's status, so concurrent evictions cannot both use the last allowed disruption.
 """
 
 from __future__ import annotations
@@ -18,10 +18,8 @@ from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 
 BUDGETS = ("policy", "poddisruptionbudgets")
-MAX_DISRUPTED_PODS = 2000
-"""Evicted pods that a budget's status may still name; there are more only where nothing counts budgets."""
-RETRY_AFTER = 10
-"""Seconds after which to ask again while a budget has not been counted."""
+MAX_DISRUPTED_PODS = 2000  # limit on status.disruptedPods, which the disruption controller prunes
+RETRY_AFTER = 10  # seconds, while the budget's status is out of date
 
 BUDGET_VIOLATION_MESSAGE = "Cannot evict pod as it would violate the pod's disruption budget."
 MULTIPLE_BUDGETS_MESSAGE = (
@@ -31,9 +29,11 @@ TOO_MANY_DISRUPTED_MESSAGE = "DisruptedPods map too big - too many evictions not
 
 
 async def evict(registry: Registry, request: WriteRequest, eviction: JsonObject) -> None:
-    """Delete a pod; ApiError 429 where a budget forbids it just now, 400 where two budgets guard it.
+    """Delete a pod if its PodDisruptionBudget allows it.
 
-    (Upstream says 500 to the latter, for something that the client alone can change.)
+    Raises:
+        ApiError: 429 if the budget allows no disruption, or 400 if several budgets match the pod. Upstream returns 500
+            for the latter, although only the client can fix it.
     """
     if (eviction.get("metadata") or {}).get("name", "") != request.name:
         raise errors.bad_request("name in URL does not match name in Eviction object")
@@ -49,13 +49,12 @@ async def evict(registry: Registry, request: WriteRequest, eviction: JsonObject)
 
 
 def _counts_as_disruption(pod: JsonObject) -> bool:
-    """Whether evicting the pod disrupts anything: one that has ended, not begun or is going already does not."""
     phase = (pod.get("status") or {}).get("phase")
     return phase not in ("Succeeded", "Failed", "Pending") and "deletionTimestamp" not in pod["metadata"]
 
 
 async def _mark_disruption_target(registry: Registry, request: WriteRequest, options: DeleteOptions) -> DeleteOptions:
-    """Write the condition DisruptionTarget into the pod; answers what to ask for in the deletion then."""
+    """Set the pod's DisruptionTarget condition and return the options to use for the deletion."""
     target = {
         "type": "DisruptionTarget",
         "status": "True",
@@ -64,34 +63,31 @@ async def _mark_disruption_target(registry: Registry, request: WriteRequest, opt
         "message": "Eviction API: evicting",
     }
 
-    def change(current: JsonObject) -> JsonObject:
+    def add_condition(current: JsonObject) -> JsonObject:
         check_preconditions(request.resource_type, request.name, current["metadata"], options)
         _set_condition(current.setdefault("status", {}), target)
         return current
 
-    result = await registry.update_without_strategy(request, change)
+    result = await registry.update_without_strategy(request, add_condition)
     if not options.resource_version:
         return options
     return replace(options, resource_version=result.object()["metadata"]["resourceVersion"])
 
 
 def _set_condition(status: JsonObject, condition: JsonObject) -> None:
-    """In the place of the one of its type, or at the end; its time stays where its status does."""
+    """Add or replace a condition, preserving lastTransitionTime if its status is unchanged."""
     conditions = status["conditions"] = list(status.get("conditions") or ())
-    for place, old in enumerate(conditions):
+    for index, old in enumerate(conditions):
         if old.get("type") == condition["type"]:
             if old.get("status") == condition["status"] and "lastTransitionTime" in old:
                 condition = {**condition, "lastTransitionTime": old["lastTransitionTime"]}
-            conditions[place] = condition
+            conditions[index] = condition
             return
     conditions.append(condition)
 
 
-# budgets
-
-
 async def _consume_budget(registry: Registry, request: WriteRequest, pod: JsonObject, dry_run: bool) -> None:
-    """Take one disruption from the budget of a pod, if it has one and is healthy; ApiError where that cannot be."""
+    """Charge one disruption to the pod's budget, unless the pod has no budget or is exempt as unhealthy."""
     labels = pod["metadata"].get("labels") or {}
     budgets = [
         budget
@@ -103,18 +99,18 @@ async def _consume_budget(registry: Registry, request: WriteRequest, pod: JsonOb
     if not budgets or (not is_ready(pod) and _allows_unhealthy_eviction(budgets[0])):
         return
 
-    def spend(budget: JsonObject) -> JsonObject:
+    def decrement(budget: JsonObject) -> JsonObject:
         return _check_and_decrement(budget, request.name, registry.clock.timestamp())
 
     resource_type = registry.table.by_group_resource(BUDGETS)
     name = budgets[0]["metadata"]["name"]
     await registry.update_without_strategy(
-        WriteRequest(resource_type, request.namespace, name, "status", dry_run), spend
+        WriteRequest(resource_type, request.namespace, name, "status", dry_run), decrement
     )
 
 
 def _allows_unhealthy_eviction(budget: JsonObject) -> bool:
-    """Whether pods that are not healthy may go without being counted."""
+    """Return whether unhealthy pods can be evicted without being charged to the budget."""
     if budget.get("spec", {}).get("unhealthyPodEvictionPolicy") == "AlwaysAllow":
         return True
     status = budget.get("status") or {}
@@ -123,7 +119,7 @@ def _allows_unhealthy_eviction(budget: JsonObject) -> bool:
 
 
 def _check_and_decrement(budget: JsonObject, pod_name: str, now: str) -> JsonObject:
-    """The budget after one more disruption; ApiError 429 where it allows none."""
+    """Record one disruption in a budget and return the budget, or raise a 429 if it allows none."""
     status = budget.setdefault("status", {})
     name = budget["metadata"]["name"]
     if status.get("observedGeneration", 0) < budget["metadata"].get("generation", 0):
@@ -142,11 +138,11 @@ def _check_and_decrement(budget: JsonObject, pod_name: str, now: str) -> JsonObj
 
 
 def _describe_violation(status: JsonObject) -> str:
-    """Where the budget could not be counted its numbers say nothing."""
+    """Explain why a budget allows no disruption. After a failed sync, its pod counts are unreliable."""
     conditions = status.get("conditions") or ()
-    told: JsonObject = next((one for one in conditions if one.get("type") == "DisruptionAllowed"), {})
-    message = told.get("message", "") if told.get("status") == "False" else ""
-    reason = told.get("reason", "")
+    condition: JsonObject = next((item for item in conditions if item.get("type") == "DisruptionAllowed"), {})
+    message = condition.get("message", "") if condition.get("status") == "False" else ""
+    reason = condition.get("reason", "")
     if message and reason == "SyncFailed":
         return f"does not allow evicting pods currently because it failed sync: {message}"
     desired, healthy = status.get("desiredHealthy", 0), status.get("currentHealthy", 0)

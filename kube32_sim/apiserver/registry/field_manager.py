@@ -1,7 +1,6 @@
 """Track managedFields for registry writes, including writes through the scale subresource.
 
-An object's managedFields travel with it as part of its metadata; here they are taken off, brought up to date and put
-back.  Objects are without apiVersion and kind, in the form they are stored in (`conversion`), unless said otherwise.
+Unless stated otherwise, objects are in their storage version (see `conversion`) and omit apiVersion and kind.
 """
 
 from __future__ import annotations
@@ -55,16 +54,15 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import conversion
 from kube32_sim.apis.autoscaling.scale import replicas_path
 
-# Who manages the replicas of an object that is written through its Scale. The Scale has managedFields of its own for
-# the moment: of all that manage the replicas of the object. Afterwards who is no longer among them has lost the
-# replicas of the object, and who is new has them through the subresource `scale`.
+# During a scale write, the Scale gets temporary managedFields listing the owners of the parent's replicas field. Any
+# change of ownership is then copied back to the parent.
 
-VERSION = "autoscaling/v1"
-SUBRESOURCE = "scale"
+SCALE_VERSION = "autoscaling/v1"
+SCALE_SUBRESOURCE = "scale"
 
 
 def to_field_path(names: Path) -> Path:
-    """Where the replicas are, as FieldsV1 names it; names: of the fields that lead there."""
+    """Convert a sequence of field names to a FieldsV1 path."""
     return tuple(map(field, names))
 
 
@@ -72,10 +70,10 @@ _SCALE_REPLICAS = to_field_path(("spec", "replicas"))
 
 
 class ScaleVersionConverter:
-    """Scales are of one version."""
+    """No-op version converter for Scale, which has only one version."""
 
     def shape(self, version: str) -> Shape | None:
-        return scale_shape() if version == VERSION else None
+        return scale_shape() if version == SCALE_VERSION else None
 
     def convert(self, obj: JsonObject, source: str, target: str) -> JsonObject:
         return obj
@@ -86,56 +84,53 @@ def scale_shape() -> Shape:
 
 
 def to_subresource(owners: ManagedFields, path: Path) -> ManagedFields:
-    """The owners of the replicas (at a path of the object), as owners of those of the Scale."""
+    """Map the owners of the parent's replicas field at `path` to owners of the Scale's replicas field."""
     replicas = from_path(_SCALE_REPLICAS)
     return {
-        _to_scale_manager(manager): VersionedSet(replicas, VERSION, ownership.time)
+        _to_scale_manager(manager): VersionedSet(replicas, SCALE_VERSION, ownership.time)
         for manager, ownership in owners.items()
         if has(ownership.fields, path)
     }
 
 
 def _to_scale_manager(manager: Manager) -> Manager:
-    """Who a manager of the object is among those of the Scale."""
-    return manager._replace(version=manager.version and VERSION)
+    return manager._replace(version=manager.version and SCALE_VERSION)
 
 
 def to_parent(owners: ManagedFields, scale_owners: ManagedFields, version: str, path: Path) -> ManagedFields:
-    """The owners of the object after a write of its Scale; version: the object's own.  path: of its replicas."""
+    """Merge a Scale's owners back into those of its parent, whose replicas field is at `path`."""
     replicas = from_path(path)
-    left: ManagedFields = {}
+    merged: ManagedFields = {}
     new = dict(scale_owners)
     for manager, ownership in owners.items():
         if has(ownership.fields, path) and new.pop(_to_scale_manager(manager), None) is None:
-            left[manager] = ownership._replace(fields=difference(ownership.fields, replicas))
+            merged[manager] = ownership._replace(fields=difference(ownership.fields, replicas))
         else:
-            left[manager] = ownership
+            merged[manager] = ownership
     for manager in new:
         if not has(new[manager].fields, _SCALE_REPLICAS):
-            continue  # it says something of the Scale, but not how many there are to be
-        kept = manager.version and version
-        left[Manager(manager.name, manager.operation, kept, manager.subresource)] = VersionedSet(replicas, version)
-    return drop_empty(left)
+            continue  # this manager owns only other fields of the Scale
+        manager_version = manager.version and version
+        merged[Manager(manager.name, manager.operation, manager_version, manager.subresource)] = VersionedSet(
+            replicas, version
+        )
+    return drop_empty(merged)
 
 
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _METADATA = field("metadata")
 _STRIPPED_METADATA = update.STRIPPED_FIELDS[_METADATA]
 _LABEL_SELECTOR = "io.k8s.apimachinery.pkg.apis.meta.v1.LabelSelector"
-KUBECTL_MANAGER = "kubectl"
-"""The applier for which what `kubectl apply` has left behind counts as its own."""
+KUBECTL_MANAGER = "kubectl"  # may take over the fields set by client-side apply without a conflict
 UNKNOWN_MANAGER = "unknown"
 MAX_ERRORS = 500
 FIELD_SET_CACHE_SIZE = 512
-"""How many fields of new objects are remembered, with what they say."""
-MAX_ANNOTATION_BYTES = 262144
-"""Bytes of all annotations together: what was applied last is not kept where it would make them more."""
-MAX_CACHED_FIELD_BYTES = 16384
-"""Bytes of a field that is not."""
+MAX_ANNOTATION_BYTES = 262144  # the last-applied annotation is dropped if it would exceed this total
+MAX_CACHED_FIELD_BYTES = 16384  # field sets of larger values are not cached
 
 
 class ManagerInfo(NamedTuple):
-    """Who writes, through which subresource, when (RFC 3339)."""
+    """The field manager, target and RFC 3339 time of a write."""
 
     resource_type: ResourceType
     manager: str
@@ -144,7 +139,7 @@ class ManagerInfo(NamedTuple):
 
 
 class TableVersionConverter:
-    """The versions of a type, by the rows that share its storage."""
+    """Version converter for the resource types that share one group-resource."""
 
     def __init__(self, table: ResourceTable, resource_type: ResourceType) -> None:
         self._table, self._resource_type = table, resource_type
@@ -167,10 +162,10 @@ class TableVersionConverter:
     def convert(self, obj: JsonObject, source: str, target: str) -> JsonObject:
         if source == target:
             return obj
-        one, other = self._find_type(source), self._find_type(target)
-        if one is None or other is None:
+        source_type, target_type = self._find_type(source), self._find_type(target)
+        if source_type is None or target_type is None:
             raise ValueError(f"no conversion from {source} to {target}")
-        return conversion.from_storage_version(other, conversion.to_storage_version(one, obj))
+        return conversion.from_storage_version(target_type, conversion.to_storage_version(source_type, obj))
 
 
 def get_resource_shape(resource_type: ResourceType) -> Shape:
@@ -188,12 +183,12 @@ def _encode_empty_object(key: str) -> bytes:
 
 
 def _add_empty_collections(obj: JsonObject, definition: JsonObject) -> None:
-    """Lists, maps and selectors that Go never leaves out: they are there from the beginning, and merely fill."""
+    """Add the lists, maps and selectors that Go serializes even when they are empty."""
     properties = definition.get("properties", {})
     for name in definition.get("required", ()):
-        of = schema.ref_key(properties[name])
-        kind = schema.json_type(properties[name]) if of is None else None
-        if of == _LABEL_SELECTOR or kind in ("array", "object"):
+        ref = schema.ref_key(properties[name])
+        kind = schema.json_type(properties[name]) if ref is None else None
+        if ref == _LABEL_SELECTOR or kind in ("array", "object"):
             obj.setdefault(name, None)
     for name, value in obj.items():
         if isinstance(value, dict):
@@ -201,26 +196,26 @@ def _add_empty_collections(obj: JsonObject, definition: JsonObject) -> None:
 
 
 def new_empty_object(resource_type: ResourceType) -> JsonObject:
-    """A new object of a type before anybody has said anything of it, in the row's form."""
+    """Return the zero value of a resource type, in that type's API version."""
     obj: JsonObject = orjson.loads(_encode_empty_object(resource_type.schema))
     return obj
 
 
 @cache
 def _shared_empty_object(key: str) -> JsonObject:
-    """`_encode_empty_object` as an object; shared: never change it."""
+    """Return the cached zero value of a schema definition. Callers must not modify it."""
     obj: JsonObject = orjson.loads(_encode_empty_object(key))
     return obj
 
 
 @lru_cache(maxsize=FIELD_SET_CACHE_SIZE)
 def _value_field_set(key: str, name: str, raw: bytes) -> FieldSet | None:
-    """What a new object says with a field of this JSON, as what is below the field; None: nothing."""
-    begun = _shared_empty_object(key)
-    before = {name: begun[name]} if name in begun else {}
+    """Return the fields that a new object sets under one top-level field, or None if it sets none."""
+    empty = _shared_empty_object(key)
+    before = {name: empty[name]} if name in empty else {}
     changed, _ = compare_values(shape_of_definition(key), before, {name: orjson.loads(raw)})
-    below = changed.get(field(name))
-    return None if below is None else sort_set(below)
+    children = changed.get(field(name))
+    return None if children is None else sort_set(children)
 
 
 @lru_cache(maxsize=FIELD_SET_CACHE_SIZE)
@@ -229,50 +224,50 @@ def _map_field_set(names: tuple[str, ...]) -> FieldSet:
 
 
 def _metadata_field_set(metadata: JsonObject) -> FieldSet:
-    """What new metadata say, without what the server says itself."""
-    said: FieldSet = {}
+    """Return the fields set in a new object's metadata, excluding those that the server manages."""
+    field_set: FieldSet = {}
     for name in sorted(metadata):
         value, element = metadata[name], field(name)
         if element in _STRIPPED_METADATA:
             continue
         if value.__class__ is str:
-            said[element] = EMPTY_SET
+            field_set[element] = EMPTY_SET
         elif value and name in ("labels", "annotations"):
-            said[element] = _map_field_set(tuple(value))
+            field_set[element] = _map_field_set(tuple(value))
         else:
-            said[element] = sort_set(collect_fields(child_shape(shape_of_definition(OBJECT_META), name), value))
-    return said
+            field_set[element] = sort_set(collect_fields(child_shape(shape_of_definition(OBJECT_META), name), value))
+    return field_set
 
 
 def _new_object_field_set(resource_type: ResourceType, obj: JsonObject) -> FieldSet:
-    """All that a new object says.  Many are made of one template: what these say has been found out before."""
+    """Return all fields that a new object sets. Subtrees are cached, since many objects share a template."""
     if not resource_type.schema:
         return sort_set(compare_values(get_resource_shape(resource_type), new_empty_object(resource_type), obj)[0])
-    said: FieldSet = {}
-    fields, begun = shape_of_definition(resource_type.schema).fields, _shared_empty_object(resource_type.schema)
+    field_set: FieldSet = {}
+    fields, empty = shape_of_definition(resource_type.schema).fields, _shared_empty_object(resource_type.schema)
     for name in sorted(obj):
         value = obj[name]
         if name == "metadata":
-            if inside := _metadata_field_set(value):
-                said[_METADATA] = inside
+            if metadata_fields := _metadata_field_set(value):
+                field_set[_METADATA] = metadata_fields
             continue
-        if name in fields and fields[name][1].kind == LEAF:  # as in Events: not worth remembering, and ever another
-            if name not in begun or begun[name] != value:
-                said[fields[name][0]] = EMPTY_SET
+        if name in fields and fields[name][1].kind == LEAF:  # leaf values, as in Events, are not worth caching
+            if name not in empty or empty[name] != value:
+                field_set[fields[name][0]] = EMPTY_SET
             continue
         raw = orjson.dumps(value)
-        below = (
+        children = (
             _value_field_set(resource_type.schema, name, raw)
             if len(raw) < MAX_CACHED_FIELD_BYTES
             else _value_field_set.__wrapped__(resource_type.schema, name, raw)
         )
-        if below is not None:
-            said[field(name)] = below
-    return said
+        if children is not None:
+            field_set[field(name)] = children
+    return field_set
 
 
 def _strip_managed_fields(obj: JsonObject) -> JsonObject:
-    """The object without managedFields; what it shares is not changed."""
+    """Return the object without managedFields, leaving the original unmodified."""
     metadata = obj.get("metadata") or {}
     if "managedFields" not in metadata:
         return obj
@@ -280,16 +275,16 @@ def _strip_managed_fields(obj: JsonObject) -> JsonObject:
 
 
 def preserve_timestamps(obj: JsonObject, old: JsonObject) -> None:
-    """What says nothing new after all leaves the times alone at which managers last changed something."""
-    there, here = managed_fields_of(old), managed_fields_of(obj)
+    """Restore the old managedFields if a write changes nothing but their timestamps."""
+    old_entries, new_entries = managed_fields_of(old), managed_fields_of(obj)
     if (
-        here
-        and there
-        and here != there
-        and _strip_timestamps(here) == _strip_timestamps(there)
+        new_entries
+        and old_entries
+        and new_entries != old_entries
+        and _strip_timestamps(new_entries) == _strip_timestamps(old_entries)
         and _strip_managed_fields(obj) == _strip_managed_fields(old)
     ):
-        obj["metadata"]["managedFields"] = there
+        obj["metadata"]["managedFields"] = old_entries
 
 
 def _strip_timestamps(entries: list[JsonObject]) -> list[JsonObject]:
@@ -304,10 +299,12 @@ def _set_managed_fields(obj: JsonObject, owners: ManagedFields) -> None:
 
 
 class FieldManager:
+    """Tracker of field ownership for creates, updates and server-side applies."""
+
     def __init__(self, table: ResourceTable) -> None:
         self._table = table
 
-    def _write(self, writer: ManagerInfo) -> ManagedWrite:
+    def _build_write(self, writer: ManagerInfo) -> ManagedWrite:
         resource_type = writer.resource_type
         return ManagedWrite(
             writer.manager or UNKNOWN_MANAGER,
@@ -320,54 +317,60 @@ class FieldManager:
         )
 
     def _decode_owners(self, resource_type: ResourceType, entries: Any) -> ManagedFields:
-        """The owners that entries from outside, or from before a change of the schema, tell of."""
+        """Decode managedFields that come from a client or may predate a schema change."""
         versions, owners = TableVersionConverter(self._table, resource_type), decode_managed_fields(entries)
-        for manager, one in owners.items():
-            shape = versions.shape(one.version)
+        for manager, ownership in owners.items():
+            shape = versions.shape(ownership.version)
             if shape is not None:
-                owners[manager] = one._replace(fields=reconcile_with_schema(shape, one.fields))
+                owners[manager] = ownership._replace(fields=reconcile_with_schema(shape, ownership.fields))
         return owners
 
     def create(self, writer: ManagerInfo, obj: JsonObject) -> None:
-        """Set the managedFields of an object that is to be created, by what it says of itself."""
-        given = obj["metadata"].pop("managedFields", None)
+        """Set the managedFields of a new object in place."""
+        submitted = obj["metadata"].pop("managedFields", None)
         resource_type = writer.resource_type
-        shown = conversion.from_storage_version(resource_type, obj)
-        owners = {} if not given or is_reset(given) else self._decode_owners(resource_type, given)
-        write = self._write(writer)
+        versioned = conversion.from_storage_version(resource_type, obj)
+        owners = {} if not submitted or is_reset(submitted) else self._decode_owners(resource_type, submitted)
+        write = self._build_write(writer)
         _set_managed_fields(
             obj,
-            track_update(write, owners, new_empty_object(resource_type), shown)
+            track_update(write, owners, new_empty_object(resource_type), versioned)
             if owners
-            else track_create(write, _new_object_field_set(resource_type, shown)),
+            else track_create(write, _new_object_field_set(resource_type, versioned)),
         )
 
     def update(self, writer: ManagerInfo, obj: JsonObject, old: JsonObject) -> None:
-        """Set the managedFields of an object that is to take the place of another."""
-        given = obj["metadata"].pop("managedFields", None)
-        kept = old["metadata"].get("managedFields")
+        """Set the managedFields of an updated object in place, based on how it differs from `old`."""
+        submitted = obj["metadata"].pop("managedFields", None)
+        stored_entries = old["metadata"].get("managedFields")
         resource_type, owners = writer.resource_type, None
-        if not writer.subresource and given is not None and given != kept:
-            if is_reset(given):
+        if not writer.subresource and submitted is not None and submitted != stored_entries:
+            if is_reset(submitted):
                 return
-            owners = self._decode_owners(resource_type, given)
+            owners = self._decode_owners(resource_type, submitted)
         if not owners:
             owners = (
-                self._decode_owners(resource_type, kept)
+                self._decode_owners(resource_type, stored_entries)
                 if resource_type.names_in_list
-                else decode_managed_fields(kept, trusted=True)
+                else decode_managed_fields(stored_entries, trusted=True)
             )
         if not owners:
             return
-        before, new = (conversion.from_storage_version(resource_type, one) for one in (_strip_managed_fields(old), obj))
-        _set_managed_fields(obj, track_update(self._write(writer), owners, before, new))
+        before, new = (
+            conversion.from_storage_version(resource_type, state) for state in (_strip_managed_fields(old), obj)
+        )
+        _set_managed_fields(obj, track_update(self._build_write(writer), owners, before, new))
 
     def apply(self, writer: ManagerInfo, config: JsonObject, old: JsonObject | None, *, force: bool) -> JsonObject:
-        """The object that an apply makes of another (None: of none), not yet decoded, in the form of the row.
+        """Merge an apply configuration into `old`, or into an empty object if `old` is None.
 
-        Raises ApiError: 400 where the configuration does not fit the schema, 409 where it conflicts.
+        Returns:
+            The merged object in the request's API version. The caller still has to decode it.
+
+        Raises:
+            ApiError: 400 if the configuration does not match the schema, or 409 on an ownership conflict.
         """
-        resource_type, write = writer.resource_type, self._write(writer)
+        resource_type, write = writer.resource_type, self._build_write(writer)
         _validate_configuration(write.shape, resource_type.api_version, resource_type.kind, config)
         live = (
             new_empty_object(resource_type)
@@ -379,43 +382,43 @@ class FieldManager:
             owners = track_update(
                 write._replace(manager=BEFORE_FIRST_APPLY, subresource=""), {}, new_empty_object(resource_type), live
             )
-        made, left = self._apply_or_reject(write, owners, live, config, force=force)
-        obj: JsonObject = orjson.loads(orjson.dumps(live if made is None else made))
+        merged, new_owners = self._apply_or_reject(write, owners, live, config, force=force)
+        obj: JsonObject = orjson.loads(orjson.dumps(live if merged is None else merged))
         obj["metadata"] = obj.get("metadata") or {}
-        _set_managed_fields(obj, sort_fields(left))
+        _set_managed_fields(obj, sort_fields(new_owners))
         if writer.manager == KUBECTL_MANAGER:
             _update_last_applied(writer, obj, config)
         return obj
 
     def update_scale(self, writer: ManagerInfo, obj: JsonObject, before: JsonObject, after: JsonObject) -> None:
-        """Set the managedFields of an object of which one Scale is to take the place of another."""
+        """Set an object's managedFields in place for an update of its Scale from `before` to `after`."""
         owners = decode_managed_fields(obj["metadata"].get("managedFields"), trusted=True)
         if owners:
             write = _scale_write(writer)
-            left = track_update(write, to_subresource(owners, _replicas_field_path(writer)), before, after)
+            new_owners = track_update(write, to_subresource(owners, _replicas_field_path(writer)), before, after)
             _set_managed_fields(
-                obj, to_parent(owners, left, writer.resource_type.api_version, _replicas_field_path(writer))
+                obj, to_parent(owners, new_owners, writer.resource_type.api_version, _replicas_field_path(writer))
             )
 
     def apply_scale(
         self, writer: ManagerInfo, obj: JsonObject, before: JsonObject, config: JsonObject, *, force: bool
     ) -> JsonObject:
-        """The Scale that an apply makes of another; sets the managedFields of the object.  Raises ApiError."""
+        """Apply a configuration to a Scale, set the parent's managedFields in place and return the new Scale."""
         write = _scale_write(writer)
-        _validate_configuration(write.shape, VERSION, "Scale", config)
+        _validate_configuration(write.shape, SCALE_VERSION, "Scale", config)
         owners = decode_managed_fields(obj["metadata"].get("managedFields"), trusted=True)
-        made, left = self._apply_or_reject(
+        merged, new_owners = self._apply_or_reject(
             write, to_subresource(owners, _replicas_field_path(writer)), before, config, force=force
         )
         _set_managed_fields(
-            obj, to_parent(owners, left, writer.resource_type.api_version, _replicas_field_path(writer))
+            obj, to_parent(owners, new_owners, writer.resource_type.api_version, _replicas_field_path(writer))
         )
-        return before if made is None else made
+        return before if merged is None else merged
 
     def _apply_or_reject(
         self, write: ManagedWrite, owners: ManagedFields, live: JsonObject, config: JsonObject, *, force: bool
     ) -> tuple[JsonObject | None, ManagedFields]:
-        """`apply_config`, with the answer that a conflict gets."""
+        """Apply a configuration, converting ownership conflicts to a 409."""
         try:
             return self._apply(write, owners, live, config, force=force)
         except ApplyConflictError as conflict:
@@ -429,9 +432,9 @@ class FieldManager:
         except ApplyConflictError as conflict:
             if write.manager != KUBECTL_MANAGER:
                 raise
-            left = exclude_allowed(conflict.conflicts, _last_applied_fields(write, live))
-            if left:
-                raise ApplyConflictError(left) from None
+            remaining = exclude_allowed(conflict.conflicts, _last_applied_fields(write, live))
+            if remaining:
+                raise ApplyConflictError(remaining) from None
         return apply_config(write, owners, live, config, force=True)
 
 
@@ -442,9 +445,9 @@ def _replicas_field_path(writer: ManagerInfo) -> tuple[str, ...]:
 def _scale_write(writer: ManagerInfo) -> ManagedWrite:
     return ManagedWrite(
         writer.manager or UNKNOWN_MANAGER,
-        SUBRESOURCE,
+        SCALE_SUBRESOURCE,
         writer.now,
-        VERSION,
+        SCALE_VERSION,
         scale_shape(),
         update.FieldFilter(update.STRIPPED_FIELDS),
         ScaleVersionConverter(),
@@ -453,19 +456,21 @@ def _scale_write(writer: ManagerInfo) -> ManagedWrite:
 
 def _validate_configuration(shape: Shape, version: str, kind: str, config: JsonObject) -> None:
     metadata = config.get("metadata")
-    named = metadata if isinstance(metadata, Mapping) else {}
-    if named.get("managedFields") is not None:
+    meta = metadata if isinstance(metadata, Mapping) else {}
+    if meta.get("managedFields") is not None:
         raise errors.bad_request("metadata.managedFields must be nil")
-    found = validate_value(shape, config)
-    if found:
-        of = version if "/" in version else f"/{version}"
-        what = f"{named.get('namespace') or ''}/{named.get('name') or ''}; {of}, Kind={kind}"
+    messages = validate_value(shape, config)
+    if messages:
+        group_version = version if "/" in version else f"/{version}"
+        description = f"{meta.get('namespace') or ''}/{meta.get('name') or ''}; {group_version}, Kind={kind}"
         reason = (
-            found[0] if len(found) == 1 else "\n".join(["errors:", *(f"  {fault}" for fault in found[:MAX_ERRORS])])
+            messages[0]
+            if len(messages) == 1
+            else "\n".join(["errors:", *(f"  {message}" for message in messages[:MAX_ERRORS])])
         )
         if kind in SENSITIVE_KINDS:
             reason = redact_message(reason)
-        raise errors.bad_request(f"failed to create typed patch object ({what}): {reason}")
+        raise errors.bad_request(f"failed to create typed patch object ({description}): {reason}")
 
 
 def _get_last_applied(obj: JsonObject) -> str:
@@ -474,7 +479,7 @@ def _get_last_applied(obj: JsonObject) -> str:
 
 
 def _last_applied_fields(write: ManagedWrite, live: JsonObject) -> dict[str, Any]:
-    """What `kubectl apply` has left in the object unchanged since."""
+    """Return the fields that client-side apply set and that have not changed since."""
     try:
         config = orjson.loads(_get_last_applied(live))
     except orjson.JSONDecodeError:
@@ -491,21 +496,21 @@ def _last_applied_fields(write: ManagedWrite, live: JsonObject) -> dict[str, Any
 
 
 def _update_last_applied(writer: ManagerInfo, obj: JsonObject, config: JsonObject) -> None:
-    """Where `kubectl apply` has left its annotation, it tells of what was applied last this way too."""
+    """Update the last-applied annotation after a server-side apply, if the object has the annotation."""
     if not _get_last_applied(obj):
         return
     resource_type = writer.resource_type
-    said: JsonObject = {"apiVersion": resource_type.api_version, "kind": resource_type.kind, **config}
-    annotations = dict((said.get("metadata") or {}).get("annotations") or {})
+    applied: JsonObject = {"apiVersion": resource_type.api_version, "kind": resource_type.kind, **config}
+    annotations = dict((applied.get("metadata") or {}).get("annotations") or {})
     if annotations.pop(LAST_APPLIED, None) is not None:
-        said = {**said, "metadata": {**said["metadata"], "annotations": annotations}}
-    kept = {**obj["metadata"]["annotations"], LAST_APPLIED: _encode_last_applied(said)}
-    if sum(len(name.encode()) + len(str(value).encode()) for name, value in kept.items()) > MAX_ANNOTATION_BYTES:
-        del kept[LAST_APPLIED]
-    obj["metadata"]["annotations"] = kept
+        applied = {**applied, "metadata": {**applied["metadata"], "annotations": annotations}}
+    updated = {**obj["metadata"]["annotations"], LAST_APPLIED: _encode_last_applied(applied)}
+    if sum(len(name.encode()) + len(str(value).encode()) for name, value in updated.items()) > MAX_ANNOTATION_BYTES:
+        del updated[LAST_APPLIED]
+    obj["metadata"]["annotations"] = updated
 
 
 def _encode_last_applied(config: JsonObject) -> str:
-    """The configuration as upstream's encoder writes it."""
+    """Serialize a configuration like Go's JSON encoder."""
     text = orjson.dumps(config, option=orjson.OPT_SORT_KEYS).decode()
     return text.replace("<", "\\u003c").replace(">", "\\u003e").replace("&", "\\u0026") + "\n"

@@ -1,4 +1,4 @@
-"""Whether a body is about the object that the path names, and about the state it is in; names for new ones."""
+"""Generate object names, and check the name, namespace, UID and resourceVersion in request bodies."""
 
 from __future__ import annotations
 
@@ -9,18 +9,17 @@ from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.storage.interface import Store
 
-MAX_NAME_ATTEMPTS = 8
-"""How often a colliding generated name is made up again (as upstream)."""
+MAX_NAME_ATTEMPTS = 8  # attempts to generate an unused name, as upstream
 
 
 def generate_name(base: str, ids: IdGenerator) -> str:
-    """`base` cut to 58 characters, and five random ones."""
+    """Return `base` truncated to 58 characters, followed by five random characters."""
     return base[: 63 - 5] + ids.suffix(5)
 
 
 def generate_unique_name(request: WriteRequest, obj: JsonObject, ids: IdGenerator, store: Store) -> str:
-    """A generated name that nothing has; the last one tried where chance is against us (then it is a 409)."""
-    prefix, name = obj["metadata"]["generateName"], ids.called(request.resource_type.group_resource, obj)
+    """Generate an unused name. If every attempt collides, return the last one so that the create fails with 409."""
+    prefix, name = obj["metadata"]["generateName"], ids.name_override(request.resource_type.group_resource, obj)
     if name and store.get(request.resource_type.group_resource, request._replace(name=name).key) is None:
         return name
     for _ in range(MAX_NAME_ATTEMPTS):
@@ -30,23 +29,23 @@ def generate_unique_name(request: WriteRequest, obj: JsonObject, ids: IdGenerato
     return name
 
 
-def check_name(metadata: JsonObject, asked: str) -> None:
-    """A PUT, what a patch makes, and an apply of something new say what they are about."""
+def check_name(metadata: JsonObject, url_name: str) -> None:
+    """Raise a 400 if the object's name is missing or differs from the name in the URL."""
     name = metadata.get("name", "")
     if not name:
         raise errors.bad_request(
-            f"the name of the object ({asked} based on URL) was undeterminable: name must be provided"
+            f"the name of the object ({url_name} based on URL) was undeterminable: name must be provided"
         )
-    if name != asked:
-        raise errors.bad_request(f"the name of the object ({name}) does not match the name on the URL ({asked})")
+    if name != url_name:
+        raise errors.bad_request(f"the name of the object ({name}) does not match the name on the URL ({url_name})")
 
 
 def ensure_namespace_matches(request: WriteRequest, metadata: JsonObject) -> None:
-    """The namespace of an object is that of the path."""
-    given = metadata.get("namespace", "")
+    """Set the object's namespace from the URL, raising a 400 if the body specifies a different one."""
+    namespace = metadata.get("namespace", "")
     if not request.resource_type.namespaced:
         metadata.pop("namespace", None)
-    elif given and given != request.namespace:
+    elif namespace and namespace != request.namespace:
         raise errors.bad_request(
             "the namespace of the provided object does not match the namespace sent on the request"
         )
@@ -63,11 +62,11 @@ _STORAGE_PREFIXES = {
     ("apiregistration.k8s.io", "apiservices"): "apiregistration.k8s.io/apiservices",
     ("networking.k8s.io", "ingresses"): "ingress",
 }
-"""Where a real server keeps the types that do not lie under their own plural: messages tell it."""
+"""Upstream's etcd key prefixes that differ from the resource's plural. They appear in error messages."""
 
 
-def precondition_failed(request: WriteRequest, what: str, wanted: str, found: str) -> errors.ApiError:
-    """409: the write was meant for another object, or for another state of it.  what: UID or ResourceVersion."""
+def precondition_failed(request: WriteRequest, field: str, expected: str, actual: str) -> errors.ApiError:
+    """Build the 409 for a failed precondition. `field` is "UID" or "ResourceVersion"."""
     resource_type = request.resource_type
     group, plural = resource_type.group_resource
     prefix = (
@@ -77,7 +76,8 @@ def precondition_failed(request: WriteRequest, what: str, wanted: str, found: st
     )
     reason = (
         f"StorageError: invalid object, Code: 4, Key: /registry/{prefix}/{request.key}, ResourceVersion: 0, "
-        f"AdditionalErrorMsg: Precondition failed: {what} in precondition: {wanted}, {what} in object meta: {found}"
+        f"AdditionalErrorMsg: Precondition failed: {field} in precondition: {expected}, "
+        f"{field} in object meta: {actual}"
     )
     return errors.conflict(resource_type.group, resource_type.plural, request.name, reason)
 
@@ -103,7 +103,7 @@ def prepare_upsert(request: WriteRequest, obj: JsonObject) -> JsonObject:
 
 
 def check_update_preconditions(request: WriteRequest, metadata: JsonObject, old: JsonObject, patch: bool) -> None:
-    """409 where the object asked for has another uid or revision; 422 where it has to say which."""
+    """Raise a 409 on a UID or resourceVersion mismatch, or a 422 if a required resourceVersion is missing."""
     resource_type, version = request.resource_type, metadata.get("resourceVersion", "")
     uid = metadata.get("uid")
     if uid and uid != old.get("uid") and not patch:
@@ -112,15 +112,15 @@ def check_update_preconditions(request: WriteRequest, metadata: JsonObject, old:
         if str(revision) != old["resourceVersion"]:
             raise errors.conflict(resource_type.group, resource_type.plural, request.name, errors.OPTIMISTIC_LOCK_MSG)
     elif not resource_type.strategy.unconditional_update:
-        failure = errors.invalid_value("metadata.resourceVersion", 0, "must be specified for an update")
-        raise errors.invalid(resource_type.group, resource_type.plural, request.name, [failure])
+        error = errors.invalid_value("metadata.resourceVersion", 0, "must be specified for an update")
+        raise errors.invalid(resource_type.group, resource_type.plural, request.name, [error])
 
 
 def already_exists_error(request: WriteRequest, obj: JsonObject, store: Store) -> errors.ApiError:
-    """409: there is an object of that name, even where it was made up (and made up anew several times)."""
+    """Build the 409 for a name collision, including that of a generated name."""
     resource_type = request.resource_type
-    exists = errors.generate_name_conflict if obj["metadata"].get("generateName") else errors.already_exists
-    error = exists(resource_type.group, resource_type.plural, request.name)
+    build_error = errors.generate_name_conflict if obj["metadata"].get("generateName") else errors.already_exists
+    error = build_error(resource_type.group, resource_type.plural, request.name)
     existing = store.get(resource_type.group_resource, request.key)
     if existing is not None and existing.deleting:
         error.message = f"object is being deleted: {error.message}"

@@ -1,4 +1,4 @@
-"""What the registry is asked and answers, and who takes part in its verbs."""
+"""Define the registry's request and result types and its extension points."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from kube32_sim.storage.objects import StoredObject
 
 
 class WriteRequest(NamedTuple):
-    """Which object of which type a write means, and on whose behalf."""
+    """The target, user and options of a write."""
 
     resource_type: ResourceType
     namespace: str = ""
@@ -24,10 +24,8 @@ class WriteRequest(NamedTuple):
     subresource: str = ""
     dry_run: bool = False
     user: User = ADMIN
-    manager: str = "kube32-sim"
-    """The field manager that the write is told of as in managedFields."""
-    options: WriteOptions = DEFAULT_WRITE_OPTIONS
-    """As they were given, for those who are told of the write."""
+    manager: str = "kube32-sim"  # field manager to record in managedFields
+    options: WriteOptions = DEFAULT_WRITE_OPTIONS  # as sent by the client, for admission
 
     @property
     def key(self) -> str:
@@ -36,7 +34,12 @@ class WriteRequest(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class WriteResult:
-    """stored: what is stored now (for a removed object: its last state); None for a dry run, then `obj` counts."""
+    """The outcome of a write.
+
+    Attributes:
+        stored: The stored object, or its last state if it was removed. None for a dry run.
+        obj: The object that a dry run would have stored.
+    """
 
     stored: StoredObject | None
     obj: JsonObject | None = None
@@ -45,14 +48,14 @@ class WriteResult:
     warnings: Sequence[str] = field(default=())
 
     def object(self) -> JsonObject:
-        """The object without apiVersion and kind; shared: never change it."""
+        """Return the object without apiVersion and kind. It is shared, so callers must not modify it."""
         if self.stored is not None:
             return self.stored.object()
         return self.obj or {}
 
 
 class RegistryHooks(Protocol):
-    """What takes part in writes beyond admission: allocation of Service addresses, binding in the create request."""
+    """Write steps beyond admission, such as allocating Service addresses and binding pods on create."""
 
     def before_create(self, resource_type: ResourceType, obj: JsonObject, context: WriteContext) -> Sequence[str]: ...
 
@@ -61,30 +64,30 @@ class RegistryHooks(Protocol):
     ) -> Sequence[str]: ...
 
     def guard_keys(self, resource_type: ResourceType, namespace: str) -> Sequence[str]:
-        """On what else it is decided in a write of such an object (see `Store.guard`)."""
+        """Return the keys of the shared state that must be locked during a write (see `Store.guard`)."""
 
     def check_fit(self, pod: JsonObject, node: str) -> str:
-        """Why a pod does not fit on a node; "" where it does, or there is no scheduler to say."""
+        """Return the reason why a pod does not fit on a node, or "" if it fits or no scheduler is running."""
 
     async def reserve(self, resource_type: ResourceType, obj: JsonObject, before: JsonObject | None, now: str) -> None:
-        """What has to be stored before a new object is, or after an object has become another."""
+        """Store an object's allocations, such as IPAddresses. Called before a create and after an update."""
 
     def release(self, resource_type: ResourceType, obj: JsonObject) -> None:
-        """What was reserved for a new object that is not stored after all."""
+        """Release the allocations of an object whose creation failed."""
 
     async def after_create(self, request: WriteRequest, stored: StoredObject) -> None: ...
 
     def changed(self, request: WriteRequest, change: Change, *, removed: bool) -> None:
-        """After a write to an object that there was.  removed: it has gone."""
+        """Handle an update or deletion. `removed` is true if the object is no longer stored."""
 
     async def after_write(self, resource_type: ResourceType, stored: StoredObject) -> None:
-        """After a create, update or delete that was stored, before it is answered: what must follow at once."""
+        """Run follow-up work after a write is stored and before the response is sent."""
 
 
 class ComputedResources(Protocol):
-    """Types whose objects follow from others (Endpoints from Services and Pods) and cannot be written."""
+    """Read-only resources that are derived from others, such as Endpoints from Services and Pods."""
 
     group_resources: frozenset[GroupResource]
 
     async def ensure_fresh(self, group_resource: GroupResource) -> str:
-        """Before a read of any type: why its objects do not show what follows from the present state, or ""."""
+        """Refresh a resource before a read. Return the reason if it is still stale, otherwise ""."""

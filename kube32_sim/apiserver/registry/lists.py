@@ -1,4 +1,4 @@
-"""Lists: which objects, as of which revision, in which pages; and the selections that lists and watches share."""
+"""Serve paginated lists, and build the selections that lists and watches share."""
 
 from __future__ import annotations
 
@@ -36,16 +36,16 @@ def build_selection(
     labels: selectors.LabelSelector | None = None,
     fields: FieldSelector | None = None,
 ) -> Selection:
-    """The selection a list, watch or deletecollection asks for."""
+    """Build the selection for a list, watch or deletecollection, separating out the indexed requirements."""
     name, exact = "", None
     if fields is not None:
-        once = _exact_match_fields(fields)
-        name = once.get("metadata.name", "")
+        equalities = _exact_match_fields(fields)
+        name = equalities.get("metadata.name", "")
         if name:
             fields = fields.without("metadata.name")
         for path in resource_type.indexed:
-            if path in once:
-                exact, fields = (path, once[path]), fields.without(path)
+            if path in equalities:
+                exact, fields = (path, equalities[path]), fields.without(path)
                 break
     return Selection(
         namespace,
@@ -57,14 +57,14 @@ def build_selection(
 
 
 def _exact_match_fields(fields: FieldSelector) -> dict[str, str]:
-    """The paths that have one requirement, which asks for one value."""
+    """Return the required value of each field whose only requirement is an equality."""
     paths = [requirement.path for requirement in fields.requirements]
     return {path: value for path, op, value in fields.requirements if op == "=" and paths.count(path) == 1}
 
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """A list's answer.  remaining: objects after this page, or None where it is not known (selectors)."""
+    """One page of a list. `remaining` counts the objects after it, and is None if filtered or on the last page."""
 
     items: Sequence[StoredObject]
     revision: int
@@ -78,7 +78,11 @@ def encode_continue(revision: int, key: str) -> str:
 
 
 def decode_continue(token: str) -> tuple[int, str]:
-    """(revision, key after which to go on); revision below 0: as of now.  Raises ApiError 400, in upstream's words."""
+    """Decode a continue token into a revision and the last key returned. A negative revision means the latest.
+
+    Raises:
+        ApiError: 400 with upstream's message if the token is invalid.
+    """
     fields = _parse_token(token)
     version, revision, start = fields.get("v") or "", fields.get("rv") or 0, fields.get("start") or ""
     for name, value, kind in (("v", version, str), ("rv", revision, int), ("start", start, str)):
@@ -99,8 +103,8 @@ def decode_continue(token: str) -> tuple[int, str]:
 def _parse_token(token: str) -> JsonObject:
     illegal = _NOT_BASE64.search(token)
     if illegal is not None or len(token) % 4 == 1:
-        at = illegal.start() if illegal is not None else len(token) - 1
-        raise _invalid_token_error(f": illegal base64 data at input byte {len(token[:at].encode())}")
+        offset = illegal.start() if illegal is not None else len(token) - 1
+        raise _invalid_token_error(f": illegal base64 data at input byte {len(token[:offset].encode())}")
     try:
         fields = jsontext.loads(base64.urlsafe_b64decode(token + "=" * (-len(token) % 4)))
     except jsontext.JsonError as error:
@@ -117,23 +121,25 @@ def _invalid_token_error(reason: str) -> errors.ApiError:
 def _find_candidates(
     store: Store, resource_type: ResourceType, selection: Selection, revision: int, after: str | None
 ) -> Iterator[StoredObject]:
-    """A superset of what is selected, in key order, found as narrowly as the present allows."""
-    present = revision >= store.revision
-    if present and selection.exact is not None:
-        found, prefix = (
+    """Return a superset of the selected objects in key order, using an index if the revision is current."""
+    is_current = revision >= store.revision
+    if is_current and selection.exact is not None:
+        candidates, prefix = (
             store.by_field(resource_type.group_resource, *selection.exact),
             selection.namespace and f"{selection.namespace}/",
         )
-        return (stored for stored in found if stored.key.startswith(prefix) and (after is None or stored.key > after))
-    if present and selection.name and (selection.namespace or not resource_type.namespaced):
+        return (
+            stored for stored in candidates if stored.key.startswith(prefix) and (after is None or stored.key > after)
+        )
+    if is_current and selection.name and (selection.namespace or not resource_type.namespaced):
         key = f"{selection.namespace}/{selection.name}" if resource_type.namespaced else selection.name
-        one = store.get(resource_type.group_resource, key)
-        return iter([one] if one is not None and (after is None or key > after) else [])
+        match = store.get(resource_type.group_resource, key)
+        return iter([match] if match is not None and (after is None or key > after) else [])
     return store.page(resource_type.group_resource, selection.namespace, revision, after)
 
 
 def _exact_match_label(selection: Selection) -> tuple[str, str] | None:
-    """A label and the one value of it that the selection asks for, if it does."""
+    """Return the key and value of the label selector's first equality requirement, if any."""
     labels = selection.labels
     for requirement in labels.requirements if isinstance(labels, selectors.LabelSelector) else ():
         if requirement.operator in ("=", "=="):
@@ -141,35 +147,35 @@ def _exact_match_label(selection: Selection) -> tuple[str, str] | None:
     return None
 
 
-def _filter_by_selection(found: Iterator[StoredObject], selection: Selection) -> Iterator[StoredObject]:
-    """What the selection matches.  Where it asks for one value of a label, most are turned down without a call."""
-    wanted = _exact_match_label(selection)
-    if wanted is not None:
-        found = _filter_by_label(found, *wanted)
-    return (stored for stored in found if selection.matches(stored))
+def _filter_by_selection(candidates: Iterator[StoredObject], selection: Selection) -> Iterator[StoredObject]:
+    """Filter objects by a selection, running a cheap label comparison first if possible."""
+    label = _exact_match_label(selection)
+    if label is not None:
+        candidates = _filter_by_label(candidates, *label)
+    return (stored for stored in candidates if selection.matches(stored))
 
 
-def _filter_by_label(found: Iterable[StoredObject], key: str, value: str) -> Iterator[StoredObject]:
-    return (stored for stored in found if stored.labels.get(key) == value)
+def _filter_by_label(candidates: Iterable[StoredObject], key: str, value: str) -> Iterator[StoredObject]:
+    return (stored for stored in candidates if stored.labels.get(key) == value)
 
 
 def _scan_by_label(store: Store, resource_type: ResourceType, selection: Selection) -> list[StoredObject] | None:
-    """What is selected now, for a selector that asks for one value of a label and is likely to leave little.
+    """List the current objects that match a label equality selector, or return None if a scan would not help.
 
-    To look at everything as it lies in memory and sort what is left takes half the time of going in key order.
-    None where that is no gain: another index knows better, or the namespace is a small part of all.
+    Scanning unordered and sorting the matches takes half as long as iterating in key order. It does not help if an
+    index applies or the namespace holds less than half of the objects.
     """
-    wanted = _exact_match_label(selection)
-    if wanted is None or selection.name or selection.exact is not None:
+    label = _exact_match_label(selection)
+    if label is None or selection.name or selection.exact is not None:
         return None
-    everywhere, here = (
+    total, in_namespace = (
         store.count(resource_type.group_resource),
         store.count_in(resource_type.group_resource, selection.namespace),
     )
-    if 2 * here < everywhere:
+    if 2 * in_namespace < total:
         return None
-    found = _filter_by_label(store.list_unordered(resource_type.group_resource), *wanted)
-    return sorted((stored for stored in found if selection.matches(stored)), key=lambda stored: stored.key)
+    candidates = _filter_by_label(store.list_unordered(resource_type.group_resource), *label)
+    return sorted((stored for stored in candidates if selection.matches(stored)), key=lambda stored: stored.key)
 
 
 def list_page(
@@ -181,41 +187,45 @@ def list_page(
     limit: int = 0,
     continue_token: str = "",
 ) -> Page:
-    """One page of a list.  revision: exactly as of it; None: as of now."""
+    """Return one page of a list at exactly `revision`, or at the latest revision if that is None.
+
+    Raises:
+        ApiError: 400 if the continue token is invalid, or 410 if the revision has been compacted.
+    """
     after: str | None = None
-    at = store.revision if revision is None else revision
+    list_revision = store.revision if revision is None else revision
     if continue_token:
-        at, after = decode_continue(continue_token)
+        list_revision, after = decode_continue(continue_token)
         if selection.namespace and not after.startswith(f"{selection.namespace}/"):
-            raise _invalid_token_error(": it is of another namespace's list")
-        if at > store.revision:
-            raise _invalid_token_error(": it is of a revision that is still to come")
-        if at < 0:
-            at = store.revision
-    if limit <= 0 and after is None and at >= store.revision:
-        few = _scan_by_label(store, resource_type, selection)
-        if few is not None:
-            return Page(few, at)
+            raise _invalid_token_error(": it belongs to a list of a different namespace")
+        if list_revision > store.revision:
+            raise _invalid_token_error(": its resourceVersion is newer than the current one")
+        if list_revision < 0:
+            list_revision = store.revision
+    if limit <= 0 and after is None and list_revision >= store.revision:
+        matches = _scan_by_label(store, resource_type, selection)
+        if matches is not None:
+            return Page(matches, list_revision)
     try:
-        found = _find_candidates(store, resource_type, selection, at, after)
+        candidates = _find_candidates(store, resource_type, selection, list_revision, after)
     except CompactedError as error:
         if after is None:
             raise errors.expired(LIST_TOO_OLD) from error
         raise errors.expired(CONTINUE_TOO_OLD, encode_continue(-1, after)) from error
-    narrowed = bool(selection.name or selection.labels or selection.fields or selection.exact)
-    matching = _filter_by_selection(found, selection) if narrowed else found
+    filtered = bool(selection.name or selection.labels or selection.fields or selection.exact)
+    matching = _filter_by_selection(candidates, selection) if filtered else candidates
     if limit <= 0:
-        return Page(list(matching), at)
+        return Page(list(matching), list_revision)
     items = list(islice(matching, limit))
-    # as upstream: there is more where anything is left to look at, be it selected or not
-    ahead = next(found, None) if len(items) == limit else None
-    if ahead is None:
-        return Page(items, at)
+    # As upstream, return a continue token if any object remains, even one that does not match.
+    next_item = next(candidates, None) if len(items) == limit else None
+    if next_item is None:
+        return Page(items, list_revision)
     last = items[-1].key
-    if narrowed:
+    if filtered:
         remaining = None
-    elif at >= store.revision:
+    elif list_revision >= store.revision:
         remaining = store.count_after(resource_type.group_resource, selection.namespace, last)
     else:
-        remaining = 1 + sum(1 for _ in found)
-    return Page(items, at, encode_continue(at, last), remaining)
+        remaining = 1 + sum(1 for _ in candidates)
+    return Page(items, list_revision, encode_continue(list_revision, last), remaining)

@@ -1,7 +1,7 @@
-"""A pod's log: the text that its annotation `sim.kube32.io/log` gives each of its containers, as a kubelet tells it.
+"""Serve container logs from the pod's `sim.kube32.io/log` annotation.
 
-Nothing runs that could write lines one by one: a container has written the whole text in the moment it was started,
-and each run of it the same.  Which run is meant, and whether there was one, is read off the pod's status.
+No containers run, so every run of a container logs the whole text at its start time. The pod's status determines which
+runs exist.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ STATUS_FIELDS = ("containerStatuses", "initContainerStatuses", "ephemeralContain
 
 @dataclass(frozen=True, slots=True)
 class ContainerRun:
-    """One run of a container of one pod."""
+    """The identity of one run of a container, between restarts."""
 
     uid: str
     container: str
@@ -34,14 +34,14 @@ class ContainerRun:
 
 @dataclass(frozen=True, slots=True)
 class ContainerLog:
-    """run: the run that may still write to it; None where it has ended, or nothing more is wanted of it."""
+    """A container's log. `run` is the run to follow, or None if it has terminated or the byte limit is reached."""
 
     body: bytes
     run: ContainerRun | None
 
 
 def read(registry: Registry, request: WriteRequest, options: LogOptions) -> ContainerLog | None:
-    """The log of one container; None for a pod without a node, which has no log to be asked for."""
+    """Return a container's log, or None if the pod is not bound to a node."""
     pod = registry.get(request).object()
     container = resolve_container(pod, request.name, options.container)
     if not pod["spec"].get("nodeName"):
@@ -50,17 +50,17 @@ def read(registry: Registry, request: WriteRequest, options: LogOptions) -> Cont
     started = _get_start_time(pod, _select_state(pod, request.name, container, options.previous))
     text = annotations_of(pod).get(LOG, "") if _is_recent(started, registry.clock.now(), options) else ""
     body = _apply_log_options(text, started, options)
-    full = options.limit_bytes is not None and len(body) >= options.limit_bytes
-    return ContainerLog(body, None if full or options.previous else current_run(pod, container))
+    at_limit = options.limit_bytes is not None and len(body) >= options.limit_bytes
+    return ContainerLog(body, None if at_limit or options.previous else current_run(pod, container))
 
 
 def check_node(registry: Registry, pod: JsonObject) -> None:
-    """Raises ApiError 404 where the node of a pod is not known: it would be asked for what runs on it."""
+    """Raise a 404 if the pod's node does not exist, as a real API server does when it looks up the kubelet."""
     registry.get(WriteRequest(registry.table.by_group_resource(("", "nodes")), "", pod["spec"]["nodeName"]))
 
 
 def current_run(pod: JsonObject, container: str) -> ContainerRun | None:
-    """The run of a container that goes on; None where it does not run."""
+    """Return a container's current run, or None if it is not running."""
     status = _get_container_status(pod, container)
     running = (status.get("state") or {}).get("running")
     if running is None:
@@ -68,33 +68,33 @@ def current_run(pod: JsonObject, container: str) -> ContainerRun | None:
     return ContainerRun(pod["metadata"]["uid"], container, status.get("restartCount", 0), running.get("startedAt", ""))
 
 
-def resolve_container(pod: JsonObject, pod_name: str, wanted: str) -> str:
-    """The container that is meant: a pod's only one needs no name.  Raises ApiError 400.
+def resolve_container(pod: JsonObject, pod_name: str, requested: str) -> str:
+    """Return the name of the requested container, which may be omitted if the pod has only one.
 
-    (Which of several is meant by default, clients read off an annotation of the pod.)
+    Raises a 400 if the name is unknown or required. Clients resolve the default-container annotation themselves.
     """
     spec = pod["spec"]
     names: list[str] = [container["name"] for key in CONTAINER_FIELDS for container in spec.get(key) or ()]
-    if wanted:
-        if wanted not in names:
-            raise errors.bad_request(f"container {wanted} is not valid for pod {pod_name}")
-        return wanted
+    if requested:
+        if requested not in names:
+            raise errors.bad_request(f"container {requested} is not valid for pod {pod_name}")
+        return requested
     if len(spec["containers"]) == 1:
         return str(spec["containers"][0]["name"])
-    choice = " ".join(names)
-    raise errors.bad_request(f"a container name must be specified for pod {pod_name}, choose one of: [{choice}]")
+    choices = " ".join(names)
+    raise errors.bad_request(f"a container name must be specified for pod {pod_name}, choose one of: [{choices}]")
 
 
 def _get_container_status(pod: JsonObject, container: str) -> JsonObject:
     status = pod.get("status") or {}
-    statuses = (one for key in STATUS_FIELDS for one in status.get(key) or () if one.get("name") == container)
+    statuses = (entry for key in STATUS_FIELDS for entry in status.get(key) or () if entry.get("name") == container)
     return next(statuses, {})
 
 
 def _select_state(pod: JsonObject, pod_name: str, container: str, previous: bool) -> dict[str, Any]:
-    """The state, `running` or `terminated`, of the run whose log is meant.
+    """Return the `running` or `terminated` state of the run whose log is requested.
 
-    A container that waits to be restarted shows its latest run.
+    For a container that is waiting to restart, this is its last run.
     """
     status = _get_container_status(pod, container)
     state: dict[str, Any] = status.get("state") or {}
@@ -103,20 +103,20 @@ def _select_state(pod: JsonObject, pod_name: str, container: str, previous: bool
         if last is None:
             raise errors.bad_request(f'previous terminated container "{container}" in pod "{pod_name}" not found')
         return last
-    for shown in (state.get("running"), state.get("terminated"), last):
-        if shown is not None:
-            return shown
+    for candidate in (state.get("running"), state.get("terminated"), last):
+        if candidate is not None:
+            return candidate
     reason = (state.get("waiting") or {}).get("reason") or "ContainerCreating"
     raise errors.bad_request(f'container "{container}" in pod "{pod_name}" is waiting to start: {reason}')
 
 
 def _get_start_time(pod: JsonObject, state: dict[str, Any]) -> float:
-    """When a run began; a status that somebody wrote by hand may not say it."""
+    """Return a run's start time, or the pod's creation time if a hand-written status omits it."""
     return parse_time(state.get("startedAt") or pod["metadata"]["creationTimestamp"])
 
 
 def _is_recent(started: float, now: float, options: LogOptions) -> bool:
-    """Whether the lines are of the time asked for; statuses know whole seconds only."""
+    """Return whether a run passes the sinceTime or sinceSeconds filter, comparing whole seconds."""
     since = options.since_time if options.since_seconds is None else now - options.since_seconds
     return since is None or started >= since // 1
 

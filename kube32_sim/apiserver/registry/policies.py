@@ -1,6 +1,6 @@
 """Cache compiled admission policies, and maintain the status of ValidatingAdmissionPolicies.
 
-What they say is `apiserver/admission/policy`' business; where in a write they are asked, `dynamic_admission`'s.
+`apiserver.admission.policy` evaluates the policies, and `dynamic_admission` decides when they run.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from kube32_sim.apiserver.admission.request import DELETE, AdmissionRequest
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 
-if TYPE_CHECKING:  # what is behind takes time, and most clusters have no policy
+if TYPE_CHECKING:  # CEL is slow to import, and most clusters have no policies
     from kube32_sim.apiserver.admission.policy.compiled import Binding, Policy, PolicyWithBindings
 
 
@@ -30,39 +30,37 @@ from kube32_sim.apiserver.registry.registry import Registry
 _GROUP = "admissionregistration.k8s.io"
 _VALIDATING = ((_GROUP, "validatingadmissionpolicies"), (_GROUP, "validatingadmissionpolicybindings"))
 _MUTATING = ((_GROUP, "mutatingadmissionpolicies"), (_GROUP, "mutatingadmissionpolicybindings"))
-_EXEMPT_RESOURCES = frozenset((*_VALIDATING, *_MUTATING))
-"""What policies are never asked about, or nobody could repair a wrong one; and types that store nothing."""
+_EXEMPT_RESOURCES = frozenset((*_VALIDATING, *_MUTATING))  # so that a broken policy can always be fixed
 _RequestKey = tuple[ResourceType, str, str]
 
 
 class _PolicySource:
-    """The policies of one kind with their bindings, by name.
+    """Cache of the compiled policies and bindings of one kind.
 
-    What a revision compiles to is kept until there is another; which policies could concern a type, until anything
-    changes.  active: whether there are policies and bindings at all.
+    An object is recompiled when its revision changes. The policies that match a resource type are cached until a
+    policy, a binding or the resource table changes. `active` is true if at least one policy and one binding exist.
     """
 
     def __init__(
         self,
         store: Store,
-        storages: tuple[GroupResource, GroupResource],
+        group_resources: tuple[GroupResource, GroupResource],
         compile_policy: Callable[[JsonObject], Policy],
     ):
         self._store = store
-        self._policies, self._bindings = storages
+        self._policies, self._bindings = group_resources
         self._compile_policy = compile_policy
         self._compiled: dict[tuple[GroupResource, str], tuple[int, Policy | Binding]] = {}
         self._match_cache: dict[_RequestKey, tuple[PolicyWithBindings, ...]] = {}
         self._table_version = -1
         self._bound: tuple[PolicyWithBindings, ...] | None = None
         self.active = self._has_policies()
-        store.subscribe(self._invalidate, storages)
+        store.subscribe(self._invalidate, group_resources)
 
     def _has_policies(self) -> bool:
         return bool(self._store.count(self._bindings) and self._store.count(self._policies))
 
     def _invalidate(self, event: Event) -> None:
-        """Something about them has changed."""
         self.active = self._has_policies()
         self._bound = None
         self._match_cache.clear()
@@ -75,56 +73,56 @@ class _PolicySource:
         table: ResourceTable,
         equivalents: EquivalentResourceMapper,
     ) -> tuple[PolicyWithBindings, ...]:
-        """Those that could be for such requests."""
+        """Return the policies that could match an operation on a resource, with their bindings."""
         if self._table_version != table.changed:
             self._table_version = table.changed
             self._match_cache.clear()
         key = (resource_type, subresource, operation)
-        found = self._match_cache.get(key)
-        if found is None:
-            found = tuple(
+        policies = self._match_cache.get(key)
+        if policies is None:
+            policies = tuple(
                 (policy, bindings)
-                for policy, bindings in self._all()
+                for policy, bindings in self._list_bound()
                 if policy.matcher.could_match(resource_type, subresource, operation, equivalents)
             )
-            self._match_cache[key] = found
-        return found
+            self._match_cache[key] = policies
+        return policies
 
-    def _all(self) -> tuple[PolicyWithBindings, ...]:
-        """Every policy that has bindings, with these."""
+    def _list_bound(self) -> tuple[PolicyWithBindings, ...]:
+        """Return every policy that has bindings, together with those bindings."""
         if self._bound is None:
-            self._bound = self._read()
+            self._bound = self._compile_all()
         return self._bound
 
-    def _read(self) -> tuple[PolicyWithBindings, ...]:
+    def _compile_all(self) -> tuple[PolicyWithBindings, ...]:
         from kube32_sim.apiserver.admission.policy.compiled import Binding, Policy, compile_binding
 
-        kept, self._compiled = self._compiled, {}
+        old_cache, self._compiled = self._compiled, {}
         bindings: dict[str, list[Binding]] = {}
         for stored in self._store.list(self._bindings):
-            binding = self._compile_cached(stored, compile_binding, kept)
+            binding = self._compile_cached(stored, compile_binding, old_cache)
             assert isinstance(binding, Binding)
             bindings.setdefault(binding.policy, []).append(binding)
-        found: list[PolicyWithBindings] = []
+        policies: list[PolicyWithBindings] = []
         for stored in self._store.list(self._policies):
             if stored.name in bindings:
-                policy = self._compile_cached(stored, self._compile_policy, kept)
+                policy = self._compile_cached(stored, self._compile_policy, old_cache)
                 assert isinstance(policy, Policy)
-                found.append((policy, bindings[stored.name]))
-        return tuple(found)
+                policies.append((policy, bindings[stored.name]))
+        return tuple(policies)
 
     def _compile_cached(
         self,
         stored: StoredObject,
-        compiled: Callable[[JsonObject], Policy | Binding],
-        kept: dict[tuple[GroupResource, str], tuple[int, Policy | Binding]],
+        compile_object: Callable[[JsonObject], Policy | Binding],
+        old_cache: dict[tuple[GroupResource, str], tuple[int, Policy | Binding]],
     ) -> Policy | Binding:
         key = (stored.group_resource, stored.uid)
-        revision, made = kept.get(key, (0, None))
-        if made is None or revision != stored.revision:
-            made = compiled(stored.object())
-        self._compiled[key] = (stored.revision, made)
-        return made
+        revision, compiled = old_cache.get(key, (0, None))
+        if compiled is None or revision != stored.revision:
+            compiled = compile_object(stored.object())
+        self._compiled[key] = (stored.revision, compiled)
+        return compiled
 
 
 def _compile_validating(obj: JsonObject) -> Policy:
@@ -140,7 +138,7 @@ def _compile_mutating(obj: JsonObject) -> Policy:
 
 
 class AdmissionPolicies:
-    """All of both kinds (an `apiserver.admission.request.PolicyDispatcher`)."""
+    """The `PolicyDispatcher` for validating and mutating admission policies."""
 
     def __init__(self, store: Store, table: ResourceTable, authorizer: Authorizer) -> None:
         self._table = table
@@ -156,16 +154,16 @@ class AdmissionPolicies:
     def handles(self, resource_type: ResourceType, subresource: str, operation: str) -> bool:
         if resource_type.group_resource in _EXEMPT_RESOURCES or not resource_type.stored:
             return False
-        found = self._find_matching(self._validating, resource_type, subresource, operation)
-        return bool(found or self._find_matching(self._mutating, resource_type, subresource, operation))
+        policies = self._find_matching(self._validating, resource_type, subresource, operation)
+        return bool(policies or self._find_matching(self._mutating, resource_type, subresource, operation))
 
-    def mutate(self, request: AdmissionRequest, *, again: bool) -> Sequence[str]:
+    def mutate(self, request: AdmissionRequest, *, reinvocation: bool) -> Sequence[str]:
         if request.operation != DELETE:
             bound = self._find_for_request(self._mutating, request)
             if bound:
                 from kube32_sim.apiserver.admission.policy.mutating import mutate
 
-                mutate(bound, request, self._equivalents, self._authorizer, again=again)
+                mutate(bound, request, self._equivalents, self._authorizer, reinvocation=reinvocation)
         return ()
 
     def validate(self, request: AdmissionRequest) -> Sequence[str]:
@@ -176,17 +174,17 @@ class AdmissionPolicies:
 
         return validate(bound, request, self._equivalents, self._authorizer)
 
-    def _find_for_request(self, kind: _PolicySource, request: AdmissionRequest) -> tuple[PolicyWithBindings, ...]:
+    def _find_for_request(self, source: _PolicySource, request: AdmissionRequest) -> tuple[PolicyWithBindings, ...]:
         if request.resource_type.group_resource in _EXEMPT_RESOURCES or not request.resource_type.stored:
             return ()
-        return self._find_matching(kind, request.resource_type, request.subresource, request.operation)
+        return self._find_matching(source, request.resource_type, request.subresource, request.operation)
 
     def _find_matching(
-        self, kind: _PolicySource, resource_type: ResourceType, subresource: str, operation: str
+        self, source: _PolicySource, resource_type: ResourceType, subresource: str, operation: str
     ) -> tuple[PolicyWithBindings, ...]:
         return (
-            kind.find_matching(resource_type, subresource, operation, self._table, self._equivalents)
-            if kind.active
+            source.find_matching(resource_type, subresource, operation, self._table, self._equivalents)
+            if source.active
             else ()
         )
 
@@ -198,38 +196,38 @@ MANAGER = "validatingadmissionpolicy-status-controller"
 
 
 async def sync_all(registry: Registry) -> None:
-    """Look at the policies that nobody has looked at: an earlier run ended before it could."""
-    follow = create_status_updater(registry)
+    """Update the policy statuses that an earlier run left out of date."""
+    update_status = create_status_updater(registry)
     for stored in registry.store.list(POLICIES):
         try:
-            await follow(stored)
+            await update_status(stored)
         except ApiError as error:
-            log.warning("the policy %s is not looked at at the start: %s", stored.name, error.message)
+            log.warning("failed to update the status of policy %s at startup: %s", stored.name, error.message)
 
 
 def create_status_updater(registry: Registry) -> Callable[[StoredObject], Awaitable[None]]:
-    """What is to be called after every write of a policy."""
+    """Return a post-write hook that type-checks a policy and records the result in its status."""
 
-    async def follow(stored: StoredObject) -> None:
+    async def update_status(stored: StoredObject) -> None:
         current = registry.store.get(POLICIES, stored.key)
         if current is None or current.deleting:
             return
         generation = current.object()["metadata"].get("generation")
         if (current.object().get("status") or {}).get("observedGeneration") == generation:
             return
-        from kube32_sim.apiserver.admission.policy.typechecking import type_warnings  # with all that knows CEL
+        from kube32_sim.apiserver.admission.policy.typechecking import type_warnings  # slow to import
 
         request = WriteRequest(
             registry.table.by_group_resource(POLICIES), "", stored.name, subresource="status", manager=MANAGER
         )
 
         warnings = type_warnings(current.object(), registry.table)
-        checked = {"expressionWarnings": warnings} if warnings else {}
+        type_checking = {"expressionWarnings": warnings} if warnings else {}
 
-        def changed(obj: JsonObject) -> JsonObject:
-            seen = {"observedGeneration": generation, "typeChecking": checked}
-            return {**obj, "metadata": dict(obj["metadata"]), "status": {**(obj.get("status") or {}), **seen}}
+        def set_status(obj: JsonObject) -> JsonObject:
+            status = {"observedGeneration": generation, "typeChecking": type_checking}
+            return {**obj, "metadata": dict(obj["metadata"]), "status": {**(obj.get("status") or {}), **status}}
 
-        await registry.patch(request, changed)
+        await registry.patch(request, set_status)
 
-    return follow
+    return update_status

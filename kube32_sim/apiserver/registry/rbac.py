@@ -1,4 +1,4 @@
-"""RBAC over a store: what is stored decides, from the moment it is stored; and ClusterRoles made of others."""
+"""Keep the RBAC authorizer in sync with the store, and aggregate ClusterRoles."""
 
 from __future__ import annotations
 
@@ -21,16 +21,18 @@ from kube32_sim.storage.objects import Event, StoredObject
 CLUSTER_ROLES = (GROUP, "clusterroles")
 ROLES = (CLUSTER_ROLES, (GROUP, "roles"))
 BINDINGS = ((GROUP, "clusterrolebindings"), (GROUP, "rolebindings"))
-AGGREGATION_MANAGER = "clusterrole-aggregation-controller"
-"""The field manager of the rules of aggregated ClusterRoles, as upstream's."""
+AGGREGATION_MANAGER = "clusterrole-aggregation-controller"  # upstream's field manager for aggregated rules
 
 
 def build_authorizer(
     modes: Sequence[str], store: Store, administrators: Iterable[str], *, certified: bool = False
 ) -> Authorizer:
-    """Of the modes that `--authorization-mode` names, in their order; before them, some users may do everything.
+    """Build the authorizer chain for `--authorization-mode`.
 
-    certified: those with certificates, too.
+    Args:
+        modes: Authorization modes, in evaluation order.
+        administrators: Users who are allowed everything before any mode is consulted.
+        certified: Also allow everything to users who authenticate with a client certificate.
     """
     if list(modes) == ["AlwaysAllow"]:
         return ALWAYS_ALLOW
@@ -40,31 +42,31 @@ def build_authorizer(
 
 
 def build_rbac_authorizer(store: Store) -> RbacAuthorizer:
-    """The policy of all roles and bindings of a store, now and from now on."""
-    policy = RbacAuthorizer()
+    """Build an RBAC authorizer that tracks the roles and bindings in a store."""
+    authorizer = RbacAuthorizer()
     for group_resource in (*ROLES, *BINDINGS):
         for stored in store.list(group_resource):
-            _load_object(policy, stored)
+            _load_object(authorizer, stored)
 
-    def changed(event: Event) -> None:
+    def on_event(event: Event) -> None:
         stored = event.stored
         if event.type != "DELETED":
-            _load_object(policy, stored)
+            _load_object(authorizer, stored)
         elif stored.group_resource in ROLES:
-            policy.drop_role(stored.namespace, stored.name)
+            authorizer.drop_role(stored.namespace, stored.name)
         else:
-            policy.drop_binding(stored.namespace, stored.name)
+            authorizer.drop_binding(stored.namespace, stored.name)
 
-    store.subscribe(changed, (*ROLES, *BINDINGS))
-    return policy
+    store.subscribe(on_event, (*ROLES, *BINDINGS))
+    return authorizer
 
 
-def _load_object(policy: RbacAuthorizer, stored: StoredObject) -> None:
+def _load_object(authorizer: RbacAuthorizer, stored: StoredObject) -> None:
     obj = stored.object()
     if stored.group_resource in ROLES:
-        policy.put_role(stored.namespace, stored.name, obj.get("rules") or ())
+        authorizer.put_role(stored.namespace, stored.name, obj.get("rules") or ())
     else:
-        policy.put_binding(stored.namespace, stored.name, obj)
+        authorizer.put_binding(stored.namespace, stored.name, obj)
 
 
 _AUTHORIZER_FACTORIES: dict[str, Callable[[Store], Authorizer]] = {
@@ -75,13 +77,13 @@ _AUTHORIZER_FACTORIES: dict[str, Callable[[Store], Authorizer]] = {
 
 
 class RulesWriter(Protocol):
-    """Writes the rules of a ClusterRole, as a client does; answers whether that could be."""
+    """Callback that writes a ClusterRole's rules through the API and returns whether it succeeded."""
 
     async def __call__(self, name: str, rules: Sequence[JsonObject]) -> bool: ...
 
 
 class ClusterRoleAggregator:
-    """Keeps the rules of aggregated ClusterRoles what they should be: asked after each write of a ClusterRole."""
+    """Controller that updates the rules of aggregated ClusterRoles after each ClusterRole write."""
 
     def __init__(self, store: Store, write: RulesWriter) -> None:
         self._store = store
@@ -89,32 +91,32 @@ class ClusterRoleAggregator:
         self._running = False
 
     async def sync(self, stored: StoredObject) -> None:
-        """stored: the ClusterRole that was written or deleted.
+        """Recompute all aggregated roles after a ClusterRole was written or deleted.
 
-        Roles made of aggregated ones follow in further rounds, of which there are as many as there can be in a row:
-        roles that select each other in a ring may have different rules, and would change for ever.
+        Nested aggregation takes several rounds. The number of rounds is limited, because roles that select each other
+        in a cycle may never converge.
         """
-        if self._running:  # one of its own writes, or one that the next round sees
+        if self._running:  # triggered by our own write, or by one that the next round will see
             return
         self._running = True
         try:
-            rounds = sum("aggregationRule" in role for role in self._roles())
+            rounds = sum("aggregationRule" in role for role in self._list_roles())
             while rounds >= 0 and await self._sync_once():
                 rounds -= 1
         finally:
             self._running = False
 
     async def start(self) -> None:
-        """An earlier run may have ended between a write and what follows from it."""
+        """Finish any aggregation that an earlier run left incomplete."""
         for stored in self._store.list(CLUSTER_ROLES)[:1]:
             await self.sync(stored)
 
-    def _roles(self) -> list[JsonObject]:
-        return [each.object() for each in self._store.list(CLUSTER_ROLES)]
+    def _list_roles(self) -> list[JsonObject]:
+        return [stored.object() for stored in self._store.list(CLUSTER_ROLES)]
 
     async def _sync_once(self) -> bool:
-        """Whether anything was written."""
-        roles, wrote = self._roles(), False
+        """Run one round of aggregation and return whether any role was written."""
+        roles, wrote = self._list_roles(), False
         for role in roles:
             if role.get("aggregationRule") and "deletionTimestamp" not in role["metadata"]:
                 rules = aggregate_rules(role, roles)

@@ -1,13 +1,9 @@
-"""The verbs over stored types, each in one fixed order (the order of a write is written here and nowhere else).
+"""Implement the API verbs for stored resources, and define the order of the steps of a write.
 
-    row + strategy + admission + store + clock + ids -> create, get, list, update, patch, delete, deletecollection
+The registry is independent of HTTP. It takes decoded objects, returns a `WriteResult` and raises `ApiError`.
 
-Bodies arrive decoded (`apiserver/endpoints/bodies`, `apimachinery/serializer/decode`); what leaves is a `WriteResult`:
-a stored object, or for a dry run the object that would have been stored.  Nothing here knows HTTP; failures are
-`ApiError`.
-
-A write that webhooks or policies want to know of (`dynamic_admission`) may wait between its steps.  What was looked at
-before is then looked at again in the moment in which it is stored; an update of what has changed meanwhile begins anew.
+A write that matches webhooks or policies (see `dynamic_admission`) can yield between steps. Checks that depend on
+cluster state are then repeated just before storing, and an update is retried if the object has changed meanwhile.
 """
 
 from __future__ import annotations
@@ -58,7 +54,7 @@ from kube32_sim.storage.objects import StoredObject
 
 
 async def still_exists(store: Store, group_resource: GroupResource, key: str) -> bool:
-    """Whether an object that this process knows of is there, whoever else may have deleted it meanwhile."""
+    """Check with the storage backend that a cached object exists, since another process may have deleted it."""
     try:
         await store.update(group_resource, key, lambda current: None)
     except KeyNotFoundError:
@@ -66,20 +62,22 @@ async def still_exists(store: Store, group_resource: GroupResource, key: str) ->
     return True
 
 
-async def ensure_deleted(store: Store, seen: StoredObject) -> StoredObject:
-    """Its last state, of an object that is to go now; whoever was quicker did the same."""
+async def ensure_deleted(store: Store, stored: StoredObject) -> StoredObject:
+    """Delete an object and return its last state, tolerating a concurrent deletion."""
 
-    def the_same(current: StoredObject) -> None:
-        if current.uid != seen.uid:
-            raise KeyNotFoundError(seen.key)
+    def check_uid(current: StoredObject) -> None:
+        if current.uid != stored.uid:
+            raise KeyNotFoundError(stored.key)
 
     try:
-        return (await store.delete(seen.group_resource, seen.key, the_same)).stored
+        return (await store.delete(stored.group_resource, stored.key, check_uid)).stored
     except KeyNotFoundError:
-        return seen
+        return stored
 
 
 class StoreLookup:
+    """An `ObjectReader` backed by the store."""
+
     def __init__(self, store: Store) -> None:
         self._store = store
 
@@ -91,15 +89,17 @@ class StoreLookup:
         return [stored.object() for stored in self._store.list(group_resource, namespace)]
 
 
-YIELD_EVERY = 100
-"""After so many deletions of one request it is somebody else's turn."""
+YIELD_EVERY = 100  # deletions between yields to the event loop
 
 
 @dataclass(slots=True)
 class _UpdateOutcome:
-    """What an updater made of the current object.
+    """Values that an updater callback passes back to the request handler.
 
-    revision: the current one.  removed: the object goes.  immediate: without another state before that.
+    Attributes:
+        revision: The object's revision before the write.
+        removed: The write removes the object from the store.
+        immediate: The object is removed without first being marked for deletion.
     """
 
     obj: JsonObject = field(default_factory=dict)
@@ -110,6 +110,8 @@ class _UpdateOutcome:
 
 
 class Registry:
+    """The get, create, update, patch, apply and delete operations for all resource types."""
+
     def __init__(
         self,
         table: ResourceTable,
@@ -135,7 +137,7 @@ class Registry:
         self.pipeline = WritePipeline(table, clock, ids, self.lookup, config, hooks, authorizer)
         self.fields = self.pipeline.fields
         self.dynamic_admission = DynamicAdmission(table, self.lookup)
-        self._waiting = DynamicAdmissionRunner(store, self.pipeline, self.dynamic_admission)
+        self._admission_runner = DynamicAdmissionRunner(store, self.pipeline, self.dynamic_admission)
         self._hooks = hooks
         self.check_fit = hooks.check_fit
         self._collects_garbage = collects_garbage
@@ -149,19 +151,17 @@ class Registry:
         return self.pipeline.context(request)
 
     async def ensure_fresh(self, resource_type: ResourceType) -> str:
-        """Before a read: make computed objects show what follows from the present state; answers why they do not."""
+        """Refresh a computed resource before a read. Return the reason if it is still stale, otherwise ""."""
         return "" if self._computed is None else await self._computed.ensure_fresh(resource_type.group_resource)
 
     def reject_if_computed(self, resource_type: ResourceType, verb: str) -> None:
-        """Types that are computed on every read cannot be written."""
+        """Raise a 405 for a write to a computed resource."""
         if self._computed is not None and resource_type.group_resource in self._computed.group_resources:
             reason = "they are computed from Services and Pods"
             raise errors.method_not_supported(resource_type.group, resource_type.plural, verb, reason)
 
-    # reading
-
     def get(self, request: WriteRequest) -> StoredObject:
-        """Of a computed type as it was last brought up to date."""
+        """Return an object or raise a 404. For a computed resource, call `ensure_fresh` first."""
         if not request.resource_type.stored:
             return self.virtual.get(request)
         stored = self.store.get(request.resource_type.group_resource, request.key)
@@ -169,10 +169,8 @@ class Registry:
             raise errors.not_found(request.resource_type.group, request.resource_type.plural, request.name)
         return stored
 
-    # create
-
     async def create(self, request: WriteRequest, obj: JsonObject, *, managed: bool = False) -> WriteResult:
-        """managed: its managedFields are what they should be."""
+        """Admit, validate and store a new object. Set `managed` if its managedFields are already up to date."""
         resource_type = request.resource_type
         self.reject_if_computed(resource_type, "create")
         metadata = obj.setdefault("metadata", {})
@@ -181,21 +179,21 @@ class Registry:
             identity.check_name(metadata, request.name)
         request = request._replace(name=metadata.get("name", "") or request.name)
         warnings = self.pipeline.begin_create(request, obj, managed=managed)
-        stage = None
+        attempt = None
         if self.dynamic_admission.handles(resource_type, request.subresource, CREATE):
-            stage, found = await self._waiting.mutate_create(request, obj)
-            warnings += found
-            obj, request = stage.obj, adopt_mutated_name(request, stage.obj)
+            attempt, new_warnings = await self._admission_runner.mutate_create(request, obj)
+            warnings += new_warnings
+            obj, request = attempt.obj, adopt_mutated_name(request, attempt.obj)
         if not obj["metadata"].get("name") and obj["metadata"].get("generateName"):
             request = request._replace(name=identity.generate_unique_name(request, obj, self.ids, self.store))
             obj["metadata"]["name"] = request.name
-        self.pipeline.validate_create(request, obj, more=stage is not None)
-        if stage is not None:
-            warnings += await stage.validate(request.name, obj)
+        self.pipeline.validate_create(request, obj, defer_quota=attempt is not None)
+        if attempt is not None:
+            warnings += await attempt.validate(request.name, obj)
             self.pipeline.readmit(request, obj, None)
         identity.check_unversioned(request, obj["metadata"])
-        stored, obj, found = await self._persist_new(request, obj)
-        warnings += found
+        stored, obj, new_warnings = await self._persist_new(request, obj)
+        warnings += new_warnings
         if stored is None:
             return WriteResult(None, obj, created=True, warnings=warnings)
         await self._hooks.after_create(request, stored)
@@ -205,9 +203,10 @@ class Registry:
     async def _persist_new(
         self, request: WriteRequest, obj: JsonObject
     ) -> tuple[StoredObject | None, JsonObject, Sequence[str]]:
-        """What follows from the cluster, and the end of a create: (what is stored unless dry-run, as what, warnings).
+        """Run the create steps that depend on cluster state and store the object, retrying on conflicts.
 
-        Decided anew where others outran it.
+        Returns:
+            The stored object (None for a dry run), the final JSON object and the warnings.
         """
         resource_type, store = request.resource_type, self.store
         pristine = orjson.dumps(obj) if store.optimistic else b""
@@ -217,7 +216,7 @@ class Registry:
                     store, resource_type.group_resource, request.key
                 ):
                     raise identity.already_exists_error(request, obj, store)
-                warnings = self.pipeline.complete_create(request, obj, anew=store.optimistic)
+                warnings = self.pipeline.complete_create(request, obj, recheck_quota=store.optimistic)
                 if request.dry_run:
                     return None, obj, warnings
                 try:
@@ -233,41 +232,42 @@ class Registry:
     def _guard(self, resource_type: ResourceType, namespace: str) -> AbstractAsyncContextManager[None]:
         return self.store.guard(*(self._hooks.guard_keys(resource_type, namespace) if self.store.optimistic else ()))
 
-    # update and patch
-
     async def update(self, request: WriteRequest, obj: JsonObject) -> WriteResult:
-        """PUT: the whole object, or with asked.subresource its part."""
+        """Replace an object, or the part of it that `request.subresource` covers (PUT)."""
         metadata = obj.setdefault("metadata", {})
         identity.ensure_namespace_matches(request, metadata)
         identity.check_name(metadata, request.name)
         pristine = orjson.dumps(obj) if self.store.optimistic else b""
-        change: TransformFunc = (lambda current: orjson.loads(pristine)) if pristine else (lambda current: obj)
-        return await self._update(request, change, UpdateMode(patch=False))
+        transform: TransformFunc = (lambda current: orjson.loads(pristine)) if pristine else (lambda current: obj)
+        return await self._update(request, transform, UpdateMode(patch=False))
 
     async def patch(
         self,
         request: WriteRequest,
-        change: TransformFunc,
+        transform: TransformFunc,
         *,
         managed: bool = False,
-        through: SubresourceView | None = None,
+        view: SubresourceView | None = None,
     ) -> WriteResult:
-        """PATCH: `change` makes the wanted object of the current one, with its managedFields if managed.
+        """Patch an object.
 
-        through: what webhooks and policies see instead of the object.
+        Args:
+            transform: Computes the new object from the current one, which it must not modify.
+            managed: `transform` also updates managedFields.
+            view: The subresource that webhooks and policies see instead of the object.
         """
-        return await self._update(request, change, UpdateMode(patch=True, managed=managed), through)
+        return await self._update(request, transform, UpdateMode(patch=True, managed=managed), view)
 
     async def apply(self, request: WriteRequest, configuration: ApplyConfiguration, *, force: bool) -> WriteResult:
-        """PATCH with a configuration (server-side apply): of the object there is, or a new one."""
-        writer, wanted = self.manager_info(request), configuration.value
+        """Perform a server-side apply, creating the object if it does not exist."""
+        writer, config = self.manager_info(request), configuration.value
 
-        def change(current: JsonObject | None) -> JsonObject:
-            made = configuration.decoded(self.fields.apply(writer, wanted, current, force=force))
-            return conversion.to_storage_version(request.resource_type, made)
+        def transform(current: JsonObject | None) -> JsonObject:
+            merged = configuration.decoded(self.fields.apply(writer, config, current, force=force))
+            return conversion.to_storage_version(request.resource_type, merged)
 
         try:
-            return await self._update(request, change, UpdateMode(patch=True, managed=True))
+            return await self._update(request, transform, UpdateMode(patch=True, managed=True))
         except errors.ApiError as error:
             if (
                 error.code != 404
@@ -275,7 +275,7 @@ class Registry:
                 or self.store.get(request.resource_type.group_resource, request.key) is not None
             ):
                 raise
-        obj = change(None)
+        obj = transform(None)
         metadata = obj["metadata"]
         identity.check_name(metadata, request.name)
         if metadata.get("uid"):
@@ -286,46 +286,48 @@ class Registry:
         return await self.create(request, identity.prepare_upsert(request, obj), managed=True)
 
     async def _update(
-        self, request: WriteRequest, change: TransformFunc, update: UpdateMode, view: SubresourceView | None = None
+        self, request: WriteRequest, transform: TransformFunc, mode: UpdateMode, view: SubresourceView | None = None
     ) -> WriteResult:
         resource_type, outcome = request.resource_type, _UpdateOutcome()
-        self.reject_if_computed(resource_type, "patch" if update.patch else "update")
+        self.reject_if_computed(resource_type, "patch" if mode.patch else "update")
         subresource = view.subresource if view is not None else request.subresource
 
         def updater(current: StoredObject) -> JsonObject | Remove | None:
             old = current.object()
-            obj = change(old) if update.patch else change({})
-            outcome.warnings = self.pipeline.begin_update(request, obj, old, update)
-            self.pipeline.validate_update(request, obj, old, update, more=False)
+            obj = transform(old) if mode.patch else transform({})
+            outcome.warnings = self.pipeline.begin_update(request, obj, old, mode)
+            self.pipeline.validate_update(request, obj, old, mode, defer_quota=False)
             return self._finish_update(request, obj, current, outcome)
 
-        def waited(admitted: AdmissionResult, current: StoredObject) -> JsonObject | Remove | None:
+        def admitted_updater(admitted: AdmissionResult, current: StoredObject) -> JsonObject | Remove | None:
             admitted.check(request, current, self.pipeline)
             outcome.warnings = list(admitted.warnings)
             return self._finish_update(request, admitted.obj, current, outcome)
 
-        async def write(chosen: Updater) -> StoredObject:
+        async def write(update_func: Updater) -> StoredObject:
             async with self._guard(resource_type, request.namespace):
-                done = await self.store.update(
-                    resource_type.group_resource, request.key, chosen, force=self._is_status_report(request)
+                change = await self.store.update(
+                    resource_type.group_resource, request.key, update_func, force=self._is_status_report(request)
                 )
-            if done.changed and done.previous is not None and not outcome.removed:
-                await self._hooks.reserve(resource_type, outcome.obj, done.previous.object(), self.clock.timestamp())
-            self._hooks.changed(request, done, removed=outcome.removed)
-            return done.stored
+            if change.changed and change.previous is not None and not outcome.removed:
+                await self._hooks.reserve(resource_type, outcome.obj, change.previous.object(), self.clock.timestamp())
+            self._hooks.changed(request, change, removed=outcome.removed)
+            return change.stored
 
-        async def wait_and_write() -> StoredObject:
-            return await write(partial(waited, await self._waiting.admit_update(request, change, update, view)))
+        async def admit_and_write() -> StoredObject:
+            return await write(
+                partial(admitted_updater, await self._admission_runner.admit_update(request, transform, mode, view))
+            )
 
         try:
-            concerned = self.dynamic_admission.handles(resource_type, subresource, UPDATE)
-            stored = await (retry_on_conflict(request, wait_and_write) if concerned else write(updater))
+            needs_admission = self.dynamic_admission.handles(resource_type, subresource, UPDATE)
+            stored = await (retry_on_conflict(request, admit_and_write) if needs_admission else write(updater))
         except KeyNotFoundError:
-            meant = "" if update.patch else change({})["metadata"].get("uid", "")
-            if meant and (resource_type.strategy.create_on_update or not request.dry_run):
-                raise identity.precondition_failed(request, "UID", meant, "") from None
-            if not update.patch and resource_type.strategy.create_on_update and not request.subresource:
-                return await self.create(request, identity.prepare_upsert(request, change({})))
+            expected_uid = "" if mode.patch else transform({})["metadata"].get("uid", "")
+            if expected_uid and (resource_type.strategy.create_on_update or not request.dry_run):
+                raise identity.precondition_failed(request, "UID", expected_uid, "") from None
+            if not mode.patch and resource_type.strategy.create_on_update and not request.subresource:
+                return await self.create(request, identity.prepare_upsert(request, transform({})))
             raise errors.not_found(resource_type.group, resource_type.plural, request.name) from None
         if not request.dry_run:
             await self._hooks.after_write(resource_type, stored)
@@ -337,7 +339,7 @@ class Registry:
     def _finish_update(
         self, request: WriteRequest, obj: JsonObject, current: StoredObject, outcome: _UpdateOutcome
     ) -> JsonObject | Remove | None:
-        """The end of an update, and what the store is told."""
+        """Run the last update steps, fill in `outcome` and return the updater's result for the store."""
         outcome.warnings += self.pipeline.complete_update(request, obj, current.object())
         outcome.obj, outcome.revision = obj, str(current.revision)
         outcome.removed = current.deleting and self._should_delete(request.resource_type, obj)
@@ -346,7 +348,7 @@ class Registry:
         return Remove() if outcome.removed else obj
 
     def _is_status_report(self, request: WriteRequest) -> bool:
-        """Whether this write counts though it may say nothing new: the scheduler goes by its revision."""
+        """Return whether this status write needs a new revision even if unchanged, as the scheduler relies on it."""
         return (
             self._counts_reports and request.subresource == "status" and request.resource_type.strategy.status_is_report
         )
@@ -354,56 +356,58 @@ class Registry:
     @staticmethod
     def _should_delete(resource_type: ResourceType, obj: JsonObject) -> bool:
         metadata = obj["metadata"]
-        waits = metadata.get("finalizers") or metadata.get("deletionGracePeriodSeconds", 0)
-        return not waits and resource_type.strategy.can_delete(obj)
+        blocked = metadata.get("finalizers") or metadata.get("deletionGracePeriodSeconds", 0)
+        return not blocked and resource_type.strategy.can_delete(obj)
 
     async def update_without_strategy(
-        self, request: WriteRequest, change: TransformFunc, *, decides: bool = False
+        self, request: WriteRequest, transform: TransformFunc, *, guarded: bool = False
     ) -> WriteResult:
-        """A change that skips strategies: binding, finalize and other subresources with rules of their own.
+        """Update an object without running its strategy, for subresources such as binding and finalize.
 
-        `change` is handed a copy of the current object and answers the next one (or raises ApiError).
-        decides: it rests on other objects as a create does.
+        Args:
+            transform: Takes a copy of the current object and returns the new one, or raises ApiError.
+            guarded: Take the same locks as a create, because the result depends on other objects.
         """
         resource_type = request.resource_type
         outcome = _UpdateOutcome()
 
         def updater(current: StoredObject) -> JsonObject | Remove | None:
-            outcome.obj = change(current.copy())
+            outcome.obj = transform(current.copy())
             self.pipeline.check_size(outcome.obj, current.object())
             if request.dry_run:
                 return None
             return Remove() if current.deleting and self._should_delete(resource_type, outcome.obj) else outcome.obj
 
         try:
-            async with self._guard(resource_type, request.namespace) if decides else self.store.guard():
-                done = await self.store.update(resource_type.group_resource, request.key, updater)
+            async with self._guard(resource_type, request.namespace) if guarded else self.store.guard():
+                change = await self.store.update(resource_type.group_resource, request.key, updater)
         except KeyNotFoundError:
             raise errors.not_found(resource_type.group, resource_type.plural, request.name) from None
         self._hooks.changed(
             request,
-            done,
-            removed=done.changed and done.stored.deleting and self._should_delete(resource_type, outcome.obj),
+            change,
+            removed=change.changed and change.stored.deleting and self._should_delete(resource_type, outcome.obj),
         )
-        return WriteResult(None, outcome.obj) if request.dry_run else WriteResult(done.stored)
+        return WriteResult(None, outcome.obj) if request.dry_run else WriteResult(change.stored)
 
     async def admit(self, request: WriteRequest, operation: str, obj: JsonObject, body: ResourceType) -> JsonObject:
-        """What is posted to a subresource, as webhooks and policies let it pass; nothing is stored.  Raises ApiError.
+        """Run dynamic admission on the body of a subresource POST and return the mutated body. Store nothing.
 
-        obj: without apiVersion and kind.  body: its type.
+        Args:
+            obj: The request body without apiVersion and kind.
+            body: The resource type of `obj`.
         """
         if not self.dynamic_admission.handles(request.resource_type, request.subresource, operation):
             return obj
-        return await self._waiting.admit_post(request, operation, obj, body)
-
-    # delete
+        return await self._admission_runner.admit_post(request, operation, obj, body)
 
     def deletion_warnings(self, resource_type: ResourceType, options: DeleteOptions) -> Sequence[str]:
-        """What a client is told who leaves it open what becomes of dependents."""
-        asked = options.propagation or self._collects_garbage or not resource_type.strategy.orphan_warning
-        return () if asked else (resource_type.strategy.orphan_warning,)
+        """Return a warning if the deletion orphans dependents only because no propagation policy was given."""
+        suppressed = options.propagation or self._collects_garbage or not resource_type.strategy.orphan_warning
+        return () if suppressed else (resource_type.strategy.orphan_warning,)
 
     async def delete(self, request: WriteRequest, options: DeleteOptions) -> WriteResult:
+        """Delete an object, or mark it for deletion if it has finalizers or a grace period."""
         resource_type = request.resource_type
         self.reject_if_computed(resource_type, "delete")
         warnings = self.deletion_warnings(resource_type, options)
@@ -429,16 +433,16 @@ class Registry:
             self._hooks.changed(request, change, removed=outcome.removed)
             return change.stored
 
-        async def wait_and_write() -> StoredObject:
+        async def admit_and_write() -> StoredObject:
             nonlocal admitted
-            admitted = await self._waiting.admit_delete(request, options)
+            admitted = await self._admission_runner.admit_delete(request, options)
             return await write()
 
         try:
-            concerned = not request.subresource and self.dynamic_admission.handles(
+            needs_admission = not request.subresource and self.dynamic_admission.handles(
                 resource_type, "", DELETE
-            )  # evictions were asked about
-            stored = await (retry_on_conflict(request, wait_and_write) if concerned else write())
+            )  # Evictions have already passed admission
+            stored = await (retry_on_conflict(request, admit_and_write) if needs_admission else write())
             if outcome.removed and not outcome.immediate and not options.dry_run:
                 stored = await ensure_deleted(self.store, stored)
         except KeyNotFoundError:
@@ -452,20 +456,17 @@ class Registry:
     async def delete_collection(
         self, request: WriteRequest, items: Sequence[StoredObject], options: DeleteOptions
     ) -> Sequence[str]:
-        """Delete what a list found; objects that went meanwhile or are new under their names are left alone.
-
-        Answers the warnings of all.
-        """
+        """Delete the listed objects and return all warnings. Skip objects that were since deleted or recreated."""
         self.reject_if_computed(request.resource_type, "deletecollection")
         warnings = list(self.deletion_warnings(request.resource_type, options))
-        for number, stored in enumerate(items):
-            if number % YIELD_EVERY == YIELD_EVERY - 1:
-                await yield_to_loop()  # there may be a hundred thousand, and others are to be served
-            one = request._replace(namespace=stored.namespace, name=stored.name)
+        for index, stored in enumerate(items):
+            if index % YIELD_EVERY == YIELD_EVERY - 1:
+                await yield_to_loop()  # a large collection must not block other requests
+            item_request = request._replace(namespace=stored.namespace, name=stored.name)
             try:
-                warnings += (await self.delete(one, replace(options, uid=options.uid or stored.uid))).warnings
+                warnings += (await self.delete(item_request, replace(options, uid=options.uid or stored.uid))).warnings
             except errors.ApiError as error:
-                new_under_its_name = error.code == 409 and not (options.uid or options.resource_version)
-                if error.code != 404 and not new_under_its_name:
+                recreated = error.code == 409 and not (options.uid or options.resource_version)
+                if error.code != 404 and not recreated:
                     raise
         return list(dict.fromkeys(warnings))

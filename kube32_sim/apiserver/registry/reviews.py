@@ -1,8 +1,6 @@
-"""Kinds that store nothing: a POST is answered at once from who asks and what is asked.
+"""Handle access reviews, token reviews and token requests, none of which are stored.
 
-SubjectAccessReview and its relatives, which the authorizer answers; TokenReview, which is told whose a token is; and
-requests for tokens of ServiceAccounts (`apis.core.service_account_tokens` makes them).  Pure: time and chance come as
-arguments.
+The functions are pure: time and randomness are passed as arguments.
 """
 
 from __future__ import annotations
@@ -29,10 +27,12 @@ _HOUR = 3600
 
 
 class AuthenticationResult(NamedTuple):
-    """Whose a token is.
+    """The result of authenticating a token.
 
-    user: None where it is nobody's; failure: why, "" where nothing can be told.  audiences: of those asked for, for
-    whom it is.
+    Attributes:
+        user: The token's user, or None if the token is invalid.
+        audiences: The requested audiences for which the token is valid.
+        failure: The reason why the token is invalid, if known.
     """
 
     user: User | None
@@ -41,12 +41,14 @@ class AuthenticationResult(NamedTuple):
 
 
 class TokenAuthenticator(Protocol):
-    def known(self, token: str, audiences: Sequence[str] = ()) -> AuthenticationResult | None:
-        """None for a token that nobody here has made.  audiences: for whom it has to be; none: for the API server."""
+    """Authenticator for the bearer tokens in TokenReviews."""
+
+    def authenticate_token(self, token: str, audiences: Sequence[str] = ()) -> AuthenticationResult | None:
+        """Authenticate a token, or return None if it is unrecognized. The default audience is the API server."""
 
 
 class ReviewContext(NamedTuple):
-    """Who asks and when (RFC 3339), and who knows the answers."""
+    """The requesting user, the RFC 3339 time, and the authorizer and authenticator that evaluate a review."""
 
     user: User
     now: str
@@ -55,13 +57,13 @@ class ReviewContext(NamedTuple):
 
 
 def review(resource_type: ResourceType, obj: JsonObject, context: ReviewContext) -> JsonObject:
-    """A decoded review object with its status, apiVersion and kind; raises ApiError 400, 405 and 422."""
+    """Evaluate a review and return it with its status, apiVersion and kind. Raises ApiError 400, 405 or 422."""
     if resource_type.kind not in _HANDLERS:
         raise method_not_allowed()
-    answered = {key: value for key, value in obj.items() if key not in ("kind", "apiVersion", "status")}
-    answered.setdefault("metadata", {})
-    answered["status"] = _HANDLERS[resource_type.kind](answered, context)
-    return {"kind": resource_type.kind, "apiVersion": resource_type.api_version, **answered}
+    response = {key: value for key, value in obj.items() if key not in ("kind", "apiVersion", "status")}
+    response.setdefault("metadata", {})
+    response["status"] = _HANDLERS[resource_type.kind](response, context)
+    return {"kind": resource_type.kind, "apiVersion": resource_type.api_version, **response}
 
 
 def _review_self_subject(obj: JsonObject, context: ReviewContext) -> JsonObject:
@@ -97,9 +99,9 @@ def _parse_attributes(spec: JsonObject) -> Attributes:
     path = spec.get("nonResourceAttributes")
     if path is not None:
         return Attributes(path.get("verb", ""), path=path.get("path", ""))
-    asked = spec["resourceAttributes"]
+    attributes = spec["resourceAttributes"]
     names = ("verb", "group", "version", "resource", "subresource", "namespace", "name")
-    return Attributes(**{name: asked.get(name, "") for name in names})
+    return Attributes(**{name: attributes.get(name, "") for name in names})
 
 
 def _authorize(spec: JsonObject, user: User, context: ReviewContext) -> JsonObject:
@@ -130,11 +132,11 @@ def _review_token(obj: JsonObject, context: ReviewContext) -> JsonObject:
     token = spec.get("token", "")
     if not token:
         raise bad_request("token is required for TokenReview in authentication")
-    known = context.tokens.known(token, spec.get("audiences") or ())
-    if known is None or known.user is None:
-        reason = known.failure if known is not None else ""
+    result = context.tokens.authenticate_token(token, spec.get("audiences") or ())
+    if result is None or result.user is None:
+        reason = result.failure if result is not None else ""
         return {"user": {}, "error": f"[invalid bearer token, {reason}]" if reason else "invalid bearer token"}
-    return {"authenticated": True, "user": known.user.info(), "audiences": list(known.audiences)}
+    return {"authenticated": True, "user": result.user.info(), "audiences": list(result.audiences)}
 
 
 _HANDLERS: dict[str, Callable[[JsonObject, ReviewContext], JsonObject]] = {
@@ -155,9 +157,11 @@ def issue_token(
     binding: JsonObject,
     key: SigningKey = PROCESS_SIGNING_KEY,
 ) -> JsonObject:
-    """The answer to a checked TokenRequest for a stored ServiceAccount, with apiVersion and kind.
+    """Issue a ServiceAccount token and return the response to a validated TokenRequest.
 
-    now: seconds since 1970.  binding: claims about what the token is bound to: `{"pod": {"name": …, "uid": …}}`.
+    Args:
+        now: Seconds since the Unix epoch.
+        binding: Claims for the bound object, such as `{"pod": {"name": ..., "uid": ...}}`.
     """
     spec = dict(request.get("spec") or {})
     spec["audiences"] = spec.get("audiences") or [AUDIENCE]
@@ -175,7 +179,7 @@ def issue_token(
 
 
 def check_token_request(request: JsonObject) -> None:
-    """Raises ApiError 422 for a time that no token lasts."""
+    """Raise a 422 if expirationSeconds is out of range."""
     seconds = (request.get("spec") or {}).get("expirationSeconds", _HOUR)
     reason = ""
     if seconds < _MIN_EXPIRATION_SECONDS:
@@ -188,22 +192,22 @@ def check_token_request(request: JsonObject) -> None:
 
 
 def _build_claims(
-    account: JsonObject, spec: JsonObject, started: int, ids: IdGenerator, binding: JsonObject
+    account: JsonObject, spec: JsonObject, issued_at: int, ids: IdGenerator, binding: JsonObject
 ) -> JsonObject:
     namespace, name = account.get("namespace", ""), account.get("name", "")
-    whose = {"namespace": namespace, "serviceaccount": {"name": name, "uid": account.get("uid", "")}}
+    account_claims = {"namespace": namespace, "serviceaccount": {"name": name, "uid": account.get("uid", "")}}
     return {
         "aud": spec["audiences"],
-        "exp": started + spec["expirationSeconds"],
-        "iat": started,
+        "exp": issued_at + spec["expirationSeconds"],
+        "iat": issued_at,
         "iss": ISSUER,
         "jti": ids.uid(),
-        "kubernetes.io": {**whose, **binding},
-        "nbf": started,
+        "kubernetes.io": {**account_claims, **binding},
+        "nbf": issued_at,
         "sub": f"{SERVICE_ACCOUNT_PREFIX}{namespace}:{name}",
     }
 
 
 def encode_base64(text: str) -> str:
-    """A text as a Secret's data keeps it."""
+    """Encode text as base64, for the data of a Secret."""
     return base64.b64encode(text.encode("utf-8", "surrogatepass")).decode()

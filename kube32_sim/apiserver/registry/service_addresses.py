@@ -1,6 +1,6 @@
-"""IPAddress objects: upstream's allocator keeps one for each cluster address that a Service has.
+"""Maintain an IPAddress object for each cluster IP of a Service.
 
-As there, the object is there before the Service that it is for, and goes after it.
+As upstream, the IPAddress is created before its Service and deleted after it.
 """
 
 from __future__ import annotations
@@ -27,13 +27,13 @@ _FAMILY_LABEL = "ipaddress.kubernetes.io/ip-family"
 
 
 def get_cluster_ips(service: JsonObject | None) -> frozenset[str]:
-    """The cluster addresses of a Service, in their canonical form."""
+    """Return a Service's cluster IPs in canonical form."""
     texts = () if service is None else service["spec"].get("clusterIPs") or ()
     return frozenset(str(address) for text in texts if (address := parse_ip(text)) is not None)
 
 
 def is_allocator_managed(obj: JsonObject) -> bool:
-    """Whether the allocator made an IPAddress (and not somebody who wants an address kept free)."""
+    """Return whether an IPAddress was created by the allocator rather than by a user."""
     return (obj["metadata"].get("labels") or {}).get(_MANAGER_LABEL) == MANAGER
 
 
@@ -41,12 +41,12 @@ _MANAGED_FIELDS: JsonObject = {
     "f:metadata": {"f:labels": {".": {}, f"f:{_FAMILY_LABEL}": {}, f"f:{_MANAGER_LABEL}": {}}},
     "f:spec": {"f:parentRef": {".": {}, "f:name": {}, "f:namespace": {}, "f:resource": {}}},
 }
-"""What the object of an address says, as managedFields have it: of all of them the same."""
+"""The FieldsV1 set that all allocated IPAddress objects share."""
 
 
 def build_ip_address(name: str, service: JsonObject, uid: str, now: str) -> JsonObject:
     labels = {_FAMILY_LABEL: "IPv6" if is_ipv6(name) else "IPv4", _MANAGER_LABEL: MANAGER}
-    said = {
+    entry = {
         "manager": "kube-apiserver",
         "operation": "Update",
         "apiVersion": "networking.k8s.io/v1",
@@ -60,7 +60,7 @@ def build_ip_address(name: str, service: JsonObject, uid: str, now: str) -> Json
             "uid": uid,
             "creationTimestamp": now,
             "labels": labels,
-            "managedFields": [said],
+            "managedFields": [entry],
         },
         "spec": _build_spec(service),
     }
@@ -72,23 +72,23 @@ def _build_spec(service: JsonObject) -> JsonObject:
 
 
 class IPAddressManager:
-    """Keeps the objects in step with the Services of a store."""
+    """Manager that keeps IPAddress objects in sync with the stored Services."""
 
     def __init__(self, store: Store, ids: IdGenerator, clock: Clock) -> None:
         self._store = store
         self._ids = ids
         self._clock = clock
 
-    async def take(self, service: JsonObject, before: JsonObject | None, now: str) -> None:
-        """Make the objects of the addresses that a Service is about to have."""
+    async def reserve(self, service: JsonObject, before: JsonObject | None, now: str) -> None:
+        """Create IPAddress objects for a Service's new cluster IPs."""
         for name in sorted(get_cluster_ips(service) - get_cluster_ips(before)):
             await self._reserve(name, service, now, is_new=before is None)
 
     async def _reserve(self, name: str, service: JsonObject, now: str, *, is_new: bool) -> None:
-        """One may be left over from a Service that had the address until this moment."""
+        """Create an IPAddress, or take over the one left by the address's previous Service."""
         spec = _build_spec(service)
 
-        def handed_on(current: StoredObject) -> JsonObject | None:
+        def reassign(current: StoredObject) -> JsonObject | None:
             if not is_allocator_managed(current.object()):
                 return None
             if is_new and current.object()["spec"] != spec and self._in_use(current):
@@ -97,28 +97,28 @@ class IPAddressManager:
 
         while True:
             if self._store.get(IP_ADDRESSES, name) is None:
-                with suppress(KeyExistsError):  # somebody else was quicker
+                with suppress(KeyExistsError):  # created concurrently
                     await self._store.create(IP_ADDRESSES, name, build_ip_address(name, service, self._ids.uid(), now))
                     return
             else:
                 with suppress(KeyNotFoundError):
-                    await self._store.update(IP_ADDRESSES, name, handed_on)
+                    await self._store.update(IP_ADDRESSES, name, reassign)
                     return
 
     async def repair(self, services: Iterable[JsonObject], now: str) -> None:
-        """Make what is missing, and delete what is left over, where an earlier run ended between two writes."""
+        """Create missing IPAddress objects and delete orphaned ones, in case a process exited between writes."""
         for service in services:
             for name in sorted(get_cluster_ips(service)):
                 await self._reserve(name, service, now, is_new=False)
         await self._delete_orphans([stored.name for stored in self._store.list(IP_ADDRESSES)])
 
     def release(self, names: Iterable[str]) -> None:
-        """Delete objects once the write that gave their addresses back is done."""
-        self._clock.spawn(self._release(tuple(sorted(names))), "addresses given back")
+        """Delete IPAddress objects in the background, after the write that released them has finished."""
+        self._clock.spawn(self._release(tuple(sorted(names))), "release IP addresses")
 
     async def _release(self, names: Iterable[str]) -> None:
-        with suppress(StoreUnavailableError):  # whoever looks for objects without a Service finds them
-            async with self._store.guard(SERVICES[1]):  # an address is there before its Service
+        with suppress(StoreUnavailableError):  # the next repair deletes them
+            async with self._store.guard(SERVICES[1]):  # an IPAddress is stored before its Service
                 await self._delete_orphans(names)
 
     async def _delete_orphans(self, names: Iterable[str]) -> None:
@@ -136,7 +136,7 @@ class IPAddressManager:
         return is_allocator_managed(stored.object()) and not self._in_use(stored)
 
     def _in_use(self, stored: StoredObject) -> bool:
-        """Whether the Service is back already, with the same address."""
+        """Return whether the parent Service exists and has this address."""
         parent = stored.object()["spec"]["parentRef"]
         service = self._store.get(SERVICES, f"{parent['namespace']}/{parent['name']}")
         return service is not None and stored.name in get_cluster_ips(service.object())

@@ -1,6 +1,8 @@
 """Allocate IP families, cluster IPs and node ports to Services.
 
-Rules and words are upstream's `pkg/registry/core/service/storage/alloc.go`.  `ServiceAllocators` knows who holds what.
+The rules and messages come from upstream's `pkg/registry/core/service/storage/alloc.go`. `allocate` only chooses
+values. They are marked as used when `ServiceAllocators.observe` sees the stored Service, so dry runs and rejected
+writes need no cleanup.
 """
 
 from __future__ import annotations
@@ -16,56 +18,55 @@ from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.core.service.validation import CLUSTER_IP_NONE, is_headless, needs_health_check
 from kube32_sim.apis.ip_validation import Network, is_ipv6, parse_cidr_sloppy, parse_ip
 
-# `ServiceAllocators` tracks the cluster IPs and node ports in use: those of stored Services (`observe`), and
-# addresses reserved by other objects (`set_allocated`).
-# Allocating takes nothing: only `observe` does, so a dry run leaves no trace and
-# a refused write nothing to give back.
-
 SERVICE_RANGE = "10.96.0.0/16"
 NODE_PORTS = (30000, 32767)
 
 
 class Allocator:
-    """Numbers from 0 to size-1 that may each be held by several (ports: one per protocol), by count.
+    """Reference-counted allocator for the integers from 0 to `size - 1`.
 
-    free() answers one nobody holds: from `ids` by chance, without `ids` the lowest after the last one taken.  Cost is a
-    few probes while at most half of the range is taken, and one pass over it when it is nearly full.
+    Finding a free number takes a few probes while at most half of the range is in use, and one pass at worst.
+
+    Args:
+        ids: Source of randomness. Without it, numbers are allocated sequentially.
+        reserved: How many of the lowest numbers are only used after all others.
     """
 
     def __init__(self, size: int, ids: IdGenerator | None = None, reserved: int = 0) -> None:
-        """reserved: how many of the lowest numbers are only given out once the others are gone."""
         self.size = size
         self._ids = ids
         self._reserved = reserved if reserved < size else 0
-        self._held: Counter[int] = Counter()
+        self._allocated: Counter[int] = Counter()
         self._next = self._reserved
 
     def has(self, number: int) -> bool:
-        return number in self._held
+        return number in self._allocated
 
     def take(self, number: int) -> None:
-        self._held[number] += 1
+        self._allocated[number] += 1
         if number == self._next:
             self._next = number + 1 if number + 1 < self.size else self._reserved
 
     def release(self, number: int) -> None:
-        self._held[number] -= 1
-        if self._held[number] <= 0:
-            del self._held[number]
+        self._allocated[number] -= 1
+        if self._allocated[number] <= 0:
+            del self._allocated[number]
 
-    def free(self) -> int | None:
-        """A number nobody holds; None where there is none."""
+    def find_free(self) -> int | None:
+        """Return a free number without allocating it, or None if the range is full."""
         return next(self.iter_free(lambda _: False), None)
 
-    def iter_free(self, taken: Callable[[int], bool]) -> Iterator[int]:
-        """Numbers that nobody holds and that are not `taken` when it is their turn; all of them in one pass at most."""
-        in_turn = self._sequential_candidates()
+    def iter_free(self, is_excluded: Callable[[int], bool]) -> Iterator[int]:
+        """Yield free numbers for which `is_excluded` is false, making at most one pass over the range."""
+        sequential = self._sequential_candidates()
         while True:
-            candidates = chain(self._random_candidates(), in_turn)
-            found = next((number for number in candidates if number not in self._held and not taken(number)), None)
-            if found is None:
+            candidates = chain(self._random_candidates(), sequential)
+            free = next(
+                (number for number in candidates if number not in self._allocated and not is_excluded(number)), None
+            )
+            if free is None:
                 return
-            yield found
+            yield free
 
     def _random_candidates(self) -> Iterator[int]:
         if self._ids is not None:
@@ -80,7 +81,7 @@ class Allocator:
 
 
 def _static_band_size(size: int, step: int, maximum: int) -> int:
-    """The lower part of a range, kept for what users choose themselves: one step-th of it, within bounds."""
+    """Return the size of the lower band of a range, which is preferred for static assignment."""
     return 0 if size <= _MIN_STATIC_BAND else min(max(_MIN_STATIC_BAND, size // step), maximum)
 
 
@@ -88,35 +89,35 @@ _MIN_STATIC_BAND = 16
 
 
 class AddressRange:
-    """The addresses of a network that Services may have: all but the first and the last."""
+    """The usable Service addresses of a network: all but the first and the last."""
 
     def __init__(self, network: Network, ids: IdGenerator | None) -> None:
         self.network = network
         usable = max(network.num_addresses - 2, 1)
         self._base = int(network.network_address) + 1
-        self._held = Allocator(usable, ids, _static_band_size(usable, 16, 256))
+        self._allocated = Allocator(usable, ids, _static_band_size(usable, 16, 256))
 
     def offset_of(self, text: str) -> int | None:
-        """An address as its place in the range; None where it is outside."""
+        """Return an address's offset in the range, or None if it is outside."""
         address = parse_ip(text)
         if address is None or address.version != self.network.version or address not in self.network:
             return None
         number = int(address) - self._base
-        return number if 0 <= number < self._held.size else None
+        return number if 0 <= number < self._allocated.size else None
 
     def set_allocated(self, texts: Iterable[str], *, taken: bool) -> None:
         for text in texts:
             number = self.offset_of(text)
             if number is not None:
-                (self._held.take if taken else self._held.release)(number)
+                (self._allocated.take if taken else self._allocated.release)(number)
 
     def has(self, text: str) -> bool:
         number = self.offset_of(text)
-        return number is not None and self._held.has(number)
+        return number is not None and self._allocated.has(number)
 
-    def free(self, elsewhere: Callable[[str], bool]) -> str | None:
-        """An address that nobody holds here, nor `elsewhere`."""
-        numbers = self._held.iter_free(lambda number: elsewhere(self._address_at(number)))
+    def find_free(self, is_excluded: Callable[[str], bool]) -> str | None:
+        """Return a free address for which `is_excluded` is false, or None if there is none."""
+        numbers = self._allocated.iter_free(lambda number: is_excluded(self._address_at(number)))
         number = next(numbers, None)
         return None if number is None else self._address_at(number)
 
@@ -125,9 +126,11 @@ class AddressRange:
 
 
 class ServiceAllocators:
-    """What Services hold.  cidr: an IPv4 network; ports: the first and last node port.
+    """The cluster IPs and node ports that are in use.
 
-    More networks come and go with the cluster's ServiceCIDRs (`add_range`, `drop_range`).
+    Args:
+        cidr: The default Service network. ServiceCIDRs add more through `add_range`.
+        ports: The first and last node port.
     """
 
     def __init__(
@@ -137,15 +140,14 @@ class ServiceAllocators:
         self.network = ipaddress.ip_network(cidr)
         self.family = "IPv4" if self.network.version == 4 else "IPv6"
         self._ranges = {cidr: AddressRange(self.network, ids)}
-        self._users = {cidr: {""}}
-        """Which ServiceCIDRs name a network; "" stands for the option, which never goes."""
+        self._users = {cidr: {""}}  # ServiceCIDR names by network; "" pins the default network
         self._taken: Counter[str] = Counter()
         self.ports = ports
         size = ports[1] - ports[0] + 1
         self._node_ports = Allocator(size, ids, _static_band_size(size, 32, 128))
 
     def add_range(self, name: str, cidr: str) -> None:
-        """A ServiceCIDR of that name lets Services have addresses of a network, if it is of the cluster's family."""
+        """Add a ServiceCIDR's network, unless its IP family differs from the cluster's."""
         network = parse_cidr_sloppy(cidr)
         if network is None or network.version != self.network.version:
             return
@@ -162,15 +164,17 @@ class ServiceAllocators:
             self._users.pop(cidr, None)
 
     def range_of(self, text: str) -> AddressRange | None:
-        """The network that an address is in, usable or not."""
+        """Return the range whose network contains an address, even if the address is not usable."""
         address = parse_ip(text)
-        found = (
-            each for each in self._ranges.values() if address is not None and address.version == each.network.version
+        same_family = (
+            ip_range
+            for ip_range in self._ranges.values()
+            if address is not None and address.version == ip_range.network.version
         )
-        return next((each for each in found if address in each.network), None)
+        return next((ip_range for ip_range in same_family if address in ip_range.network), None)
 
     def observe(self, new: JsonObject | None, old: JsonObject | None) -> None:
-        """A Service was stored: old None: created, new None: gone.  Takes and gives back what they hold."""
+        """Update the allocations after a Service write. `old` is None for a create, and `new` for a delete."""
         before, after = self._get_allocations(old), self._get_allocations(new)
         for text in before[0] - after[0]:
             self.set_allocated(text, taken=False)
@@ -182,7 +186,7 @@ class ServiceAllocators:
             self._node_ports.take(port)
 
     def _get_allocations(self, service: JsonObject | None) -> tuple[set[str], set[int]]:
-        """A Service's addresses, and the places of its node ports in their range (one for all its protocols)."""
+        """Return a Service's cluster IPs and the offsets of its node ports in the port range."""
         if service is None:
             return set(), set()
         spec = service["spec"]
@@ -190,12 +194,12 @@ class ServiceAllocators:
         return addresses, {port - self.ports[0] for port in node_ports(spec) if self.in_range(port)}
 
     def set_allocated(self, text: str, *, taken: bool) -> None:
-        """An address is taken, or given back."""
+        """Mark an address as allocated or released."""
         self._taken[text] += 1 if taken else -1
         if self._taken[text] <= 0:
             del self._taken[text]
-        for each in self._ranges.values():
-            each.set_allocated((text,), taken=taken)
+        for ip_range in self._ranges.values():
+            ip_range.set_allocated((text,), taken=taken)
 
     def in_range(self, port: int) -> bool:
         return self.ports[0] <= port <= self.ports[1]
@@ -208,18 +212,18 @@ class ServiceAllocators:
         return self._node_ports.has(port - self.ports[0])
 
     def find_free_address(self) -> str | None:
-        """An address that nobody holds, of the first network that has one."""
-        free = (each.free(self._taken.__contains__) for each in self._ranges.values())
+        """Return a free address from the first range that has one."""
+        free = (ip_range.find_free(self._taken.__contains__) for ip_range in self._ranges.values())
         return next((text for text in free if text is not None), None)
 
-    def iter_free_ports(self, besides: Container[int]) -> Iterator[int]:
-        """Ports nobody holds, one after the other, without those in `besides`, which may grow between them."""
+    def iter_free_ports(self, excluded: Container[int]) -> Iterator[int]:
+        """Yield free node ports that are not in `excluded`, which may grow during iteration."""
         first = self.ports[0]
-        return (number + first for number in self._node_ports.iter_free(lambda number: number + first in besides))
+        return (number + first for number in self._node_ports.iter_free(lambda number: number + first in excluded))
 
 
 def node_ports(spec: JsonObject) -> Iterator[int]:
-    """The node ports a Service has, that of its health check too."""
+    """Yield a Service's node ports, including its health check port."""
     for port in spec.get("ports") or ():
         if port.get("nodePort"):
             yield port["nodePort"]
@@ -236,82 +240,80 @@ _POLICY_PATH = "spec.ipFamilyPolicy"
 
 
 def allocate(obj: JsonObject, old: JsonObject | None, allocators: ServiceAllocators) -> None:
-    """Give a valid Service (new, or the next state of `old`) its families, addresses and node ports, in place.
+    """Assign IP families, cluster IPs and node ports to a validated Service in place.
 
-    Raises ApiError 422 in upstream's words for an address or port that is taken or outside the range.
+    Raises:
+        ApiError: 422 if an address or port is in use or out of range, or the range is full.
     """
-    spec, before = obj["spec"], old["spec"] if old is not None else None
+    spec, old_spec = obj["spec"], old["spec"] if old is not None else None
     errors: list[FieldError] = []
-    if spec.get("type") != "ExternalName" and not _is_unchanged_prefer_dual_stack(spec, before):
-        errors = _init_ip_families(spec, before, allocators) or _allocate_cluster_ips(spec, before, allocators)
-    errors = errors or _allocate_node_ports(spec, before, allocators)
+    if spec.get("type") != "ExternalName" and not _is_unchanged_prefer_dual_stack(spec, old_spec):
+        errors = _init_ip_families(spec, old_spec, allocators) or _allocate_cluster_ips(spec, old_spec, allocators)
+    errors = errors or _allocate_node_ports(spec, old_spec, allocators)
     if errors:
         raise invalid("", "Service", obj["metadata"].get("name", ""), errors)
 
 
-def _is_unchanged_prefer_dual_stack(spec: JsonObject, before: JsonObject | None) -> bool:
-    """Whether nobody asks for more or fewer families than a Service that prefers two has got."""
-    if before is None or spec.get("type") != before.get("type"):
+def _is_unchanged_prefer_dual_stack(spec: JsonObject, old_spec: JsonObject | None) -> bool:
+    """Return whether an update leaves the type, IPs and families of a PreferDualStack Service unchanged."""
+    if old_spec is None or spec.get("type") != old_spec.get("type"):
         return False
-    policies = {spec.get("ipFamilyPolicy"), before.get("ipFamilyPolicy") or "PreferDualStack"}
-    same = all((spec.get(field) or []) == (before.get(field) or []) for field in ("clusterIPs", "ipFamilies"))
+    policies = {spec.get("ipFamilyPolicy"), old_spec.get("ipFamilyPolicy") or "PreferDualStack"}
+    same = all((spec.get(field) or []) == (old_spec.get(field) or []) for field in ("clusterIPs", "ipFamilies"))
     return policies == {"PreferDualStack"} and same
 
 
-# families
-
-
-def _init_ip_families(spec: JsonObject, before: JsonObject | None, allocators: ServiceAllocators) -> list[FieldError]:
-    by_hand = is_headless(spec) and not spec.get("selector")
+def _init_ip_families(spec: JsonObject, old_spec: JsonObject | None, allocators: ServiceAllocators) -> list[FieldError]:
+    selectorless_headless = is_headless(spec) and not spec.get("selector")
     if not spec.get("ipFamilyPolicy"):
-        had = (before or {}).get("ipFamilyPolicy")
-        spec["ipFamilyPolicy"] = had or ("RequireDualStack" if by_hand else "SingleStack")
+        old_policy = (old_spec or {}).get("ipFamilyPolicy")
+        spec["ipFamilyPolicy"] = old_policy or ("RequireDualStack" if selectorless_headless else "SingleStack")
     policy = spec["ipFamilyPolicy"]
-    found = _downgrade_families(spec, before, policy) if before is not None else []
-    found += _validate_family_policy(spec, policy)
+    errors = _downgrade_families(spec, old_spec, policy) if old_spec is not None else []
+    errors += _validate_family_policy(spec, policy)
     families: list[str] = list(spec.get("ipFamilies") or ())
-    found += _infer_families(spec, families, allocators)
-    if found:
-        return found
-    if by_hand:
+    errors += _infer_families(spec, families, allocators)
+    if errors:
+        return errors
+    if selectorless_headless:
         spec["ipFamilies"] = _complete_headless_families(families or [allocators.family], policy)
         return []
     if policy == "RequireDualStack":
-        found.append(invalid_value(_POLICY_PATH, policy, NOT_DUAL_STACK))
+        errors.append(invalid_value(_POLICY_PATH, policy, NOT_DUAL_STACK))
     for index, family in enumerate(families):
         if family != allocators.family:
-            found.append(invalid_value(f"spec.ipFamilies[{index}]", family, "not configured on this cluster"))
+            errors.append(invalid_value(f"spec.ipFamilies[{index}]", family, "not configured on this cluster"))
     spec["ipFamilies"] = families or [allocators.family]
-    return found
+    return errors
 
 
-def _downgrade_families(spec: JsonObject, before: JsonObject, policy: str) -> list[FieldError]:
-    """Asking for a single stack lets go of the second family; taking it out of the lists alone does not."""
-    found: list[FieldError] = []
-    for field, called in (("clusterIPs", "cluster IP"), ("ipFamilies", "IP family")):
-        now, was = spec.get(field) or [], before.get(field) or []
+def _downgrade_families(spec: JsonObject, old_spec: JsonObject, policy: str) -> list[FieldError]:
+    """Drop the secondary IP and family for SingleStack, and reject their removal under any other policy."""
+    errors: list[FieldError] = []
+    for field, label in (("clusterIPs", "cluster IP"), ("ipFamilies", "IP family")):
+        new_values, old_values = spec.get(field) or [], old_spec.get(field) or []
         if policy != "SingleStack":
-            if 0 < len(now) < len(was):
-                reason = f"must be 'SingleStack' to release the secondary {called}"
-                found.append(invalid_value(_POLICY_PATH, policy, reason))
-        elif now == was and len(now) > 1:
-            spec[field] = now[:1]
-    return found
+            if 0 < len(new_values) < len(old_values):
+                reason = f"must be 'SingleStack' to release the secondary {label}"
+                errors.append(invalid_value(_POLICY_PATH, policy, reason))
+        elif new_values == old_values and len(new_values) > 1:
+            spec[field] = new_values[:1]
+    return errors
 
 
 def _validate_family_policy(spec: JsonObject, policy: str) -> list[FieldError]:
     reason = "must be 'RequireDualStack' or 'PreferDualStack' when multiple {} are specified"
     fields = (("clusterIPs", "cluster IPs"), ("ipFamilies", "IP families")) if policy == "SingleStack" else ()
     return [
-        invalid_value(_POLICY_PATH, policy, reason.format(called))
-        for field, called in fields
+        invalid_value(_POLICY_PATH, policy, reason.format(label))
+        for field, label in fields
         if len(spec.get(field) or ()) == 2
     ]
 
 
 def _infer_families(spec: JsonObject, families: list[str], allocators: ServiceAllocators) -> list[FieldError]:
-    """Families that the addresses show are added to those that were named."""
-    found: list[FieldError] = []
+    """Append the families of the cluster IPs that have no entry in `families` yet."""
+    errors: list[FieldError] = []
     for index, address in enumerate(spec.get("clusterIPs") or ()):
         if address == CLUSTER_IP_NONE:
             break
@@ -322,109 +324,103 @@ def _infer_families(spec: JsonObject, families: list[str], allocators: ServiceAl
             families.append(family)
         else:
             reason = f"{family} is not configured on this cluster"
-            found.append(invalid_value(f"spec.clusterIPs[{index}]", spec["clusterIPs"], reason))
-    return found
+            errors.append(invalid_value(f"spec.clusterIPs[{index}]", spec["clusterIPs"], reason))
+    return errors
 
 
 def _complete_headless_families(families: list[str], policy: str) -> list[str]:
-    """Endpoints that are made by hand may have any family: headless without a selector may be of both."""
+    """Add the second family to a selectorless headless Service, whose endpoints can be of either family."""
     if len(families) == 2 or policy == "SingleStack":
         return families
     return [*families, "IPv6" if families[0] == "IPv4" else "IPv4"]
 
 
-# addresses
-
-
 def _allocate_cluster_ips(
-    spec: JsonObject, before: JsonObject | None, allocators: ServiceAllocators
+    spec: JsonObject, old_spec: JsonObject | None, allocators: ServiceAllocators
 ) -> list[FieldError]:
-    """Given out once: when the Service is new, or was an external name."""
-    if is_headless(spec) or (before is not None and before.get("type") != "ExternalName"):
+    """Allocate a cluster IP if the Service is new or was of type ExternalName."""
+    if is_headless(spec) or (old_spec is not None and old_spec.get("type") != "ExternalName"):
         return []
-    wanted = spec.get("clusterIPs") or []
-    if not wanted:
+    requested = spec.get("clusterIPs") or []
+    if not requested:
         address = allocators.find_free_address()
         if address is None:
             return [invalid_value("spec.clusterIPs", [], f"failed to allocate a serviceIP: {RANGE_FULL}")]
         spec["clusterIP"], spec["clusterIPs"] = address, [address]
         return []
-    for text in wanted:
+    for text in requested:
         if reason := _check_ip_available(text, allocators):
-            return [invalid_value("spec.clusterIPs", wanted, f"failed to allocate IP {text}: {reason}")]
+            return [invalid_value("spec.clusterIPs", requested, f"failed to allocate IP {text}: {reason}")]
     return []
 
 
 def _check_ip_available(text: str, allocators: ServiceAllocators) -> str:
-    within = allocators.range_of(text)
-    if within is None:
+    ip_range = allocators.range_of(text)
+    if ip_range is None:
         return MISMATCHED_NETWORK
-    if within.offset_of(text) is None:
-        return f"the provided IP ({text}) is not in the valid range. The range of valid IPs is {within.network}"
+    if ip_range.offset_of(text) is None:
+        return f"the provided IP ({text}) is not in the valid range. The range of valid IPs is {ip_range.network}"
     return IP_ALLOCATED if allocators.has_address(text) else ""
 
 
-# node ports
-
-
 def _should_allocate_node_ports(spec: JsonObject) -> bool:
-    """Whether ports get node ports that nobody named."""
+    """Return whether ports without an explicit nodePort should get one."""
     return spec.get("type") == "NodePort" or spec.get("allocateLoadBalancerNodePorts", True) is not False
 
 
 def _allocate_node_ports(
-    spec: JsonObject, before: JsonObject | None, allocators: ServiceAllocators
+    spec: JsonObject, old_spec: JsonObject | None, allocators: ServiceAllocators
 ) -> list[FieldError]:
     if spec.get("type") not in ("NodePort", "LoadBalancer"):
         return []
-    kept = set(node_ports(before)) if before is not None else set()
+    old_ports = set(node_ports(old_spec)) if old_spec is not None else set()
     taken = dict.fromkeys(node_ports(spec), "")
     free = allocators.iter_free_ports(taken)
-    if before is None:
-        found = _init_node_ports(spec, taken, free, allocators)
+    if old_spec is None:
+        errors = _init_node_ports(spec, taken, free, allocators)
     else:
-        found = _update_node_ports(spec, kept, taken, free, allocators)
-    return found or _allocate_health_check_port(spec, before, kept, free, allocators)
+        errors = _update_node_ports(spec, old_ports, taken, free, allocators)
+    return errors or _allocate_health_check_port(spec, old_spec, old_ports, free, allocators)
 
 
 def _init_node_ports(
     spec: JsonObject, taken: dict[int, str], free: Iterator[int], allocators: ServiceAllocators
 ) -> list[FieldError]:
-    """Ports of one number share their node port (DNS over TCP and UDP); no others do."""
+    """Allocate a new Service's node ports. Only entries with the same port, such as TCP and UDP DNS, share one."""
     ports = spec.get("ports") or []
-    asked = {port.get("port", 0): port["nodePort"] for port in reversed(ports) if port.get("nodePort")}
-    given: dict[int, int] = {}
+    requested = {port.get("port", 0): port["nodePort"] for port in reversed(ports) if port.get("nodePort")}
+    assigned: dict[int, int] = {}
     reserved: set[int] = set()
     for index, port in enumerate(ports):
-        number, own = port.get("port", 0), port.get("nodePort", 0)
-        if not own and not _should_allocate_node_ports(spec):
+        number, explicit = port.get("port", 0), port.get("nodePort", 0)
+        if not explicit and not _should_allocate_node_ports(spec):
             continue
-        wanted = own if number in given else asked.get(number, 0)
-        if number in given and own in (0, given[number]):
-            port["nodePort"] = given[number]
+        node_port = explicit if number in assigned else requested.get(number, 0)
+        if number in assigned and explicit in (0, assigned[number]):
+            port["nodePort"] = assigned[number]
             continue
-        if wanted:
-            if reason := PORT_ALLOCATED if wanted in reserved else _check_port_available(wanted, allocators):
-                return [invalid_value(f"spec.ports[{index}].nodePort", wanted, reason)]
+        if node_port:
+            if reason := PORT_ALLOCATED if node_port in reserved else _check_port_available(node_port, allocators):
+                return [invalid_value(f"spec.ports[{index}].nodePort", node_port, reason)]
         else:
-            wanted = next(free, 0)
-            if not wanted:
+            node_port = next(free, 0)
+            if not node_port:
                 return [_ports_exhausted_error(index)]
-            taken[wanted] = ""
-        reserved.add(wanted)
-        port["nodePort"] = wanted
-        given.setdefault(number, wanted)
+            taken[node_port] = ""
+        reserved.add(node_port)
+        port["nodePort"] = node_port
+        assigned.setdefault(number, node_port)
     return []
 
 
 def _update_node_ports(
-    spec: JsonObject, kept: set[int], taken: dict[int, str], free: Iterator[int], allocators: ServiceAllocators
+    spec: JsonObject, old_ports: set[int], taken: dict[int, str], free: Iterator[int], allocators: ServiceAllocators
 ) -> list[FieldError]:
-    """Ports that came to a Service: a number it has, or has just been given, may serve another protocol as well."""
+    """Allocate node ports on update. The Service may reuse one of its own node ports for another protocol."""
     reserved: set[int] = set()
     for index, port in enumerate(spec.get("ports") or ()):
         number = port.get("nodePort", 0)
-        if number and number not in kept and number not in reserved:
+        if number and number not in old_ports and number not in reserved:
             if reason := _check_port_available(number, allocators):
                 return [invalid_value(f"spec.ports[{index}].nodePort", number, reason)]
             reserved.add(number)
@@ -448,17 +444,23 @@ def _check_port_available(number: int, allocators: ServiceAllocators) -> str:
 
 
 def _allocate_health_check_port(
-    spec: JsonObject, before: JsonObject | None, kept: set[int], free: Iterator[int], allocators: ServiceAllocators
+    spec: JsonObject,
+    old_spec: JsonObject | None,
+    old_ports: set[int],
+    free: Iterator[int],
+    allocators: ServiceAllocators,
 ) -> list[FieldError]:
-    """Upstream answers 500 where it cannot be had; here that is told as what it is."""
-    if not needs_health_check(spec) or (before is not None and needs_health_check(before)):
+    """Allocate the health check node port. Failure is a field error here, whereas upstream returns a 500."""
+    if not needs_health_check(spec) or (old_spec is not None and needs_health_check(old_spec)):
         return []
     path, number = "spec.healthCheckNodePort", spec.get("healthCheckNodePort", 0)
     if not number:
         spec["healthCheckNodePort"] = next(free, 0)
-        failed = f"failed to allocate a HealthCheck NodePort 0: {RANGE_FULL}"
-        return [] if spec["healthCheckNodePort"] else [invalid_value(path, 0, failed)]
-    own = [port.get("nodePort", 0) for port in spec.get("ports") or ()]
-    reason = PORT_ALLOCATED if number in own or number in kept else _check_port_available(number, allocators)
-    failed = f"failed to allocate requested HealthCheck NodePort {number}: {reason}"
-    return [invalid_value(path, number, failed)] if reason else []
+        message = f"failed to allocate a HealthCheck NodePort 0: {RANGE_FULL}"
+        return [] if spec["healthCheckNodePort"] else [invalid_value(path, 0, message)]
+    service_ports = [port.get("nodePort", 0) for port in spec.get("ports") or ()]
+    reason = (
+        PORT_ALLOCATED if number in service_ports or number in old_ports else _check_port_available(number, allocators)
+    )
+    message = f"failed to allocate requested HealthCheck NodePort {number}: {reason}"
+    return [invalid_value(path, number, message)] if reason else []

@@ -1,7 +1,7 @@
-"""What a write goes through before it is stored, one function a step; the order of the steps is the registry's.
+"""Implement the individual steps of a write. The registry defines their order.
 
-All of them are plain functions: they look at the cluster as it is at that moment.  An object that had to wait between
-two steps (`dynamic_admission`) is looked at once more (`readmit`) in the moment in which it is stored.
+Every step is synchronous and sees the current cluster state. If a write had to wait for dynamic admission, `readmit`
+repeats the state-dependent checks just before it is stored.
 """
 
 from __future__ import annotations
@@ -28,22 +28,25 @@ from kube32_sim.apiserver.registry.interfaces import RegistryHooks, WriteRequest
 from kube32_sim.options import flag_name
 
 TransformFunc = Callable[[JsonObject], JsonObject]
-"""(the current object) -> the object wanted, decoded; raises ApiError.
+"""Computes the new, decoded object from the stored one, or raises ApiError.
 
-The current object is the stored one: what is answered shares nothing with it that defaults and allocation may change.
+The result must not share any part with the stored object that defaulting or allocation could modify.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class UpdateMode:
-    """How an update is meant: as a patch of what there is, and with managedFields that are what they should be."""
+    """Whether an update is a patch, and whether its managedFields are already up to date."""
 
     patch: bool
     managed: bool = False
 
 
 class WritePipeline:
-    """Of all types, in one cluster.  Warnings are answered, refusals raised as ApiError."""
+    """Defaulting, built-in admission and validation for all resource types.
+
+    Each step modifies the object in place, returns any warnings, and raises ApiError to reject the write.
+    """
 
     def __init__(
         self,
@@ -60,7 +63,7 @@ class WritePipeline:
         self._ids = ids
         self._lookup = lookup
         self._config = config
-        self._before_quota = replace(config, resource_quota=False)
+        self._config_without_quota = replace(config, resource_quota=False)
         self._hooks = hooks
         self._authorizer = authorizer
         self.fields = FieldManager(table)
@@ -81,15 +84,13 @@ class WritePipeline:
             self._authorizer,
         )
 
-    def invalid(self, request: WriteRequest, failures: Sequence[errors.FieldError]) -> errors.ApiError:
-        """Named by the type objects are stored as, whichever version was asked for."""
+    def invalid(self, request: WriteRequest, field_errors: Sequence[errors.FieldError]) -> errors.ApiError:
+        """Build a 422 that names the storage group and kind, regardless of the requested version."""
         stored = self._table.by_group_resource(request.resource_type.group_resource)
-        return errors.invalid(stored.group, stored.kind, request.name, failures)
-
-    # a new object
+        return errors.invalid(stored.group, stored.kind, request.name, field_errors)
 
     def begin_create(self, request: WriteRequest, obj: JsonObject, *, managed: bool) -> list[str]:
-        """Defaults, managedFields, built-in mutators; answers warnings, as all steps do."""
+        """Apply defaults, set managedFields and run the built-in mutating plugins."""
         request.resource_type.strategy.default(obj)
         if not managed:
             _wipe_system_fields(obj["metadata"])  # The field manager must not record them.
@@ -99,25 +100,25 @@ class WritePipeline:
     def mutate_create(self, request: WriteRequest, obj: JsonObject) -> list[str]:
         return list(plugins.mutate("create", obj, None, self.context(request), self._config))
 
-    def validate_create(self, request: WriteRequest, obj: JsonObject, *, more: bool) -> None:
-        """Prepare and validate.  more: others will be asked before the quotas are."""
+    def validate_create(self, request: WriteRequest, obj: JsonObject, *, defer_quota: bool) -> None:
+        """Prepare and validate a new object. `defer_quota` leaves the quota check until after dynamic admission."""
         resource_type, metadata, context = request.resource_type, obj["metadata"], self.context(request)
         _wipe_system_fields(metadata)
         metadata["uid"] = self._ids.uid()
         metadata["creationTimestamp"] = context.now
         resource_type.strategy.prepare_create(obj, context)
         strategy = resource_type.strategy
-        failures = errors.collect_field_errors(
+        field_errors = errors.collect_field_errors(
             lambda: validate_metadata(metadata, resource_type) + strategy.validate(obj, context)
         )
-        if failures:
-            raise self.invalid(request, failures)
-        plugins.validate("create", obj, None, context, self._before_quota if more else self._config)
+        if field_errors:
+            raise self.invalid(request, field_errors)
+        plugins.validate("create", obj, None, context, self._config_without_quota if defer_quota else self._config)
 
-    def complete_create(self, request: WriteRequest, obj: JsonObject, *, anew: bool) -> list[str]:
-        """What follows from the cluster in this moment: addresses, a node.  anew: a quota may be used up by now."""
+    def complete_create(self, request: WriteRequest, obj: JsonObject, *, recheck_quota: bool) -> list[str]:
+        """Run the final create steps that depend on cluster state, such as address allocation and binding."""
         context = self.context(request)
-        if anew:
+        if recheck_quota:
             plugins.check_quota(obj, None, context, self._config)
         request.resource_type.strategy.check_served(context)
         request.resource_type.strategy.canonicalize(obj)
@@ -128,18 +129,16 @@ class WritePipeline:
         warnings += self._hooks.before_create(request.resource_type, obj, context)
         return warnings
 
-    # a new state of an object
-
-    def begin_update(self, request: WriteRequest, obj: JsonObject, old: JsonObject, update: UpdateMode) -> list[str]:
-        """Whether this is the object, and the state of it, that is meant; then as `begin`."""
+    def begin_update(self, request: WriteRequest, obj: JsonObject, old: JsonObject, mode: UpdateMode) -> list[str]:
+        """Check an update's name and preconditions, then default and mutate the object as `begin_create` does."""
         metadata = obj.setdefault("metadata", {})
-        if update.patch:
+        if mode.patch:
             ensure_namespace_matches(request, metadata)
             check_name(metadata, request.name)
-        check_update_preconditions(request, metadata, old["metadata"], update.patch)
+        check_update_preconditions(request, metadata, old["metadata"], mode.patch)
         if request.subresource != "status" or not _is_status_only_update(obj, old):
             request.resource_type.strategy.default(obj)
-        if not update.managed:
+        if not mode.managed:
             self.fields.update(self.manager_info(request), obj, old)
         return self.mutate_update(request, obj, old)
 
@@ -147,10 +146,10 @@ class WritePipeline:
         return list(plugins.mutate("update", obj, old, self.context(request), self._config))
 
     def validate_update(
-        self, request: WriteRequest, obj: JsonObject, old: JsonObject, update: UpdateMode, *, more: bool
+        self, request: WriteRequest, obj: JsonObject, old: JsonObject, mode: UpdateMode, *, defer_quota: bool
     ) -> None:
         strategy, context = request.resource_type.strategy, self.context(request)
-        if update.managed:
+        if mode.managed:
             preserve_timestamps(obj, old)
         _preserve_system_fields(obj["metadata"], old["metadata"])
         if request.subresource == "status":
@@ -160,12 +159,12 @@ class WritePipeline:
             strategy.prepare_update(obj, old, context)
             validate = strategy.validate_update
         metadata = obj["metadata"]
-        failures = errors.collect_field_errors(lambda: validate(obj, old, context))
+        field_errors = errors.collect_field_errors(lambda: validate(obj, old, context))
         check = partial(validate_metadata_update, metadata, old["metadata"], request.resource_type, request.subresource)
-        failures = errors.collect_field_errors(check) + failures
-        if failures:
-            raise self.invalid(request, failures)
-        plugins.validate("update", obj, old, context, self._before_quota if more else self._config)
+        field_errors = errors.collect_field_errors(check) + field_errors
+        if field_errors:
+            raise self.invalid(request, field_errors)
+        plugins.validate("update", obj, old, context, self._config_without_quota if defer_quota else self._config)
 
     def complete_update(self, request: WriteRequest, obj: JsonObject, old: JsonObject) -> list[str]:
         context = self.context(request)
@@ -178,7 +177,7 @@ class WritePipeline:
         return warnings
 
     def check_size(self, obj: JsonObject, old: JsonObject | None = None) -> None:
-        """413 for an object that no etcd would take, unless it is one by now that only gets smaller."""
+        """Raise a 413 if an object exceeds the size limit, unless it is an update that does not grow it."""
         size, maximum = len(orjson.dumps(obj)), self._config.max_object_bytes
         if size > maximum and (old is None or size > len(orjson.dumps(old))):
             option = flag_name("max_object_bytes")
@@ -186,23 +185,21 @@ class WritePipeline:
             raise errors.too_large(reason, option)
 
     def _conform_to_current_type(self, request: WriteRequest, obj: JsonObject) -> None:
-        """A custom type may be another one by now than when the request began: the object takes its form."""
+        """Migrate a custom resource if its CRD has changed since the request started."""
         resource_type = request.resource_type
         if (
             resource_type.custom is None
             or self._table.by_path(resource_type.group, resource_type.version, resource_type.plural) is resource_type
         ):
             return
-        now = self._table.by_group_resource(resource_type.group_resource)
-        if now is not resource_type and now.custom is not None:
-            made = now.custom.migrate(obj)
+        current_type = self._table.by_group_resource(resource_type.group_resource)
+        if current_type is not resource_type and current_type.custom is not None:
+            migrated = current_type.custom.migrate(obj)
             obj.clear()
-            obj.update(made)
-
-    # what had to wait, and what goes
+            obj.update(migrated)
 
     def readmit(self, request: WriteRequest, obj: JsonObject, old: JsonObject | None) -> None:
-        """What the cluster allowed before others were asked, it may not allow any more."""
+        """Repeat the built-in admission checks, since the cluster may have changed during dynamic admission."""
         context, verb = self.context(request), "create" if old is None else "update"
         lifecycle.check_namespace(verb, obj, context)
         plugins.validate(verb, obj, old, context, self._config)
@@ -233,6 +230,6 @@ def _preserve_system_fields(metadata: JsonObject, old: JsonObject) -> None:
 
 
 def _is_status_only_update(obj: JsonObject, old: JsonObject) -> bool:
-    """Whether everything but metadata and status is the old object's, which has its defaults."""
-    rest = obj.keys() | old.keys()
-    return all(obj.get(name) is old.get(name) for name in rest if name not in ("metadata", "status"))
+    """Return whether everything but metadata and status is shared with `old`, and so is already defaulted."""
+    names = obj.keys() | old.keys()
+    return all(obj.get(name) is old.get(name) for name in names if name not in ("metadata", "status"))

@@ -1,7 +1,7 @@
-"""Subresources with rules of their own: scale here; `binding`, `eviction`, `tokens`, `logs`, `connections` beside it.
+"""Dispatch subresource writes, and implement the scale subresource.
 
-(`status`, `finalize`, `ephemeralcontainers`, `resize` and `approval` are ordinary updates: the kind's strategy sees
-which one by `Context.subresource`.)
+`status`, `finalize`, `ephemeralcontainers`, `resize` and `approval` are ordinary updates, which a strategy
+distinguishes by `WriteContext.subresource`.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from kube32_sim.apiserver.registry.tokens import create_token
 
 
 async def create(registry: Registry, request: WriteRequest, body: JsonObject) -> JsonObject:
-    """POST to pods/binding, pods/eviction, serviceaccounts/token and the like: the answer, with apiVersion and kind."""
+    """Handle a POST to a subresource such as pods/binding, and return the response with apiVersion and kind."""
     if not request.resource_type.stored:
         return await registry.virtual.post(request, body)
     ensure_namespace_matches(request, body.setdefault("metadata", {}))
@@ -49,15 +49,15 @@ async def _admit(registry: Registry, request: WriteRequest, body: JsonObject) ->
     sub = request.resource_type.subresource(request.subresource)
     if sub is None:
         return body
-    kind = build_body_type(
+    body_type = build_body_type(
         sub.group or request.resource_type.group, sub.version or request.resource_type.version, sub.kind
     )
     plain = {name: value for name, value in body.items() if name not in ("apiVersion", "kind")}
-    return await registry.admit(request, CREATE, plain, kind)
+    return await registry.admit(request, CREATE, plain, body_type)
 
 
 async def update(registry: Registry, request: WriteRequest, body: JsonObject) -> JsonObject:
-    """PUT to a subresource that is not the object itself."""
+    """Handle a PUT to a subresource, and return the response with apiVersion and kind."""
     if request.subresource == "scale":
         return await put_scale(registry, request, lambda _: body)
     if request.subresource == "unbind":
@@ -66,23 +66,20 @@ async def update(registry: Registry, request: WriteRequest, body: JsonObject) ->
     return {"kind": request.resource_type.kind, "apiVersion": request.resource_type.api_version, **result.object()}
 
 
-# scale
-
-
 def get_scale(registry: Registry, request: WriteRequest) -> JsonObject:
     return scale.to_scale(request.resource_type, registry.get(request).object())
 
 
 async def put_scale(
-    registry: Registry, request: WriteRequest, change: Callable[[JsonObject], JsonObject]
+    registry: Registry, request: WriteRequest, transform: Callable[[JsonObject], JsonObject]
 ) -> JsonObject:
-    """`change` makes the wanted Scale of the current one; the object is updated as by an ordinary update."""
+    """Update an object through its Scale. `transform` computes the new Scale from the current one."""
     resource_type, writer = request.resource_type, registry.manager_info(request)
 
     def apply(shared: JsonObject) -> JsonObject:
         current: JsonObject = orjson.loads(orjson.dumps(shared))
-        before = scale.to_scale(resource_type, current, scale.UNSET)
-        after = change(scale.to_scale(resource_type, current, scale.UNSET))
+        before = scale.to_scale(resource_type, current, scale.UNSET_REPLICAS)
+        after = transform(scale.to_scale(resource_type, current, scale.UNSET_REPLICAS))
         registry.fields.update_scale(writer, current, before, after)
         return scale.apply_scale(resource_type, current, after)
 
@@ -93,25 +90,25 @@ async def patch_scale(
     registry: Registry,
     request: WriteRequest,
     patch: Patcher | ApplyConfiguration,
-    wanted: WriteOptions,
+    options: WriteOptions,
     warnings: list[str],
 ) -> JsonObject:
-    """The Scale is patched, or a configuration of it applied; `warnings` gets the patch's."""
+    """Patch or server-side apply an object's Scale, appending any warnings to `warnings`."""
     if isinstance(patch, Patcher):
 
-        def patched(current: JsonObject) -> JsonObject:
-            obj, found = patch.apply(current, wanted.field_validation)
-            warnings.extend(found)
+        def apply_patch(current: JsonObject) -> JsonObject:
+            obj, patch_warnings = patch.apply(current, options.field_validation)
+            warnings.extend(patch_warnings)
             return obj
 
-        return await put_scale(registry, request, patched)
+        return await put_scale(registry, request, apply_patch)
     warnings.extend(patch.warnings)
     resource_type, writer = request.resource_type, registry.manager_info(request)
 
     def apply(shared: JsonObject) -> JsonObject:
         current: JsonObject = orjson.loads(orjson.dumps(shared))
-        before = scale.to_scale(resource_type, current, scale.UNSET)
-        after = registry.fields.apply_scale(writer, current, before, patch.value, force=wanted.force)
+        before = scale.to_scale(resource_type, current, scale.UNSET_REPLICAS)
+        after = registry.fields.apply_scale(writer, current, before, patch.value, force=options.force)
         after = {name: value for name, value in after.items() if name not in ("apiVersion", "kind")}
         return scale.apply_scale(resource_type, current, patch.decoded(after))
 
@@ -119,16 +116,16 @@ async def patch_scale(
 
 
 async def _write_scale(registry: Registry, request: WriteRequest, apply: TransformFunc) -> JsonObject:
-    def back(obj: JsonObject, after: JsonObject) -> JsonObject:
+    def to_parent(obj: JsonObject, after: JsonObject) -> JsonObject:
         return scale.apply_scale(request.resource_type, orjson.loads(orjson.dumps(obj)), after)
 
     view = SubresourceView(
         "scale",
         build_body_type("autoscaling", "v1", scale.KIND),
         partial(_scale_without_type_meta, request.resource_type),
-        back,
+        to_parent,
     )
-    result = await registry.patch(request._replace(subresource=""), apply, managed=True, through=view)
+    result = await registry.patch(request._replace(subresource=""), apply, managed=True, view=view)
     return scale.to_scale(request.resource_type, result.object(), 0)
 
 
@@ -141,16 +138,16 @@ def _scale_without_type_meta(resource_type: ResourceType, obj: JsonObject) -> Js
 
 
 async def unbind(registry: Registry, request: WriteRequest, pod: JsonObject) -> JsonObject:
-    """Replace a pod by its evicted form, provided it is still the one that was looked at (else 409).
+    """Replace a pod's spec and status with their unbound form, or raise a 409 if the pod has changed.
 
     Only in-process clients can call this: no resource type lists `unbind` as a subresource.
     """
     resource_type = request.resource_type
 
-    def change(current: JsonObject) -> JsonObject:
+    def transform(current: JsonObject) -> JsonObject:
         if current["metadata"]["resourceVersion"] != pod["metadata"]["resourceVersion"]:
             raise errors.conflict(resource_type.group, resource_type.plural, request.name, errors.OPTIMISTIC_LOCK_MSG)
         return {**current, "spec": pod["spec"], "status": pod["status"]}
 
-    result = await registry.update_without_strategy(request, change)
+    result = await registry.update_without_strategy(request, transform)
     return {"kind": resource_type.kind, "apiVersion": resource_type.api_version, **result.object()}

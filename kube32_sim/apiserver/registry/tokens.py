@@ -1,4 +1,4 @@
-"""Tokens of ServiceAccounts over what is stored: the subresource `token`, and whether a token is still good."""
+"""Implement the serviceaccounts/token subresource, and authenticate bearer tokens."""
 
 from __future__ import annotations
 
@@ -19,17 +19,18 @@ from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.reviews import AuthenticationResult
 
 GROUP = "authentication.k8s.io"
-BINDABLE_KINDS = {"Pod": "pods", "Node": "nodes", "Secret": "secrets"}
-"""What a token may be bound to: its end is the token's end."""
-LEEWAY = 60.0
-"""Seconds that a token outlives the deletion of what it is bound to, while that is still there."""
+BINDABLE_KINDS = {"Pod": "pods", "Node": "nodes", "Secret": "secrets"}  # deleting the object revokes the token
+LEEWAY = 60.0  # seconds for which a token stays valid after its object's deletionTimestamp
 _PLURALS = {kind.lower(): plural for kind, plural in BINDABLE_KINDS.items()}
 
 
 class BearerTokenAuthenticator:
-    """static: of a token file; None where there is none.  now: seconds since 1970, for tokens that expire.
+    """Authenticator for static tokens and ServiceAccount tokens.
 
-    key: with which tokens of ServiceAccounts are signed.
+    Args:
+        static: Users by token from the token file, or None if there is no such file.
+        now: Returns seconds since the Unix epoch, for checking expiry.
+        key: The key that signs ServiceAccount tokens.
     """
 
     def __init__(
@@ -41,17 +42,17 @@ class BearerTokenAuthenticator:
     ) -> None:
         self.static = static
         self._secret = secrets.token_bytes(32)
-        self._users = {self._digest(known): user for known, user in (static or {}).items()}
+        self._users = {self._digest(token): user for token, user in (static or {}).items()}
         self._now = now
         self._cluster = cluster
         self._key = key
 
-    def known(self, token: str, audiences: Sequence[str] = ()) -> AuthenticationResult | None:
-        """See `reviews.TokenAuthenticator`."""
-        wanted = audiences or service_account_tokens.API_AUDIENCES
+    def authenticate_token(self, token: str, audiences: Sequence[str] = ()) -> AuthenticationResult | None:
+        """Authenticate a token, or return None if it is neither a static token nor from a known issuer."""
+        targets = audiences or service_account_tokens.API_AUDIENCES
         user = self._find_static_user(token)
         if user is not None:
-            return _check_audiences(user, service_account_tokens.API_AUDIENCES, wanted)
+            return _check_audiences(user, service_account_tokens.API_AUDIENCES, targets)
         if service_account_tokens.unverified_issuer(token) not in (
             service_account_tokens.ISSUER,
             service_account_tokens.LEGACY_ISSUER,
@@ -60,19 +61,16 @@ class BearerTokenAuthenticator:
         claims = service_account_tokens.verify_token(token, self._key)
         if claims is None:
             return AuthenticationResult(None)
-        found = _check_audiences(
+        result = _check_audiences(
             service_account_tokens.user_from_claims(claims),
             claims.get("aud") or service_account_tokens.API_AUDIENCES,
-            wanted,
+            targets,
         )
-        failure = found.failure or self._check_expiry(claims) or self._gone(claims, token)
-        return AuthenticationResult(None, failure=failure) if failure else found
+        failure = result.failure or self._check_expiry(claims) or self._check_revoked(claims, token)
+        return AuthenticationResult(None, failure=failure) if failure else result
 
     def _find_static_user(self, token: str) -> User | None:
-        """The user of the token file.
-
-        Digests under a key of this process are compared, so that the time it takes tells nothing of any token.
-        """
+        """Look up a static token by its keyed digest, so that timing reveals nothing about valid tokens."""
         return self._users.get(self._digest(token.encode("utf-8", "surrogateescape")))
 
     def _digest(self, token: bytes) -> bytes:
@@ -81,81 +79,81 @@ class BearerTokenAuthenticator:
     def _check_expiry(self, claims: JsonObject) -> str:
         return "service account token has expired" if self._now() >= claims.get("exp", float("inf")) else ""
 
-    def _gone(self, claims: JsonObject, token: str) -> str:
-        """Why the account, or what the token is bound to, is not what it was; "" where all is there."""
+    def _check_revoked(self, claims: JsonObject, token: str) -> str:
+        """Return an error message if the ServiceAccount or bound object was deleted or replaced, otherwise ""."""
         details = service_account_tokens.private_claims(claims)
         namespace, account = details["namespace"], details["serviceaccount"]
-        found = self._cluster.get(("", "serviceaccounts"), namespace, account["name"])
-        if found is None:
+        obj = self._cluster.get(("", "serviceaccounts"), namespace, account["name"])
+        if obj is None:
             return errors.not_found("", "serviceaccounts", account["name"]).message
-        if self._is_deleted(found):
+        if self._is_deleted(obj):
             return f"service account {namespace}/{account['name']} has been deleted"
-        if found["metadata"]["uid"] != account["uid"]:
-            return f"service account UID ({found['metadata']['uid']}) does not match claim ({account['uid']})"
-        bound = next((kind for kind in ("secret", "pod", "node") if kind in details), "")  # a pod's node may go
-        there = not bound or self._bound_object_exists(bound, namespace, details[bound])
+        if obj["metadata"]["uid"] != account["uid"]:
+            return f"service account UID ({obj['metadata']['uid']}) does not match claim ({account['uid']})"
+        # A pod-bound token survives the deletion of its node.
+        bound = next((kind for kind in ("secret", "pod", "node") if kind in details), "")
+        valid = not bound or self._bound_object_exists(bound, namespace, details[bound])
         if claims["iss"] == service_account_tokens.LEGACY_ISSUER:
-            there = there and self._secret_has_token(namespace, details["secret"], token)
-        return "" if there else "service account token has been invalidated"
+            valid = valid and self._secret_has_token(namespace, details["secret"], token)
+        return "" if valid else "service account token has been invalidated"
 
     def _bound_object_exists(self, kind: str, namespace: str, bound: JsonObject) -> bool:
-        found = self._cluster.get(("", _PLURALS[kind]), "" if kind == "node" else namespace, bound["name"])
-        if found is None or self._is_deleted(found):
+        obj = self._cluster.get(("", _PLURALS[kind]), "" if kind == "node" else namespace, bound["name"])
+        if obj is None or self._is_deleted(obj):
             return False
-        return not bound.get("uid") or found["metadata"]["uid"] == bound["uid"]
+        return not bound.get("uid") or obj["metadata"]["uid"] == bound["uid"]
 
     def _is_deleted(self, obj: JsonObject) -> bool:
         since = obj["metadata"].get("deletionTimestamp")
         return since is not None and parse_time(since) < self._now() - LEEWAY
 
     def _secret_has_token(self, namespace: str, secret: JsonObject, token: str) -> bool:
-        """Whether the Secret that a token is of keeps this one."""
-        found = self._cluster.get(("", "secrets"), namespace, secret["name"]) or {}
-        kept: str = (found.get("data") or {}).get("token", "")
-        return hmac.compare_digest(reviews.encode_base64(token).encode(), kept.encode())
+        """Return whether a legacy token's Secret still contains that token."""
+        obj = self._cluster.get(("", "secrets"), namespace, secret["name"]) or {}
+        stored_token: str = (obj.get("data") or {}).get("token", "")
+        return hmac.compare_digest(reviews.encode_base64(token).encode(), stored_token.encode())
 
 
-def _check_audiences(user: User, audiences: Sequence[str], wanted: Sequence[str]) -> AuthenticationResult:
-    common = [audience for audience in wanted if audience in audiences]
+def _check_audiences(user: User, audiences: Sequence[str], targets: Sequence[str]) -> AuthenticationResult:
+    common = [audience for audience in targets if audience in audiences]
     if common:
         return AuthenticationResult(user, common)
-    told = f"token audiences {errors.go_list(audiences)} is invalid for the target audiences {errors.go_list(wanted)}"
-    return AuthenticationResult(None, failure=told)
+    message = (
+        f"token audiences {errors.go_list(audiences)} is invalid for the target audiences {errors.go_list(targets)}"
+    )
+    return AuthenticationResult(None, failure=message)
 
 
-def create_token(registry: Registry, asked: WriteRequest, request: JsonObject) -> JsonObject:
-    """TokenRequest: a token for the ServiceAccount."""
-    given = (request.get("metadata") or {}).get("name", "")
-    if given and given != asked.name:
+def create_token(registry: Registry, request: WriteRequest, token_request: JsonObject) -> JsonObject:
+    """Handle a TokenRequest for a ServiceAccount."""
+    name = (token_request.get("metadata") or {}).get("name", "")
+    if name and name != request.name:
         reason = "must match the service account name if specified"
-        failure = errors.invalid_value("metadata.name", given, reason)
-        raise errors.invalid(GROUP, "TokenRequest", asked.name, [failure])
-    account = registry.get(asked).object()
-    reviews.check_token_request(request)
-    bound = (request.get("spec") or {}).get("boundObjectRef")
-    claims = _build_bound_object_claims(registry, asked, bound) if bound is not None else {}
-    return reviews.issue_token(request, account, registry.clock.now(), registry.ids, claims, registry.signing_key)
+        error = errors.invalid_value("metadata.name", name, reason)
+        raise errors.invalid(GROUP, "TokenRequest", request.name, [error])
+    account = registry.get(request).object()
+    reviews.check_token_request(token_request)
+    bound = (token_request.get("spec") or {}).get("boundObjectRef")
+    claims = _build_bound_object_claims(registry, request, bound) if bound is not None else {}
+    return reviews.issue_token(token_request, account, registry.clock.now(), registry.ids, claims, registry.signing_key)
 
 
 def _build_bound_object_claims(registry: Registry, request: WriteRequest, reference: JsonObject) -> JsonObject:
-    """The claims about what the token is to be bound to: name and uid, and the node of a pod.
-
-    Raises ApiError 400, 404 and 409.
-    """
+    """Return the claims for a token's bound object and, for a pod, its node. Raises ApiError 400, 404 or 409."""
     group, _, version = reference.get("apiVersion", "").rpartition("/")
     kind, name = reference.get("kind", ""), reference.get("name", "")
     if group or kind not in BINDABLE_KINDS:
         raise errors.bad_request(f"cannot bind token to object of type {group}/{version}, Kind={kind}")
     plural = BINDABLE_KINDS[kind]
-    found = registry.lookup.get(("", plural), "" if kind == "Node" else request.namespace, name)
-    if found is None:
+    obj = registry.lookup.get(("", plural), "" if kind == "Node" else request.namespace, name)
+    if obj is None:
         raise errors.not_found("", plural, name)
-    if kind == "Pod" and found["spec"].get("serviceAccountName", "") != request.name:
+    if kind == "Pod" and obj["spec"].get("serviceAccountName", "") != request.name:
         raise errors.bad_request(
             f"cannot bind token for serviceaccount {errors.go_value(request.name)} to pod running with different "
             "serviceaccount name."
         )
-    uid: str = found["metadata"]["uid"]
+    uid: str = obj["metadata"]["uid"]
     if reference.get("uid") and reference["uid"] != uid:
         reason = (
             f"the UID in the bound object reference ({reference['uid']}) does not match the UID in record. "
@@ -163,8 +161,10 @@ def _build_bound_object_claims(registry: Registry, request: WriteRequest, refere
         )
         raise errors.conflict("", kind, name, reason)
     claims = {kind.lower(): {"name": name, "uid": uid}}
-    node = found["spec"].get("nodeName", "") if kind == "Pod" else ""
+    node = obj["spec"].get("nodeName", "") if kind == "Pod" else ""
     if node:
-        there = registry.lookup.get(("", "nodes"), "", node)
-        claims["node"] = {"name": node} if there is None else {"name": node, "uid": there["metadata"]["uid"]}
+        node_object = registry.lookup.get(("", "nodes"), "", node)
+        claims["node"] = (
+            {"name": node} if node_object is None else {"name": node, "uid": node_object["metadata"]["uid"]}
+        )
     return claims

@@ -1,7 +1,6 @@
-"""The listening server: sockets, TLS and the end of it.
+"""Start and stop the HTTP server.
 
-`web.Server` (aiohttp's server without router and middlewares) calls the handler directly: paths are parsed by
-`apimachinery/paths`, so a router would only cost.
+This uses aiohttp's low-level `web.Server`. `apimachinery.paths` parses the paths, so a router would only add overhead.
 """
 
 from __future__ import annotations
@@ -27,8 +26,7 @@ from kube32_sim.options import DEFAULT_LIMITS, Limits
 
 SHUTDOWN_SECONDS = 1.0
 LISTEN_BACKLOG = 4096
-"""Connections that the kernel keeps until they are accepted."""
-# What is no HTTP at all is answered with a 400; a traceback for each is no help.
+# Malformed requests get a 400; logging a traceback for each one is only noise.
 logging.getLogger("aiohttp.server").setLevel(logging.CRITICAL)
 
 
@@ -49,10 +47,10 @@ def http_date(second: int) -> str:
     return formatdate(second, usegmt=True)
 
 
-def request_factory(clock: Clock, largest: int) -> Callable[..., web.BaseRequest]:
-    """Requests with bodies of up to `largest` bytes, and whose answers, whatever they are, say the cluster's time.
+def request_factory(clock: Clock, max_body_bytes: int) -> Callable[..., web.BaseRequest]:
+    """Return a request factory that limits the body size and adds the standard response headers.
 
-    Boards have no clock of their own: they take it from the header Date.
+    The Date header carries the cluster's time, because boards have no clock and set theirs from it.
     """
 
     class Request(web.BaseRequest):
@@ -60,18 +58,20 @@ def request_factory(clock: Clock, largest: int) -> Callable[..., web.BaseRequest
             response.headers["Date"] = http_date(int(clock.now()))
             add_security_headers(response.headers)
 
-    def make(message: Any, payload: Any, protocol: Any, writer: Any, task: asyncio.Task[None]) -> web.BaseRequest:
+    def create_request(
+        message: Any, payload: Any, protocol: Any, writer: Any, task: asyncio.Task[None]
+    ) -> web.BaseRequest:
         protocol.payload = payload
         if protocol.awaiting_headers:
             protocol.on_headers_received()
         loop = asyncio.get_running_loop()
-        return Request(message, payload, protocol, writer, task, loop, client_max_size=largest)
+        return Request(message, payload, protocol, writer, task, loop, client_max_size=max_body_bytes)
 
-    return make
+    return create_request
 
 
 class _Server(web.Server):
-    """aiohttp's, with connections that know their bounds."""
+    """An aiohttp server whose connections enforce the configured limits."""
 
     def __init__(self, handler: RequestHandler, clock: Clock, limits: Limits) -> None:
         super().__init__(
@@ -84,9 +84,9 @@ class _Server(web.Server):
         self._settings: dict[str, Any] = {
             "access_log": None,
             "keepalive_timeout": 3600.0,
-            "auto_decompress": False,  # upstream reads bodies as they come, whatever Content-Encoding says
+            "auto_decompress": False,  # upstream ignores the Content-Encoding of requests
             "max_line_size": url,
-            "max_field_size": headers + (url == headers),  # by which one of the two is told from the other
+            "max_field_size": headers + (url == headers),  # the limits must differ to distinguish a 414 from a 431
             "max_headers": MAX_HEADERS,
         }
 
@@ -95,6 +95,8 @@ class _Server(web.Server):
 
 
 class ApiServer:
+    """The HTTP or HTTPS listener of the API server."""
+
     def __init__(self, handler: RequestHandler, clock: Clock, limits: Limits = DEFAULT_LIMITS) -> None:
         self._handler = handler
         self._clock = clock
@@ -104,11 +106,11 @@ class ApiServer:
         self.addresses: list[str] = []
 
     async def start(self, host: str, port: int, context: ssl.SSLContext | None) -> None:
-        """Listen; OSError where that is not possible.  Port 0 picks a free one (then see `port`)."""
+        """Start listening, or raise OSError. Port 0 picks a free port, which is then available as `self.port`."""
         server = _Server(self._handler, self._clock, self._limits)
         self._runner = web.ServerRunner(server, handle_signals=False, shutdown_timeout=SHUTDOWN_SECONDS)
         await self._runner.setup()
-        if context is not None and sys.platform != "win32":  # whose event loop cannot look at sockets
+        if context is not None and sys.platform != "win32":  # the Windows event loop has no add_reader()
             site: web.TCPSite = TlsSite(self._runner, host, port, context, LISTEN_BACKLOG)
         else:
             site = web.TCPSite(
@@ -120,7 +122,7 @@ class ApiServer:
         self.addresses = [str(address[0]) for address in self._runner.addresses]
 
     async def stop(self) -> None:
-        """End open watches, let running requests finish, close."""
+        """Close the open streams, wait briefly for running requests and stop listening."""
         if self._handler.streams is not None:
             self._handler.streams.close()
         if self._runner is not None:

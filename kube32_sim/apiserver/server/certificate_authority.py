@@ -1,7 +1,7 @@
-"""A certificate authority of our own, and what it vouches for: the server's certificate (`--tls-self-signed`).
+"""Generate the CA and the server certificate for `--tls-self-signed`.
 
-Clients keep the authority's certificate, so a server whose objects outlive it keeps its authority, too
-(`cluster/credentials.py`); its own certificate is another at each start.
+Clients store the CA certificate, so a server with a persistent store also persists its CA (see `cluster.credentials`).
+The server certificate is reissued at every start.
 """
 
 from __future__ import annotations
@@ -20,7 +20,6 @@ from kube32_sim.apimachinery.util.hosts import DEFAULT_HOSTNAMES, normalize_host
 
 CA_COMMON_NAME = "kube32-sim-ca"
 CA_VALIDITY_DAYS, SERVER_VALIDITY_DAYS = 3650, 365
-"""How long certificates are good: the authority's and a server's."""
 
 # Strict X.509 verification, the default since Python 3.13, rejects a CA certificate without this extension.
 _CA_KEY_USAGE = x509.KeyUsage(
@@ -38,40 +37,40 @@ _CA_KEY_USAGE = x509.KeyUsage(
 
 @dataclass(frozen=True, slots=True)
 class CertificateAuthority:
-    """Who vouches for the server: its certificate and its private key, in PEM."""
+    """A CA certificate and its private key, both PEM-encoded."""
 
     certificate: bytes
     key: bytes = field(repr=False)
 
 
 def generate_ca(now: float) -> CertificateAuthority:
-    """A new one."""
+    """Generate a CA with a new key."""
     key = generate_key()
     return CertificateAuthority(create_ca_certificate(key, now), key)
 
 
 def generate_key() -> bytes:
-    """Of a new authority, in PEM."""
+    """Generate a PEM-encoded P-256 private key."""
     return _encode_private_key(ec.generate_private_key(ec.SECP256R1()))
 
 
 def create_ca_certificate(key: bytes, now: float) -> bytes:
-    """What clients trust, in PEM, good for ten years: of the same key it is good for the same server certificates."""
-    own = _load_private_key(key)
-    made = (
-        _create_builder(CA_COMMON_NAME, own.public_key(), now, CA_VALIDITY_DAYS)
+    """Create a ten-year CA certificate in PEM. Certificates with the same key verify the same servers."""
+    ca_key = _load_private_key(key)
+    certificate = (
+        _create_builder(CA_COMMON_NAME, ca_key.public_key(), now, CA_VALIDITY_DAYS)
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
         .add_extension(_CA_KEY_USAGE, critical=True)
-        .add_extension(x509.SubjectKeyIdentifier.from_public_key(own.public_key()), critical=False)
-        .sign(own, hashes.SHA256())
+        .add_extension(x509.SubjectKeyIdentifier.from_public_key(ca_key.public_key()), critical=False)
+        .sign(ca_key, hashes.SHA256())
     )
-    return made.public_bytes(serialization.Encoding.PEM)
+    return certificate.public_bytes(serialization.Encoding.PEM)
 
 
 def outlives_server_certificate(certificate: bytes, now: float) -> bool:
-    """Whether an authority's certificate is good for as long as a server certificate that is made now."""
-    end = x509.load_pem_x509_certificate(certificate).not_valid_after_utc
-    return end >= _to_datetime(now) + datetime.timedelta(days=SERVER_VALIDITY_DAYS)
+    """Return whether a CA certificate stays valid for as long as a server certificate issued now."""
+    expiry = x509.load_pem_x509_certificate(certificate).not_valid_after_utc
+    return expiry >= _to_datetime(now) + datetime.timedelta(days=SERVER_VALIDITY_DAYS)
 
 
 def has_key_usage(certificate: bytes) -> bool:
@@ -81,24 +80,24 @@ def has_key_usage(certificate: bytes) -> bool:
 
 
 def issue_server_certificate(hosts: Sequence[str], now: float, authority: CertificateAuthority) -> tuple[bytes, bytes]:
-    """(certificate, its private key) of a server, in PEM, good for a year.
+    """Issue a one-year server certificate and return it with its private key, both PEM-encoded.
 
-    hosts: names and addresses by which it is reached, besides those that every server has.
+    It is valid for `hosts`, the default hostnames and the loopback addresses.
     """
-    own, key = _load_private_key(authority.key), ec.generate_private_key(ec.SECP256R1())
-    made = (
+    ca_key, key = _load_private_key(authority.key), ec.generate_private_key(ec.SECP256R1())
+    certificate = (
         _create_builder("kube32-sim", key.public_key(), now, SERVER_VALIDITY_DAYS)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         .add_extension(x509.SubjectAlternativeName(_build_alt_names(hosts)), critical=False)
         .add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), critical=False)
-        .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(own.public_key()), critical=False)
-        .sign(own, hashes.SHA256())
+        .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(ca_key.public_key()), critical=False)
+        .sign(ca_key, hashes.SHA256())
     )
-    return made.public_bytes(serialization.Encoding.PEM), _encode_private_key(key)
+    return certificate.public_bytes(serialization.Encoding.PEM), _encode_private_key(key)
 
 
 def _create_builder(name: str, key: ec.EllipticCurvePublicKey, now: float, days: int) -> x509.CertificateBuilder:
-    """What is said of everyone.  An hour back: clocks differ."""
+    """Create a certificate builder with the common fields, backdated by an hour to allow for clock skew."""
     start = _to_datetime(now)
     return (
         x509.CertificateBuilder(_to_x509_name(CA_COMMON_NAME), _to_x509_name(name), key)

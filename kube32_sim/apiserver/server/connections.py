@@ -1,7 +1,7 @@
-"""Connections: how many there are, how long a request's head may take, and what is told of what is no HTTP.
+"""Limit connections and request headers, and reject malformed HTTP requests.
 
-Between two requests a connection may be idle for long; from the first byte of a head on, or from its start, it has
-`read_header_timeout` until the head is there.  Peers that are gone without a word are found by the kernel's probes.
+A connection may be idle between requests. The headers must be complete within `read_header_timeout` of connecting, or
+of the first byte of a later request. TCP keepalive detects dead peers.
 """
 
 from __future__ import annotations
@@ -21,22 +21,19 @@ from kube32_sim.apiserver.endpoints.responses import status_body
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.options import Limits, flag_name
 
-CHECK_INTERVAL = 1.0
-"""Seconds between two looks for heads that do not come."""
+CHECK_INTERVAL = 1.0  # seconds between checks for header timeouts
 MAX_HEADERS = 256
-KEEPALIVE_OPTIONS = (("TCP_KEEPIDLE", 15), ("TCP_KEEPINTVL", 15), ("TCP_KEEPCNT", 9))
-"""When the kernel asks whether a silent peer is still there (Go's figures)."""
+KEEPALIVE_OPTIONS = (("TCP_KEEPIDLE", 15), ("TCP_KEEPINTVL", 15), ("TCP_KEEPCNT", 9))  # Go's defaults
 
 
 class ConnectionTracker:
-    """Of one server."""
+    """Tracker that counts a server's connections and enforces their header timeout."""
 
     def __init__(self, limits: Limits, rejections: RejectionCounter) -> None:
         self.limits = limits
         self.rejections = rejections
         self.count = 0
-        self.awaiting_headers: dict[Connection, float] = {}
-        """Who waits for a head, since when (on the event loop's clock), the longest first."""
+        self.awaiting_headers: dict[Connection, float] = {}  # event loop start times, oldest first
         self._check_scheduled = False
 
     def expect_headers(self, connection: Connection) -> None:
@@ -52,9 +49,9 @@ class ConnectionTracker:
     def _check(self) -> None:
         self._check_scheduled = False
         loop = asyncio.get_running_loop()
-        since = loop.time() - self.limits.read_header_timeout
-        for connection, begun in tuple(self.awaiting_headers.items()):
-            if begun > since:
+        cutoff = loop.time() - self.limits.read_header_timeout
+        for connection, started in tuple(self.awaiting_headers.items()):
+            if started > cutoff:
                 break
             connection.on_header_timeout()
         if self.awaiting_headers:
@@ -62,7 +59,12 @@ class ConnectionTracker:
 
 
 class Connection(web.RequestHandler):
-    """payload: the body of the last request.  awaits_head: whether `ConnectionTracker` looks after it."""
+    """An HTTP connection that enforces the server's limits.
+
+    Attributes:
+        payload: The body of the last request.
+        awaiting_headers: Whether the header timeout is running.
+    """
 
     __slots__ = ("_connections", "_header_bytes", "_max_header_bytes", "awaiting_headers", "payload")
 
@@ -83,7 +85,7 @@ class Connection(web.RequestHandler):
         if connections.count > connections.limits.max_connections:
             maximum, option = connections.limits.max_connections, flag_name("max_connections")
             reason = f"too many connections: {maximum} are open ({option}); please try again later"
-            self.reject(errors.too_many_requests(reason, bound=option))
+            self.reject(errors.too_many_requests(reason, limit=option))
 
     def connection_lost(self, exc: BaseException | None) -> None:
         self._connections.count -= 1
@@ -91,7 +93,7 @@ class Connection(web.RequestHandler):
         super().connection_lost(exc)
 
     def data_received(self, data: bytes) -> None:
-        """Nearly always one whole request, which must cost nothing more."""
+        """Parse incoming data, enforcing the header limits. The usual case, one whole request, must stay fast."""
         if self._header_bytes + len(data) > self._max_header_bytes and self._between_requests():
             end = data.find(b"\r\n\r\n")
             if end < 0 or self._header_bytes + end > self._max_header_bytes:
@@ -105,7 +107,7 @@ class Connection(web.RequestHandler):
                 self._connections.expect_headers(self)
 
     def _between_requests(self) -> bool:
-        """Whether what comes is a head, and not the rest of a body, be it one that nobody wants."""
+        """Return whether the next bytes are request headers rather than the rest of a body, even an unread one."""
         if self._current_request is not None or self._messages:
             return False
         return self.payload is None or self.payload.is_eof()
@@ -118,15 +120,15 @@ class Connection(web.RequestHandler):
     def on_header_timeout(self) -> None:
         if self._header_bytes:
             option = flag_name("read_header_timeout")
-            late = ApiError(408, "Timeout", f"the head of the request did not arrive in time ({option})")
-            late.limit = option
-            self.reject(late)
+            error = ApiError(408, "Timeout", f"timed out reading the request headers ({option})")
+            error.limit = option
+            self.reject(error)
             return
         self._connections.awaiting_headers.pop(self, None)
-        self.force_close()  # who has asked nothing expects no answer: he would take it for one to his first request
+        self.force_close()  # the client would mistake a 408 for the response to its first request
 
     def reject(self, error: ApiError) -> None:
-        """Say why, and hang up."""
+        """Send an error response and close the connection."""
         self._connections.rejections.record(error)
         self._connections.awaiting_headers.pop(self, None)
         if self.transport is not None:
@@ -144,7 +146,7 @@ class Connection(web.RequestHandler):
         exc: BaseException | None = None,
         message: str | None = None,
     ) -> web.StreamResponse:
-        """What cannot be read as a request."""
+        """Respond to a malformed request with a Status."""
         if request.writer.output_size > 0 or status >= 500:
             return super().handle_error(request, status, exc, message)
         error = self._to_api_error(exc, message)
@@ -158,16 +160,16 @@ class Connection(web.RequestHandler):
         if not isinstance(exc, LineTooLong):
             if "Too many headers" in (message or ""):
                 return _too_large_error(431, "number of request headers", MAX_HEADERS)
-            return errors.bad_request(f"the request is no HTTP: {_format_parse_error(exc, message)}")
+            return errors.bad_request(f"malformed HTTP request: {_format_parse_error(exc, message)}")
         if exc.args[1] == limits.max_url_bytes:
             return _too_large_error(414, "request URL", limits.max_url_bytes, "max_url_bytes")
         return _too_large_error(431, "request headers", limits.max_header_bytes, "max_header_bytes")
 
 
 def _format_parse_error(exc: BaseException | None, message: str | None) -> str:
-    """The parser's, on one line and without what it quotes: a header may be a token."""
+    """Return the parser's message on one line, without quoted input, which could contain a token."""
     if isinstance(exc, InvalidHeader):
-        return "a header with characters that may not be in it"
+        return "a header contains invalid characters"
     first = (message or "").strip().partition("\n")[0].partition(": b'")[0].partition(': b"')[0]
     return " ".join(first.split()).rstrip(":")[:200]
 
@@ -175,17 +177,19 @@ def _format_parse_error(exc: BaseException | None, message: str | None) -> str:
 REASON_PHRASES = {408: "Request Timeout", 429: "Too Many Requests", 431: "Request Header Fields Too Large"}
 
 
-def _too_large_error(code: int, what: str, maximum: int, bound: str = "") -> ApiError:
-    """bound: the field of `Limits`, where it has an option."""
-    option = f" ({flag_name(bound)})" if bound else ""
-    error = ApiError(code, "RequestEntityTooLarge", f"Request entity too large: the {what}: limit is {maximum}{option}")
-    error.limit = flag_name(bound) if bound else f"the bound on the {what}"
+def _too_large_error(code: int, subject: str, maximum: int, limit_field: str = "") -> ApiError:
+    """Build a size limit error. `limit_field` names the `Limits` field if the limit is configurable."""
+    option = f" ({flag_name(limit_field)})" if limit_field else ""
+    error = ApiError(
+        code, "RequestEntityTooLarge", f"Request entity too large: the {subject}: limit is {maximum}{option}"
+    )
+    error.limit = flag_name(limit_field) if limit_field else f"the limit on the {subject}"
     return error
 
 
 def configure_keepalive(sockets: Iterable[socket.socket]) -> None:
-    """Have the kernel look after the connections of listening sockets, where it can be told how."""
-    for listening in sockets:
+    """Set the TCP keepalive options that this platform supports on the listening sockets."""
+    for listener in sockets:
         for name, value in KEEPALIVE_OPTIONS:
             if hasattr(socket, name):
-                listening.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+                listener.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)

@@ -1,4 +1,4 @@
-"""What a server shows to other machines: refused where that cannot be meant, else told in the log."""
+"""Reject or warn about configurations that expose the server or its secrets to others."""
 
 from __future__ import annotations
 
@@ -14,27 +14,30 @@ log = logging.getLogger(__name__)
 
 
 def check_exposure(options: ServeOptions, addresses: Iterable[str]) -> None:
-    """addresses: where the server listens, whatever name that was given by.
+    """Check the resolved listen addresses, and warn if remote access is unencrypted or unauthenticated.
 
-    Raises OptionError where others reach a server that asks for no credentials, and nobody has said that they may.
+    Raises:
+        OptionError: Other machines could connect without credentials, and `--allow-anonymous` is not set.
     """
-    outside = [address for address in addresses if not is_loopback(address)]
-    if not outside:
+    external = [address for address in addresses if not is_loopback(address)]
+    if not external:
         return
     if options.authenticated:
         if not options.tls:
-            log.warning("who calls from another machine sends his token in the clear: --tls-self-signed encrypts it")
+            log.warning("remote clients will send their tokens in the clear; enable TLS with --tls-self-signed")
         return
     if not options.allow_anonymous:
-        raise OptionError(f"--host: {options.host} is {outside[0]} here, which other machines reach: name an address")
-    log.warning("everybody who reaches %s is an administrator of this simulator", ", ".join(outside))
+        raise OptionError(
+            f"--host: {options.host} resolves to {external[0]}, which other machines can reach; specify an IP address"
+        )
+    log.warning("anyone who can reach %s has administrator access to this simulator", ", ".join(external))
 
 
 def warn_if_world_readable(option: str, path: Path) -> None:
-    """A file with secrets should be readable by its owner (and his group) only."""
+    """Log a warning if every local user can read a file that contains secrets."""
     try:
         mode = path.stat().st_mode
     except OSError:
         return
     if mode & stat.S_IROTH:
-        log.warning("%s %s: every user of this machine can read it; `chmod 600` keeps its secrets", option, path)
+        log.warning("%s %s: the file is world-readable; protect it with `chmod 600`", option, path)

@@ -1,7 +1,4 @@
-"""Authenticate and route each request, and convert errors to a Status.
-
-The way of a request is written here once: path -> user -> row -> its verb (`apiserver.endpoints.verbs`) -> answer.
-"""
+"""Authenticate, authorize and route each request, and convert errors to a Status."""
 
 from __future__ import annotations
 
@@ -47,14 +44,14 @@ from kube32_sim.storage.watch import WatchBroadcaster
 
 
 def log_internal_error(log: logging.Logger, request: web.BaseRequest) -> None:
-    """Log the exception that is being handled; about Secrets and tokens without its message, which may quote them."""
-    what = f"{request.method} {request.rel_url.raw_path} failed"
-    kind, _, trace = sys.exc_info()
-    if kind is None or not is_sensitive_path(request.path):
-        log.exception("%s", what)
+    """Log the current exception. For Secret and token requests, omit its message, which may quote them."""
+    summary = f"{request.method} {request.rel_url.raw_path} failed"
+    error_type, _, trace = sys.exc_info()
+    if error_type is None or not is_sensitive_path(request.path):
+        log.exception("%s", summary)
         return
     frames = "".join(traceback.format_tb(trace))
-    log.error("%s\nTraceback (most recent call last):\n%s%s: <message not shown>", what, frames, kind.__name__)
+    log.error("%s\nTraceback (most recent call last):\n%s%s: <message not shown>", summary, frames, error_type.__name__)
 
 
 log = logging.getLogger(__name__)
@@ -75,7 +72,7 @@ class AuditSink(Protocol):
 
 
 class _RequestInfoHolder:
-    """What a request is about, once it is known that there is such a thing."""
+    """Holder that passes a request's parsed path to the metrics, once the path is known to be served."""
 
     __slots__ = ("info",)
 
@@ -84,22 +81,24 @@ class _RequestInfoHolder:
 
 
 def body_too_large(maximum: int) -> ApiError:
-    """In upstream's words; where it is not upstream's bound, with the option that has set it."""
+    """Build upstream's 413 for an oversized body, naming the option if the limit is not the default."""
     option = flag_name("max_request_body_bytes")
-    more = "" if maximum == DEFAULT_LIMITS.max_request_body_bytes else f" ({option})"
-    return errors.too_large(f"Request entity too large: limit is {maximum}{more}", option)
+    suffix = "" if maximum == DEFAULT_LIMITS.max_request_body_bytes else f" ({option})"
+    return errors.too_large(f"Request entity too large: limit is {maximum}{suffix}", option)
 
 
 class ApiHandler:
+    """The top-level handler for all requests to the API server."""
+
     def __init__(
         self,
         registry: Registry,
         broadcaster: WatchBroadcaster,
         authenticator: Authenticator,
-        documents: NonResourceHandler,
+        non_resource_handler: NonResourceHandler,
         limits: Limits = DEFAULT_LIMITS,
         rejections: RejectionCounter | None = None,
-        traffic: RequestMetrics | None = None,
+        request_metrics: RequestMetrics | None = None,
         inflight: InflightLimiter | None = None,
         *,
         middleware: Sequence[Middleware] = (),
@@ -108,12 +107,12 @@ class ApiHandler:
         """Build the handler chain. The first item of `middleware` is the outermost."""
         self._registry = registry
         self._authenticator = authenticator
-        self._non_resource_handler = documents
+        self._non_resource_handler = non_resource_handler
         self.rejections = rejections or RejectionCounter()
         self.streams = StreamTracker(limits, self.rejections)
         self._resource_handler = ResourceHandler(registry, broadcaster, self.streams, authenticator.tokens)
         self.inflight = inflight or InflightLimiter(limits)
-        self._request_metrics = traffic or RequestMetrics()
+        self._request_metrics = request_metrics or RequestMetrics()
         self._audit = audit
         self._max_body_bytes = limits.max_request_body_bytes
         self._chain: HandlerFunc = lambda context, accept: self.inflight.run(context, accept, self._handle_resource)
@@ -121,10 +120,10 @@ class ApiHandler:
             self._chain = wrap(self._chain)
 
     async def __call__(self, request: web.BaseRequest) -> web.StreamResponse:
-        accept, about, begun = request.headers.get("Accept", ""), _RequestInfoHolder(), stopwatch()
+        accept, holder, started = request.headers.get("Accept", ""), _RequestInfoHolder(), stopwatch()
         try:
             try:
-                response = await self._dispatch(request, accept, about)
+                response = await self._dispatch(request, accept, holder)
             except ApiError as error:
                 if request.writer.output_size:
                     raise
@@ -140,17 +139,17 @@ class ApiHandler:
             if request.writer.output_size and request.transport is not None:
                 # The response has started, so only a closed connection can show the client that it is incomplete.
                 request.transport.abort()
-            message = "the simulator failed on this request; its log says where"
+            message = "internal error in the simulator; see its log for details"
             response = self._error_response(ApiError(503, "ServiceUnavailable", message), "")
-        self._request_metrics.record(about.info, request.method, response.status, stopwatch() - begun)
+        self._request_metrics.record(holder.info, request.method, response.status, stopwatch() - started)
         return response
 
     def _error_response(self, error: ApiError, accept: str) -> web.Response:
         self.rejections.record(error)
-        form = negotiation.negotiate_error(accept)
-        return build_response(status_body(error), error.code, form.content_type, (), error.headers)
+        response_format = negotiation.negotiate_error(accept)
+        return build_response(status_body(error), error.code, response_format.content_type, (), error.headers)
 
-    async def _dispatch(self, request: web.BaseRequest, accept: str, about: _RequestInfoHolder) -> web.StreamResponse:
+    async def _dispatch(self, request: web.BaseRequest, accept: str, holder: _RequestInfoHolder) -> web.StreamResponse:
         target = request.rel_url.raw_path_qs
         path, _, raw_query = target.partition("?")
         query = paths.parse_query(raw_query)
@@ -165,7 +164,7 @@ class ApiHandler:
         authorize(authorizer, user, attributes)
         if info.kind != "resource":
             if info.kind != "other":
-                about.info = info
+                holder.info = info
             return self._handle_non_resource(request, info, query, accept)
         if request.method == "HEAD":
             return build_response(b"", 405)
@@ -173,10 +172,10 @@ class ApiHandler:
             reject_aggregated(self._registry.store, info)
             return plain_not_found()
         context = RequestContext(request, info, query, user, paths.resolve(self._registry.table, info))
-        about.info = info
-        old = deprecation_warning(context.resource_type)
-        told = [] if old is None else [old]
-        for text in told:
+        holder.info = info
+        deprecation = deprecation_warning(context.resource_type)
+        warnings = [] if deprecation is None else [deprecation]
+        for text in warnings:
             context.stream_headers.add(*warning_header(text))
         try:
             authorize_create_on_update(self._registry, context)
@@ -186,11 +185,11 @@ class ApiHandler:
                 await self._registry.store.wait_until_durable(self._registry.store.revision)
             error.headers = (
                 *error.headers,
-                *map(warning_header, dict.fromkeys((*told, *context.warnings, *error.warnings))),
+                *map(warning_header, dict.fromkeys((*warnings, *context.warnings, *error.warnings))),
             )
             raise
-        if (told or context.stale_reason) and not response.prepared:
-            for text in filter(None, (*told, context.stale_reason)):
+        if (warnings or context.stale_reason) and not response.prepared:
+            for text in filter(None, (*warnings, context.stale_reason)):
                 response.headers.add(*warning_header(text))
         return response
 
@@ -210,15 +209,13 @@ class ApiHandler:
                     await self._audit.record(context, response.status, response)
                 return response
 
-    # what is not about resources
-
     def _handle_non_resource(
         self, request: web.BaseRequest, info: RequestInfo, query: Query, accept: str
     ) -> web.Response:
         address, key = self._non_resource_handler.discovery.address, self._registry.signing_key
-        found = openid.serve_document(info.path, request.method, address, key)
-        if found is not None:
-            return found
+        document = openid.serve_document(info.path, request.method, address, key)
+        if document is not None:
+            return document
         if info.kind == "other" or (info.kind == "discovery" and paths.not_found_is_plain(self._registry.table, info)):
             reject_aggregated(self._registry.store, info)
             return plain_not_found()

@@ -1,4 +1,4 @@
-"""TLS: contexts from given files, or from a certificate authority of our own (`certificate_authority`)."""
+"""Build the server's TLS context from certificate files or a self-signed CA."""
 
 from __future__ import annotations
 
@@ -17,41 +17,43 @@ if TYPE_CHECKING:
 
 
 def context_from_files(cert: Path, key: Path) -> tuple[ssl.SSLContext, bytes]:
-    """(server context, the certificates in PEM for the kubeconfig); OptionError where the files cannot be used."""
+    """Return a server context and the PEM chain for the kubeconfig, or raise OptionError for unusable files."""
     chain = _read_pem("--tls-cert", cert, b"CERTIFICATE-----", "certificate")
     _read_pem("--tls-key", key, b"PRIVATE KEY-----", "private key")
     warn_if_world_readable("--tls-key", key)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 
-    def refuse_password() -> str:
-        raise OptionError(f"--tls-key {key}: it is encrypted, which is not supported")
+    def reject_password() -> str:
+        raise OptionError(f"--tls-key {key}: encrypted keys are not supported")
 
     try:
-        context.load_cert_chain(cert, key, refuse_password)
+        context.load_cert_chain(cert, key, reject_password)
     except ssl.SSLError as error:
-        other = error.reason == "KEY_VALUES_MISMATCH"
-        reason = "the key is of another certificate" if other else "they are damaged"
+        mismatch = error.reason == "KEY_VALUES_MISMATCH"
+        reason = "the key does not match the certificate" if mismatch else "the certificate or key is malformed"
         raise OptionError(f"--tls-cert {cert}, --tls-key {key}: {reason}") from error
     return context, chain
 
 
-def _read_pem(option: str, path: Path, marker: bytes, what: str) -> bytes:
-    """The content of a file that must hold something in PEM."""
+def _read_pem(option: str, path: Path, marker: bytes, description: str) -> bytes:
+    """Read a PEM file, raising OptionError if it is unreadable or does not contain `marker`."""
     try:
         content = path.read_bytes()
     except OSError as error:
         raise OptionError(f"{option} {path}: {error.strerror}") from error
     if marker not in content:
-        raise OptionError(f"{option} {path}: no {what} in it (PEM)")
+        raise OptionError(f"{option} {path}: no PEM-encoded {description} found")
     return content
 
 
 def self_signed_context(
     hosts: Sequence[str], now: float, authority: CertificateAuthority | None = None
 ) -> tuple[ssl.SSLContext, bytes]:
-    """(server context, the authority's certificate in PEM), good for a year; the authority is made up unless given.
+    """Return a server context with a newly issued certificate, and the CA certificate in PEM.
 
-    hosts: names and addresses for which the server's certificate is good besides the usual ones.
+    Args:
+        hosts: Additional hostnames and IP addresses for the certificate.
+        authority: The CA that signs the certificate. By default, a new one is generated.
     """
     from kube32_sim.apiserver.server.certificate_authority import generate_ca, issue_server_certificate
 

@@ -1,7 +1,7 @@
-"""Where a server with TLS listens: handshakes that fail are told in the log, and plain HTTP is told what it came to.
+"""Accept TLS connections, log failed handshakes and send a helpful error to plain HTTP clients.
 
-The event loop's own servers end both without a word, and let nobody see whose they were: so accepted sockets are taken
-from it before anything is read, looked at, and given back for TLS (`connect_accepted_socket`).
+The event loop's TLS server drops both silently and does not expose the peer. This module therefore takes over each
+accepted socket, peeks at its first bytes and hands it back with `connect_accepted_socket`.
 """
 
 from __future__ import annotations
@@ -22,18 +22,16 @@ from kube32_sim.apiserver.filters.rejections import LogRateLimiter
 
 log = logging.getLogger(__name__)
 
-HANDSHAKE_TIMEOUT = 60.0
-"""Seconds for a client to begin TLS, and again to end its handshake (the event loop's default)."""
+HANDSHAKE_TIMEOUT = 60.0  # seconds to start the handshake, and again to finish it
 _HTTP_REQUEST_LINE = re.compile(rb"(?:GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS|TRACE|CONNECT|PRI) ")
 PLAIN_HTTP_RESPONSE = b"HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n"
-"""As Go's net/http answers."""
-_MAX_DRAIN_BYTES = 1 << 16
-"""Bytes of a plain request that are read, so that the end of the connection does not overtake the answer."""
+"""The response that Go's net/http sends."""
+_MAX_DRAIN_BYTES = 1 << 16  # closing with unread data would reset the connection and lose the response
 _UNTRUSTED_CERT_ALERTS = ("UNKNOWN_CA", "BAD_CERTIFICATE", "CERTIFICATE_UNKNOWN")
 
 
 class TlsSite(web.TCPSite):
-    """As aiohttp's, in the place of one with `ssl_context`."""
+    """Replacement for aiohttp's `TCPSite(ssl_context=...)` that logs failed handshakes."""
 
     def __init__(self, runner: web.ServerRunner, host: str, port: int, context: ssl.SSLContext, backlog: int) -> None:
         super().__init__(runner, host, port, backlog=backlog, reuse_address=True)
@@ -55,69 +53,69 @@ class TlsSite(web.TCPSite):
         if self._handshakes:
             await asyncio.wait(self._handshakes)
 
-    def accept(self, accepted: socket.socket) -> None:
-        task = asyncio.get_running_loop().create_task(self._handshake(accepted), name="TLS handshake")
+    def accept(self, sock: socket.socket) -> None:
+        task = asyncio.get_running_loop().create_task(self._handshake(sock), name="TLS handshake")
         self._handshakes.add(task)
         task.add_done_callback(self._handshakes.discard)
 
-    async def _handshake(self, accepted: socket.socket) -> None:
-        peer, taken = "", False
+    async def _handshake(self, sock: socket.socket) -> None:
+        peer, handed_off = "", False
         try:
-            peer = _format_address(accepted.getpeername())
+            peer = _format_address(sock.getpeername())
             async with asyncio.timeout(HANDSHAKE_TIMEOUT):
-                begun = await _peek(accepted)
-            if _HTTP_REQUEST_LINE.match(begun):
-                self._log_failure("it speaks plain HTTP; the address of this server begins with https://", peer)
-                _reject_plain_http(accepted)
-            elif begun:
+                first_bytes = await _peek(sock)
+            if _HTTP_REQUEST_LINE.match(first_bytes):
+                self._log_failure("the client sent plain HTTP; use an https:// URL", peer)
+                _reject_plain_http(sock)
+            elif first_bytes:
                 await asyncio.get_running_loop().connect_accepted_socket(
-                    self._factory, accepted, ssl=self._context, ssl_handshake_timeout=HANDSHAKE_TIMEOUT
+                    self._factory, sock, ssl=self._context, ssl_handshake_timeout=HANDSHAKE_TIMEOUT
                 )
-                taken = True
+                handed_off = True
         except ssl.SSLError as error:
             self._log_failure(_format_handshake_error(error), peer)
-        except OSError as error:  # it has gone, or is too slow: whoever looks whether a port is open does that
-            log.debug("no TLS with %s: %s", peer, error)
+        except OSError as error:  # disconnects and timeouts are normal for port probes
+            log.debug("TLS handshake error from %s: %s", peer, error)
         finally:
-            if not taken:
-                accepted.close()
+            if not handed_off:
+                sock.close()
 
     def _log_failure(self, reason: str, peer: str) -> None:
-        more = self._log_limiter.more(reason)
-        if more is not None:
-            besides = f" ({more} more since this was last told)" if more else ""
-            log.warning("no TLS with %s: %s%s", peer, reason, besides)
+        suppressed = self._log_limiter.acquire(reason)
+        if suppressed is not None:
+            suffix = f" ({suppressed} similar messages suppressed)" if suppressed else ""
+            log.warning("TLS handshake error from %s: %s%s", peer, reason, suffix)
 
 
 class _AcceptProtocol(asyncio.Protocol):
-    """Takes the socket of a connection that was accepted; nothing of it has been read."""
+    """Protocol that passes an accepted socket to `TlsSite` before any data is read."""
 
     def __init__(self, site: TlsSite) -> None:
         self._site = site
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         try:
-            accepted = socket.socket(fileno=os.dup(transport.get_extra_info("socket").fileno()))
+            sock = socket.socket(fileno=os.dup(transport.get_extra_info("socket").fileno()))
         except OSError as error:  # no file descriptors left
-            log.error("a connection cannot be taken: %s", error)
+            log.error("failed to accept a connection: %s", error)
         else:
-            accepted.setblocking(False)
-            self._site.accept(accepted)
-        transport.close()  # of the first descriptor; the connection goes on by the other
+            sock.setblocking(False)
+            self._site.accept(sock)
+        transport.close()  # the duplicate descriptor keeps the connection open
 
 
-async def _peek(accepted: socket.socket) -> bytes:
-    """The first bytes that a client sends, which stay where they are; b"" where it ends the connection."""
+async def _peek(sock: socket.socket) -> bytes:
+    """Return a client's first bytes without consuming them, or b"" if it disconnects."""
     loop = asyncio.get_running_loop()
     while True:
         with suppress(BlockingIOError):
-            return accepted.recv(8, socket.MSG_PEEK)
+            return sock.recv(8, socket.MSG_PEEK)
         readable: asyncio.Future[None] = loop.create_future()
-        loop.add_reader(accepted, _resolve_future, readable)
+        loop.add_reader(sock, _resolve_future, readable)
         try:
             await readable
         finally:
-            loop.remove_reader(accepted)
+            loop.remove_reader(sock)
 
 
 def _resolve_future(readable: asyncio.Future[None]) -> None:
@@ -125,20 +123,20 @@ def _resolve_future(readable: asyncio.Future[None]) -> None:
         readable.set_result(None)
 
 
-def _reject_plain_http(accepted: socket.socket) -> None:
+def _reject_plain_http(sock: socket.socket) -> None:
     with suppress(BlockingIOError):
-        accepted.recv(_MAX_DRAIN_BYTES)
-    accepted.send(PLAIN_HTTP_RESPONSE)
-    accepted.shutdown(socket.SHUT_WR)
+        sock.recv(_MAX_DRAIN_BYTES)
+    sock.send(PLAIN_HTTP_RESPONSE)
+    sock.shutdown(socket.SHUT_WR)
 
 
 def _format_handshake_error(error: ssl.SSLError) -> str:
-    """One of a few texts, without what a client says."""
+    """Describe a handshake error without including any text supplied by the client."""
     if isinstance(error, ssl.SSLCertVerificationError):
-        return f"its certificate is not good here: {error.verify_message} (--client-ca-file)"
-    reason = error.reason or "the connection has ended"
+        return f"the client certificate is invalid: {error.verify_message} (--client-ca-file)"
+    reason = error.reason or "the connection was closed"
     if any(word in reason for word in _UNTRUSTED_CERT_ALERTS):
-        return "it does not trust the certificate of this server"
+        return "the client does not trust the server certificate"
     return reason.lower().replace("_", " ")
 
 

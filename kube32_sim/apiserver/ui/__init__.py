@@ -1,8 +1,7 @@
-"""The page at /ui/: a few files as they lie in the package, for whoever opens a browser.
+"""Serve the static files of the web UI at /ui/.
 
-They hold no data and no secrets, so nobody has to show who he is to get them; what the page shows it asks the API for,
-as its reader.  They are read when the first of them is asked for, and all paths there are come from that, so a path
-leads to one of them or nowhere.
+The files contain no cluster data, so they need no authentication; the page calls the API with the user's credentials.
+They are loaded into a dictionary on first use, so request paths never reach the file system.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ CONTENT_SECURITY_POLICY = (
     "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
     "require-trusted-types-for 'script'; trusted-types 'none'"
 )
-"""What the page may do: load its own files and ask this server.  No text can become markup or a script in it."""
+"""Restricts the page to its own files and this server, and prevents strings from being parsed as HTML or script."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,15 +41,15 @@ class _StaticFile:
 
 @cache
 def load_files() -> dict[str, _StaticFile]:
-    """All files by their paths."""
-    found = {}
+    """Load all static files, keyed by URL path."""
+    files = {}
     for path in sorted(STATIC_DIR.iterdir()):
         if path.suffix in _CONTENT_TYPES:
             content = path.read_bytes()
             etag = f'"{hashlib.sha256(content).hexdigest()[:32]}"'
             name = "" if path.name == "index.html" else path.name
-            found[f"{ROOT}/{name}"] = _StaticFile(content, _CONTENT_TYPES[path.suffix], etag)
-    return found
+            files[f"{ROOT}/{name}"] = _StaticFile(content, _CONTENT_TYPES[path.suffix], etag)
+    return files
 
 
 def is_ui_path(path: str) -> bool:
@@ -58,11 +57,11 @@ def is_ui_path(path: str) -> bool:
 
 
 def serve_file(request: web.BaseRequest, path: str) -> web.Response:
-    """The answer to a request for a path below /ui; raises ApiError 405 for methods that do not read."""
+    """Serve a path under /ui, raising a 405 for methods other than GET and HEAD."""
     if request.method not in ("GET", "HEAD"):
         raise method_not_allowed()
     if path == ROOT:
-        return web.Response(status=308, headers={"Location": "ui/"})  # relative: a proxy may have it elsewhere
+        return web.Response(status=308, headers={"Location": "ui/"})  # relative, to work behind a proxy
     file = load_files().get(path)
     if file is None:
         return plain_not_found()
@@ -71,10 +70,12 @@ def serve_file(request: web.BaseRequest, path: str) -> web.Response:
         "Content-Security-Policy": CONTENT_SECURITY_POLICY,
         "Referrer-Policy": "no-referrer",
         "Cross-Origin-Opener-Policy": "same-origin",
-        "Cache-Control": "no-cache",  # kept, and asked for anew: another version may serve here tomorrow
+        "Cache-Control": "no-cache",  # always revalidate, in case the server was upgraded
         "ETag": file.etag,
     }
-    asked = request.headers.get("If-None-Match", "")
-    if asked.strip() == "*" or file.etag in (one.strip().removeprefix("W/") for one in asked.split(",")):
+    if_none_match = request.headers.get("If-None-Match", "")
+    if if_none_match.strip() == "*" or file.etag in (
+        tag.strip().removeprefix("W/") for tag in if_none_match.split(",")
+    ):
         return web.Response(status=304, headers=headers)
     return web.Response(body=file.content, headers=headers)

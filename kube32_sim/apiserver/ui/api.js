@@ -1,9 +1,9 @@
-// Requests to the server that the page is of.
+// HTTP client for the API server that serves this page.
 
-const TOKEN = "kube32-sim-token";
+const TOKEN_KEY = "kube32-sim-token";
 export const BASE = new URL("..", document.baseURI);
 
-export class Refused extends Error {
+export class ApiError extends Error {
   constructor(code, message, reason) {
     super(message);
     this.code = code;
@@ -11,44 +11,44 @@ export class Refused extends Error {
   }
 }
 
-/** Where an answer did not come at all, fetch throws TypeError; where one came that is a failure, this throws Refused. */
+/** Requests throw ApiError for error responses, and TypeError for network failures. */
 export class Api {
   constructor() {
-    this.token = sessionStorage.getItem(TOKEN) ?? "";
+    this.token = sessionStorage.getItem(TOKEN_KEY) ?? "";
   }
 
   setToken(token) {
     this.token = token;
-    if (token) sessionStorage.setItem(TOKEN, token);
-    else sessionStorage.removeItem(TOKEN);
+    if (token) sessionStorage.setItem(TOKEN_KEY, token);
+    else sessionStorage.removeItem(TOKEN_KEY);
   }
 
   async open(method, path, { query = {}, body, type = "application/json", signal } = {}) {
     const url = new URL(path, BASE);
-    url.search = new URLSearchParams({ ...query, pretty: "0" }); // browsers are sent JSON for people otherwise
+    url.search = new URLSearchParams({ ...query, pretty: "0" }); // browsers get indented JSON by default
     const headers = { Accept: "application/json" };
     if (this.token) headers.Authorization = `Bearer ${this.token}`;
     if (body !== undefined) headers["Content-Type"] = type;
     const response = await fetch(url, { method, headers, body, signal, cache: "no-store", credentials: "omit" });
-    if (!response.ok) throw await refusal(response);
+    if (!response.ok) throw await readError(response);
     return response;
   }
 
-  async ask(method, path, options) {
+  async request(method, path, options) {
     return (await this.open(method, path, options)).json();
   }
 
   send(method, path, object, type) {
-    return this.ask(method, path, { body: JSON.stringify(object), type });
+    return this.request(method, path, { body: JSON.stringify(object), type });
   }
 }
 
-async function refusal(response) {
+async function readError(response) {
   let status = {};
   try {
     status = await response.json();
   } catch {
-    // something between us and the server has answered
+    // The body is not JSON, so the response probably came from a proxy.
   }
-  return new Refused(response.status, status.message || `the server answered ${response.status}`, status.reason ?? "");
+  return new ApiError(response.status, status.message || `The server returned HTTP ${response.status}`, status.reason ?? "");
 }

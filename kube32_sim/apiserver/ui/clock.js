@@ -1,18 +1,18 @@
-// The cluster's clock: what time it is there, and moving it on where it is virtual.
+// Display the cluster's time and advance a virtual clock.
 
-import { $, say } from "./dom.js";
+import { $, setText } from "./dom.js";
 
 const PATH = "apis/sim.kube32.io/v1alpha1/clocks/cluster";
-const LOOKED_AT = 1000; // a virtual clock is moved by others, too
+const POLL_INTERVAL_MS = 1000; // other clients can also advance a virtual clock
 
 export class Clock {
-  constructor(api, complain) {
+  constructor(api, showError) {
     this.api = api;
-    this.complain = complain;
+    this.showError = showError;
     this.mode = "";
-    this.told = 0; // milliseconds since 1970, when last asked
-    this.at = 0; // and when that was, by the page's own time
-    this.asked = 0;
+    this.clusterTime = 0; // cluster time at the last sync, in Unix milliseconds
+    this.syncedAt = 0; // performance.now() at the last sync
+    this.polledAt = 0;
     for (const button of document.querySelectorAll("[data-advance]")) {
       button.addEventListener("click", () => this.advance(button.dataset.advance));
     }
@@ -22,60 +22,60 @@ export class Clock {
     });
   }
 
-  /** Milliseconds since 1970 in the cluster; 0 while that is not known. */
+  /** Return the cluster time in Unix milliseconds, or 0 before the first sync. */
   now() {
-    if (!this.told) return 0;
-    return this.mode === "Virtual" ? this.told : this.told + (performance.now() - this.at);
+    if (!this.clusterTime) return 0;
+    return this.mode === "Virtual" ? this.clusterTime : this.clusterTime + (performance.now() - this.syncedAt);
   }
 
-  async look() {
-    if (this.asking) return;
-    this.asking = true;
+  async refresh() {
+    if (this.polling) return;
+    this.polling = true;
     try {
-      this.take((await this.api.ask("GET", PATH)).status);
+      this.applyStatus((await this.api.request("GET", PATH)).status);
     } catch {
-      // the watches say what is wrong
+      // The watches already report connection errors.
     } finally {
-      this.asking = false;
-      this.asked = performance.now();
+      this.polling = false;
+      this.polledAt = performance.now();
     }
   }
 
-  /** Something has happened: a virtual clock may have moved. */
-  stir() {
-    if (this.mode === "Virtual" && performance.now() - this.asked > 100) this.look();
+  /** Refresh a virtual clock after a watch event, which may mean that it was advanced. */
+  refreshIfVirtual() {
+    if (this.mode === "Virtual" && performance.now() - this.polledAt > 100) this.refresh();
   }
 
   tick() {
-    if (this.mode === "Virtual" && performance.now() - this.asked > LOOKED_AT) this.look();
+    if (this.mode === "Virtual" && performance.now() - this.polledAt > POLL_INTERVAL_MS) this.refresh();
     this.draw();
   }
 
-  take(status) {
+  applyStatus(status) {
     this.mode = status.mode;
-    this.told = Date.parse(status.now);
-    this.at = performance.now();
+    this.clusterTime = Date.parse(status.now);
+    this.syncedAt = performance.now();
     this.draw();
   }
 
   draw() {
-    if (!this.told) return;
+    if (!this.clusterTime) return;
     const time = new Date(this.now()).toISOString();
-    say($("now"), `${time.slice(0, 10)} ${time.slice(11, 19)} UTC`);
+    setText($("now"), `${time.slice(0, 10)} ${time.slice(11, 19)} UTC`);
     $("now").dateTime = time;
-    say($("mode"), this.mode === "Virtual" ? "virtual clock" : "real clock");
+    setText($("mode"), this.mode === "Virtual" ? "virtual clock" : "real clock");
     $("advance").hidden = this.mode !== "Virtual";
   }
 
   async advance(duration) {
-    say($("advanced"), `moving on ${duration} …`);
+    setText($("advanced"), `Advancing by ${duration}…`);
     try {
       const body = { apiVersion: "sim.kube32.io/v1alpha1", kind: "ClockAdvance", spec: { duration } };
-      this.take((await this.api.send("POST", `${PATH}/advance`, body)).status);
-      say($("advanced"), `moved on ${duration}`);
+      this.applyStatus((await this.api.send("POST", `${PATH}/advance`, body)).status);
+      setText($("advanced"), `Advanced by ${duration}`);
     } catch (error) {
-      say($("advanced"), "");
-      this.complain(error.message);
+      setText($("advanced"), "");
+      this.showError(error.message);
     }
   }
 }

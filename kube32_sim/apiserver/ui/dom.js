@@ -1,6 +1,6 @@
-// Making elements.  Whatever comes from outside is put into the page as text: nothing here, or anywhere, parses it.
+// DOM helpers. Server data is always inserted as text and never parsed as HTML.
 
-/** h("p", { class: "a", onclick: f, "aria-label": "b" }, "text", child) */
+/** Create an element, as in h("p", { class: "hint", onclick: handler }, "text", child). */
 export function h(tag, attributes = {}, ...children) {
   const element = document.createElement(tag);
   for (const [name, value] of Object.entries(attributes)) {
@@ -13,8 +13,8 @@ export function h(tag, attributes = {}, ...children) {
 
 export const $ = (id) => document.getElementById(id);
 
-/** Set a text where it is another one. */
-export function say(element, text) {
+/** Set an element's text only if it has changed. */
+export function setText(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }
 
@@ -22,21 +22,21 @@ export function set(element, name, value) {
   if (element.getAttribute(name) !== value) element.setAttribute(name, value);
 }
 
-/** Make the children of an element these, touching only what is another one; each has a key. */
-export function sync(parent, keys, make, update) {
-  const there = (parent.made ??= new Map());
-  const wanted = new Set(keys);
-  for (const [key, element] of there) {
-    if (wanted.has(key)) continue;
+/** Reconcile an element's children with a list of keys, reusing existing elements. */
+export function sync(parent, keys, create, update) {
+  const existing = (parent.childrenByKey ??= new Map());
+  const desired = new Set(keys);
+  for (const [key, element] of existing) {
+    if (desired.has(key)) continue;
     element.remove();
-    there.delete(key);
+    existing.delete(key);
   }
-  let place = parent.firstElementChild;
+  let cursor = parent.firstElementChild;
   for (const key of keys) {
-    let element = there.get(key);
-    if (!element) there.set(key, (element = make(key)));
+    let element = existing.get(key);
+    if (!element) existing.set(key, (element = create(key)));
     update?.(element, key);
-    if (element === place) place = place.nextElementSibling;
-    else parent.insertBefore(element, place);
+    if (element === cursor) cursor = cursor.nextElementSibling;
+    else parent.insertBefore(element, cursor);
   }
 }

@@ -1,145 +1,145 @@
-// The page: three watches feed the state, and what they change is drawn with the next frame.
+// Entry point. Watches update the state, and changes are rendered in the next animation frame.
 
 import { Api } from "./api.js";
 import { Boards } from "./boards.js";
 import { Clock } from "./clock.js";
-import { $, h, say, set } from "./dom.js";
+import { $, h, setText, set } from "./dom.js";
 import { Panels } from "./panels.js";
 import { Preview } from "./preview.js";
 import { State } from "./state.js";
 import { setUpTheme } from "./theme.js";
-import { InTurns } from "./turns.js";
+import { ExclusiveWatch } from "./exclusive-watch.js";
 import { Watch } from "./watch.js";
 
-const HIDDEN_FOR = 2000; // a browser has few connections to one server: a page that nobody sees holds none
-const PROBLEM_SHOWN = 12_000;
+const PAUSE_DELAY_MS = 2000; // hidden pages close their watches, because browsers limit connections per server
+const ERROR_DISPLAY_MS = 12_000;
 
 setUpTheme();
 const api = new Api();
-const clock = new Clock(api, complain);
+const clock = new Clock(api, showError);
 const dirty = { all: false, waiting: false, events: false, nodes: new Set() };
-const state = new State(changed);
-const boards = new Boards(state, api, complain);
+const state = new State(onChange);
+const boards = new Boards(state, api, showError);
 const panels = new Panels(state, clock);
 new Preview(api);
 
-// drawing
+// Rendering
 
 let frame = 0;
 
-function changed(what, name) {
-  if (what === "node") dirty.nodes.add(name);
-  else dirty[what] = true;
+function onChange(kind, name) {
+  if (kind === "node") dirty.nodes.add(name);
+  else dirty[kind] = true;
   frame ||= requestAnimationFrame(draw);
-  clock.stir();
+  clock.refreshIfVirtual();
 }
 
 function draw() {
   frame = 0;
   if (dirty.all || ($("only").value !== "all" && dirty.nodes.size)) boards.draw();
   else for (const name of dirty.nodes) boards.update(name);
-  if (dirty.all || dirty.waiting) panels.drawWaiting();
+  if (dirty.all || dirty.waiting) panels.drawPending();
   if (dirty.all || dirty.events) panels.drawEvents();
   if (dirty.all || dirty.waiting || dirty.nodes.size) panels.drawTotals();
   dirty.all = dirty.waiting = dirty.events = false;
   dirty.nodes.clear();
 }
 
-function complain(text) {
+function showError(text) {
   const problem = h("p", {}, text);
   $("problems").append(problem);
-  setTimeout(() => problem.remove(), PROBLEM_SHOWN);
+  setTimeout(() => problem.remove(), ERROR_DISPLAY_MS);
 }
 
-// following
+// Watches
 
-const followed = { nodes: "connecting", pods: "connecting", events: "connecting" };
+const watchStates = { nodes: "connecting", pods: "connecting", events: "connecting" };
 const details = {};
 const watches = [
   watch("nodes", (items) => state.listNodes(items), (type, object) => state.nodeEvent(type, object)),
   watch("pods", (items) => state.listPods(items), (type, object) => state.podEvent(type, object)),
-  new InTurns(watch("events", (items) => state.listEvents(items), (type, object) => state.eventEvent(type, object))),
+  new ExclusiveWatch(watch("events", (items) => state.listEvents(items), (type, object) => state.eventEvent(type, object))),
 ];
 
 function watch(plural, list, event) {
   return new Watch(api, `api/v1/${plural}`, {
     list,
     event,
-    state(now, detail) {
-      const before = followed[plural];
-      followed[plural] = now;
+    state(status, detail) {
+      const before = watchStates[plural];
+      watchStates[plural] = status;
       details[plural] = detail;
-      if (now === "live" && before !== "live" && plural === "nodes") clock.look();
+      if (status === "live" && before !== "live" && plural === "nodes") clock.refresh();
       drawConnection();
     },
   });
 }
 
 function drawConnection() {
-  const all = Object.keys(followed);
-  const refused = all.filter((one) => followed[one] === "refused");
-  const lost = all.filter((one) => followed[one] === "lost");
-  let [now, text] = ["connecting", "Connecting …"];
-  if (paused) [now, text] = ["paused", "Paused"];
-  else if (lost.length) [now, text] = ["lost", `Disconnected, trying again${patience(lost)}`];
-  else if (refused.length) [now, text] = ["refused", `Not allowed: ${refused.join(", ")}`];
-  else if (all.every((one) => followed[one] === "live")) [now, text] = ["live", "Live"];
-  set(document.body, "data-connection", now);
-  say($("connection"), text);
-  const told = [...new Set(refused.map((one) => details[one].message))].join("\n");
-  $("access").hidden = !refused.length && !api.token;
-  say($("access-told"), refused.length ? told : "A token is in use, for as long as this tab is open.");
-  $("token-form").hidden = !refused.length;
+  const all = Object.keys(watchStates);
+  const denied = all.filter((resource) => watchStates[resource] === "denied");
+  const lost = all.filter((resource) => watchStates[resource] === "lost");
+  let [status, text] = ["connecting", "Connecting…"];
+  if (paused) [status, text] = ["paused", "Paused"];
+  else if (lost.length) [status, text] = ["lost", `Disconnected, retrying${formatRetryDelay(lost)}`];
+  else if (denied.length) [status, text] = ["denied", `Access denied: ${denied.join(", ")}`];
+  else if (all.every((resource) => watchStates[resource] === "live")) [status, text] = ["live", "Live"];
+  set(document.body, "data-connection", status);
+  setText($("connection"), text);
+  const messages = [...new Set(denied.map((resource) => details[resource].message))].join("\n");
+  $("access").hidden = !denied.length && !api.token;
+  setText($("access-status"), denied.length ? messages : "Signed in with a token until this tab is closed.");
+  $("token-form").hidden = !denied.length;
   $("forget").hidden = !api.token;
 }
 
-/** Said once a try, so that nobody is read a count-down. */
-function patience(lost) {
-  const seconds = Math.round((Math.max(...lost.map((one) => details[one])) - Date.now()) / 1000);
+/** Format the retry delay. It is not a live countdown, which screen readers would keep announcing. */
+function formatRetryDelay(lost) {
+  const seconds = Math.round((Math.max(...lost.map((resource) => details[resource])) - Date.status()) / 1000);
   return seconds > 1 ? ` in ${seconds} s` : "";
 }
 
-function begin() {
-  for (const one of watches) one.start();
+function startWatches() {
+  for (const watcher of watches) watcher.start();
 }
 
 let paused = false;
-let hiding = 0;
+let pauseTimer = 0;
 document.addEventListener("visibilitychange", () => {
-  clearTimeout(hiding);
+  clearTimeout(pauseTimer);
   if (document.hidden) {
-    hiding = setTimeout(() => {
+    pauseTimer = setTimeout(() => {
       paused = true;
-      for (const one of watches) one.stop();
+      for (const watcher of watches) watcher.stop();
       drawConnection();
-    }, HIDDEN_FOR);
+    }, PAUSE_DELAY_MS);
   } else if (paused) {
     paused = false;
-    begin();
+    startWatches();
   }
 });
-addEventListener("online", begin);
-addEventListener("pagehide", () => watches.forEach((one) => one.stop())); // else a page that is kept keeps connections
-addEventListener("pageshow", (event) => event.persisted && begin());
+addEventListener("online", startWatches);
+addEventListener("pagehide", () => watches.forEach((watcher) => watcher.stop())); // cached pages would hold connections
+addEventListener("pageshow", (event) => event.persisted && startWatches());
 
-// who calls
+// Authentication
 
 $("token-form").addEventListener("submit", (event) => {
   event.preventDefault();
   api.setToken($("token").value.trim());
   $("token").value = "";
-  again();
+  relist();
 });
 $("forget").addEventListener("click", () => {
   api.setToken("");
-  state.forget();
-  again();
+  state.reset();
+  relist();
 });
 
-/** As somebody else: what was seen before says nothing. */
-function again() {
-  for (const one of watches) one.version = "";
-  begin();
+/** List all objects again, because a different user may see different objects. */
+function relist() {
+  for (const watcher of watches) watcher.version = "";
+  startWatches();
 }
 
 setInterval(() => {
@@ -147,4 +147,4 @@ setInterval(() => {
   clock.tick();
   panels.tick();
 }, 1000);
-begin();
+startWatches();

@@ -1,22 +1,22 @@
-// From what somebody pastes to the body of a preview request.  Pure.
+// Build a SchedulingPreview request from pasted manifests.
 //
-// YAML is not read here: the server reads it as it reads every manifest.  The documents become the items of one list, by
-// indenting them, and stay on their lines, so that what the server says of a line can be told of the pasted one.
+// YAML is parsed only by the server. Each document is indented to become a list item. Line breaks are preserved so
+// that line numbers in errors can be mapped back to the pasted text.
 
-const KIND = ["apiVersion: sim.kube32.io/v1alpha1", "kind: SchedulingPreview", "spec:"];
-const MARK = /^---(?=\s|$)/;
-const END = /^\.\.\.(?=\s|$)/;
+const HEADER = ["apiVersion: sim.kube32.io/v1alpha1", "kind: SchedulingPreview", "spec:"];
+const DOCUMENT_START = /^---(?=\s|$)/;
+const DOCUMENT_END = /^\.\.\.(?=\s|$)/;
 
-/** {body, type, offset}; offset: how many lines the body has before the first one of the text. */
+/** Return {body, type, offset}, where offset is the number of lines added before the pasted text. */
 export function previewBody(text, profile) {
   const objects = asJson(text);
   if (objects) {
     const body = { apiVersion: "sim.kube32.io/v1alpha1", kind: "SchedulingPreview", spec: { profile, objects } };
     return { body: JSON.stringify(body), type: "application/json", offset: 0 };
   }
-  const head = [...KIND, `  profile: ${profile}`, "  objects:"];
-  const { lines, ahead } = items(text.replace(/^\uFEFF/, "").split(/\r\n|\r|\n/));
-  return { body: [...head, ...lines].join("\n") + "\n", type: "application/yaml", offset: head.length + ahead };
+  const head = [...HEADER, `  profile: ${profile}`, "  objects:"];
+  const { lines, addedLines } = toListItems(text.replace(/^\uFEFF/, "").split(/\r\n|\r|\n/));
+  return { body: [...head, ...lines].join("\n") + "\n", type: "application/yaml", offset: head.length + addedLines };
 }
 
 function asJson(text) {
@@ -28,15 +28,15 @@ function asJson(text) {
   }
 }
 
-/** Every document as an item of a list; those with nothing in them as comments. */
-function items(lines) {
+/** Convert YAML documents to list items. Empty documents become comments. */
+function toListItems(lines) {
   const documents = [{ mark: null, lines: [] }];
   let closed = false;
   for (const line of lines) {
-    if (MARK.test(line)) {
+    if (DOCUMENT_START.test(line)) {
       documents.push({ mark: line.slice(3), lines: [] });
       closed = false;
-    } else if (END.test(line)) {
+    } else if (DOCUMENT_END.test(line)) {
       documents.at(-1).lines.push("#");
       closed = true;
     } else if (closed && /^%|^\s*(#|$)/.test(line)) {
@@ -45,17 +45,17 @@ function items(lines) {
       documents.at(-1).lines.push(line);
     }
   }
-  const found = [];
+  const output = [];
   for (const { mark, lines: rest } of documents) {
     const empty = [mark ?? "", ...rest].every((line) => /^\s*(#.*)?$/.test(line) || /^%/.test(line));
-    if (mark !== null) found.push(empty ? "#" : `  -${mark || ""}`);
-    else if (!empty) found.push("  -");
-    found.push(...rest.map((line) => (empty ? "#" : `    ${line}`)));
+    if (mark !== null) output.push(empty ? "#" : `  -${mark || ""}`);
+    else if (!empty) output.push("  -");
+    output.push(...rest.map((line) => (empty ? "#" : `    ${line}`)));
   }
-  return { lines: found, ahead: found.length - lines.length };
+  return { lines: output, addedLines: output.length - lines.length };
 }
 
-/** A message of the server about a line of the body, about the line of the text. */
-export function aboutText(message, offset) {
-  return message.replace(/\bline (\d+)/g, (told, line) => (line > offset ? `line ${line - offset}` : told));
+/** Translate line numbers in a server error from the request body to the pasted text. */
+export function adjustLineNumbers(message, offset) {
+  return message.replace(/\bline (\d+)/g, (match, line) => (line > offset ? `line ${line - offset}` : match));
 }

@@ -1,6 +1,6 @@
-// What the page keeps of the objects that it hears of.  Pure: objects of the API in, small records out.
+// Reduce API objects to the records that the page displays.
 
-import { SHOWN, amounts, requestOf } from "./figures.js";
+import { RESOURCES, amounts, podRequests } from "./quantities.js";
 
 export const FAULT = "sim.kube32.io/fault";
 
@@ -16,7 +16,7 @@ export function nodeRecord(node) {
     board: labels["esp32.io/board"] ?? labels["node.kubernetes.io/instance-type"] ?? "",
     chip: "esp32.io/board" in labels,
     words: Object.entries(labels).map(([key, value]) => `${key}=${value}`).join(" "),
-    ready: conditions.find((one) => one.type === "Ready")?.value ?? "Unknown",
+    ready: conditions.find((entry) => entry.type === "Ready")?.value ?? "Unknown",
     conditions,
     taints: (spec.taints ?? []).map(({ key, value = "", effect }) => `${key}${value && "="}${value}:${effect}`),
     cordoned: Boolean(spec.unschedulable),
@@ -27,7 +27,7 @@ export function nodeRecord(node) {
   };
 }
 
-/** Whether the node is a kube32 board. Keep in sync with `reports_free` in api/node_state.py. */
+/** Return whether the node is a kube32 board. Keep in sync with `apis/core/node_state.py`. */
 function reportsFree(labels, status) {
   if ("kube32.io/board" in labels || "esp32.io/board" in labels || labels["kubernetes.io/arch"] === "xtensa") return true;
   const resources = Object.keys({ ...status.allocatable, ...status.capacity });
@@ -41,9 +41,9 @@ export function podRecord(pod) {
   const phase = status.phase ?? "Pending";
   const statuses = [...(status.containerStatuses ?? []), ...(status.initContainerStatuses ?? [])];
   const containers = spec.containers?.length ?? 0;
-  const ready = (status.containerStatuses ?? []).filter((one) => one.ready).length;
+  const ready = (status.containerStatuses ?? []).filter((entry) => entry.ready).length;
   const finished = phase === "Succeeded" || phase === "Failed";
-  const scheduled = (status.conditions ?? []).find((one) => one.type === "PodScheduled");
+  const scheduled = (status.conditions ?? []).find((entry) => entry.type === "PodScheduled");
   return {
     key: `${metadata.namespace}/${metadata.name}`,
     name: metadata.name,
@@ -55,14 +55,14 @@ export function podRecord(pod) {
     tone: tone(metadata, status, phase, ready === containers),
     ready: `${ready}/${containers}`,
     finished,
-    unsettled: phase === "Pending" || statuses.some((one) => one.state?.waiting),
-    waits: !spec.nodeName && !finished,
+    unsettled: phase === "Pending" || statuses.some((entry) => entry.state?.waiting),
+    unscheduled: !spec.nodeName && !finished,
     message: waitingText(spec, scheduled, status),
-    request: requestOf(spec),
+    request: podRequests(spec),
   };
 }
 
-/** What kubectl prints as STATUS. */
+/** Return a short status, similar to kubectl's STATUS column. */
 function statusText(metadata, status, phase) {
   if (metadata.deletionTimestamp) return "Terminating";
   if (status.reason) return status.reason;
@@ -74,8 +74,8 @@ function statusText(metadata, status, phase) {
 }
 
 function tone(metadata, status, phase, allReady) {
-  if (metadata.deletionTimestamp) return "ending";
-  if (phase === "Failed" || (status.containerStatuses ?? []).some((one) => /BackOff|Error/.test(one.state?.waiting?.reason))) {
+  if (metadata.deletionTimestamp) return "terminating";
+  if (phase === "Failed" || (status.containerStatuses ?? []).some((entry) => /BackOff|Error/.test(entry.state?.waiting?.reason))) {
     return "bad";
   }
   if (phase === "Succeeded") return "done";
@@ -83,11 +83,11 @@ function tone(metadata, status, phase, allReady) {
 }
 
 function waitingText(spec, scheduled, status) {
-  if (spec.schedulingGates?.length) return `gated by ${spec.schedulingGates.map((gate) => gate.name).join(", ")}`;
+  if (spec.schedulingGates?.length) return `Blocked by scheduling gates: ${spec.schedulingGates.map((gate) => gate.name).join(", ")}`;
   const scheduler = spec.schedulerName ?? "default-scheduler";
   if (scheduled?.message) return scheduled.message;
   if (status.message) return status.message;
-  return scheduler === "default-scheduler" ? "not looked at yet" : `left to the scheduler ${scheduler}`;
+  return scheduler === "default-scheduler" ? "Waiting to be scheduled" : `Waiting for scheduler ${scheduler}`;
 }
 
 export function eventRecord(event) {
@@ -104,13 +104,13 @@ export function eventRecord(event) {
   };
 }
 
-/** What is free on a node, as the scheduler counts: what it reports, less the pods that the report cannot include. */
-export function freeOf(node, pods) {
+/** Return a node's allocatable resources minus the pods that they do not already account for. */
+export function freeResources(node, pods) {
   const free = [...node.reported];
   for (const pod of pods) {
     if (pod.finished || (node.reportsFree && !pod.unsettled && pod.revision <= node.revision)) continue;
-    for (let place = 0; place < SHOWN.length; place++) {
-      if (free[place] !== null) free[place] -= pod.request[place];
+    for (let index = 0; index < RESOURCES.length; index++) {
+      if (free[index] !== null) free[index] -= pod.request[index];
     }
   }
   return free;

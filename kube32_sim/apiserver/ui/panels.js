@@ -1,58 +1,58 @@
-// Beside the boards: pods that wait, events, and a line that says in a few words how things are.
+// Panels for pending pods, events and totals.
 
-import { ageText } from "./figures.js";
-import { $, h, say, set, sync } from "./dom.js";
+import { formatAge } from "./quantities.js";
+import { $, h, setText, set, sync } from "./dom.js";
 
-const MOST_SHOWN = 50;
-const TOLD_EVERY = 3000; // so that who listens is not read every change
+const MAX_SHOWN = 50;
+const ANNOUNCE_INTERVAL_MS = 3000; // avoids flooding screen readers
 
 export class Panels {
   constructor(state, clock) {
     this.state = state;
     this.clock = clock;
-    this.told = "";
-    this.telling = 0;
+    this.announced = "";
+    this.announceTimer = 0;
   }
 
-  drawWaiting() {
-    const pods = [...this.state.waiting.values()].sort((one, other) => one.created.localeCompare(other.created));
-    const shown = pods.slice(0, MOST_SHOWN);
-    sync($("waiting"), shown.map((pod) => pod.key), makeWaiting, (item, key) => {
+  drawPending() {
+    const pods = [...this.state.waiting.values()].sort((a, b) => a.created.localeCompare(b.created));
+    const shown = pods.slice(0, MAX_SHOWN);
+    sync($("waiting"), shown.map((pod) => pod.key), createPendingItem, (item, key) => {
       const [name, message] = item.children;
-      say(name, key);
-      say(message, this.state.waiting.get(key).message);
+      setText(name, key);
+      setText(message, this.state.waiting.get(key).message);
     });
-    const known = this.state.known.has("pods");
-    say($("waiting-count"), known ? String(pods.length) : "");
-    $("no-waiting").hidden = pods.length > 0 || !known;
-    $("more-waiting").hidden = pods.length <= MOST_SHOWN;
-    say($("more-waiting"), `and ${pods.length - MOST_SHOWN} more`);
+    const synced = this.state.synced.has("pods");
+    setText($("waiting-count"), synced ? String(pods.length) : "");
+    $("no-waiting").hidden = pods.length > 0 || !synced;
+    $("more-waiting").hidden = pods.length <= MAX_SHOWN;
+    setText($("more-waiting"), `and ${pods.length - MAX_SHOWN} more`);
   }
 
   drawEvents() {
-    const events = [...this.state.events.values()].slice(-MOST_SHOWN).reverse();
-    sync($("events"), events.map((event) => event.uid), makeEvent, (item, uid) => {
+    const events = [...this.state.events.values()].slice(-MAX_SHOWN).reverse();
+    sync($("events"), events.map((event) => event.uid), createEventItem, (item, uid) => {
       const event = this.state.events.get(uid);
       const [head, message] = item.children;
       const [reason, about, age] = head.children;
       set(item, "data-warning", String(event.warning));
-      say(reason, (event.warning ? "Warning: " : "") + event.reason);
-      say(about, event.about);
-      say(message, event.message + (event.count > 1 ? ` (${event.count} times)` : ""));
+      setText(reason, (event.warning ? "Warning: " : "") + event.reason);
+      setText(about, event.about);
+      setText(message, event.message + (event.count > 1 ? ` (${event.count} times)` : ""));
       set(age, "datetime", event.time ?? "");
-      say(age, this.age(event.time));
+      setText(age, this.age(event.time));
     });
-    $("no-events").hidden = events.length > 0 || !this.state.known.has("events");
+    $("no-events").hidden = events.length > 0 || !this.state.synced.has("events");
   }
 
-  /** Once a second: nothing else of a list is another one because time goes on. */
+  /** Update the event ages. Called once a second. */
   tick() {
-    for (const age of $("events").querySelectorAll("time")) say(age, this.age(age.dateTime));
+    for (const age of $("events").querySelectorAll("time")) setText(age, this.age(age.dateTime));
   }
 
   age(time) {
     const now = this.clock.now();
-    return time && now ? ageText((now - Date.parse(time)) / 1000) : "";
+    return time && now ? formatAge((now - Date.parse(time)) / 1000) : "";
   }
 
   drawTotals() {
@@ -61,37 +61,37 @@ export class Panels {
     const pods = [...this.state.pods.values()].filter((pod) => pod.tone !== "done");
     const running = pods.filter((pod) => pod.tone === "good").length;
     const [boards, failing] = [`${ready} of ${nodes.length}`, pods.filter((pod) => pod.tone === "bad").length];
-    const [knowsNodes, knowsPods] = ["nodes", "pods"].map((what) => this.state.known.has(what));
-    total("boards", knowsNodes, boards, ready < nodes.length);
-    total("pods", knowsPods, `${running} of ${pods.length}`, false);
-    total("waiting", knowsPods, String(this.state.waiting.size), this.state.waiting.size > 0);
-    total("failing", knowsPods, String(failing), failing > 0);
-    if (!knowsNodes || !knowsPods) return;
-    this.tell(`${boards} boards ready, ${running} of ${pods.length} pods running, ${this.state.waiting.size} pending`);
+    const [nodesSynced, podsSynced] = ["nodes", "pods"].map((name) => this.state.synced.has(name));
+    total("boards", nodesSynced, boards, ready < nodes.length);
+    total("pods", podsSynced, `${running} of ${pods.length}`, false);
+    total("waiting", podsSynced, String(this.state.waiting.size), this.state.waiting.size > 0);
+    total("failing", podsSynced, String(failing), failing > 0);
+    if (!nodesSynced || !podsSynced) return;
+    this.announce(`${boards} nodes ready, ${running} of ${pods.length} pods running, ${this.state.waiting.size} pending`);
   }
 
-  /** To who listens: the last of what there is to say, now and then. */
-  tell(text) {
+  /** Announce the latest summary to screen readers, at most once per interval. */
+  announce(text) {
     this.next = text;
-    if (this.telling || text === this.told) return;
-    this.telling = setTimeout(() => {
-      this.telling = 0;
-      this.told = this.next;
-      say($("spoken"), this.told);
-    }, TOLD_EVERY);
+    if (this.announceTimer || text === this.announced) return;
+    this.announceTimer = setTimeout(() => {
+      this.announceTimer = 0;
+      this.announced = this.next;
+      setText($("announcement"), this.announced);
+    }, ANNOUNCE_INTERVAL_MS);
   }
 }
 
-function total(what, known, text, alarm) {
-  const element = $(`total-${what}`);
-  say(element, known ? text : "–");
-  set(element.parentElement, "data-alarm", String(known && alarm));
+function total(name, synced, text, alarm) {
+  const element = $(`total-${name}`);
+  setText(element, synced ? text : "–");
+  set(element.parentElement, "data-alarm", String(synced && alarm));
 }
 
-function makeWaiting() {
+function createPendingItem() {
   return h("li", {}, h("strong"), h("p"));
 }
 
-function makeEvent() {
+function createEventItem() {
   return h("li", {}, h("div", { class: "line" }, h("strong"), h("span", { class: "about" }), h("time")), h("p"));
 }

@@ -1,40 +1,40 @@
-// All that is known of the cluster, and who wants to hear of which change.
+// Cache of nodes, pods and events, with change notification.
 
-import { freeOf, nodeRecord, podRecord, eventRecord } from "./objects.js";
+import { freeResources, nodeRecord, podRecord, eventRecord } from "./objects.js";
 
-const MOST_EVENTS = 200;
-const NONE = new Map();
+const MAX_EVENTS = 200;
+const NO_PODS = new Map();
 
-/** changed(what, name) is called for every change that can be seen: what is "node", "waiting", "events" or "all". */
+/** Calls onChange(kind, name) for each visible change. The kind is "node", "waiting", "events" or "all". */
 export class State {
-  constructor(changed) {
-    this.changed = changed;
+  constructor(onChange) {
+    this.onChange = onChange;
     this.nodes = new Map();
     this.pods = new Map();
     this.events = new Map();
-    this.onNode = new Map(); // node's name -> key -> pod
+    this.onNode = new Map(); // node name -> pod key -> pod
     this.waiting = new Map();
-    this.known = new Set(); // of what there has been a list
+    this.synced = new Set(); // resources that have been listed
   }
 
-  /** As before anything was known. */
-  forget() {
+  /** Discard all cached objects. */
+  reset() {
     for (const list of [this.listNodes, this.listPods, this.listEvents]) list.call(this, []);
-    this.known.clear();
-    this.changed("all");
+    this.synced.clear();
+    this.onChange("all");
   }
 
-  podsOf(name) {
-    return this.onNode.get(name) ?? NONE;
+  podsOnNode(name) {
+    return this.onNode.get(name) ?? NO_PODS;
   }
 
-  // nodes
+  // Nodes
 
   listNodes(items) {
     this.nodes = new Map(items.map((item) => [item.metadata.name, nodeRecord(item)]));
-    for (const node of this.nodes.values()) this.weigh(node);
-    this.known.add("nodes");
-    this.changed("all");
+    for (const node of this.nodes.values()) this.updateFree(node);
+    this.synced.add("nodes");
+    this.onChange("all");
   }
 
   nodeEvent(type, object) {
@@ -42,49 +42,49 @@ export class State {
     const old = this.nodes.get(name);
     if (type === "DELETED") {
       this.nodes.delete(name);
-      this.changed("all");
+      this.onChange("all");
       return;
     }
     const node = nodeRecord(object);
     this.nodes.set(name, node);
-    this.weigh(node);
-    if (!old) this.changed("all");
-    else if (!alike(old, node)) this.changed("node", name);
+    this.updateFree(node);
+    if (!old) this.onChange("all");
+    else if (!equalIgnoringRevision(old, node)) this.onChange("node", name);
   }
 
-  weigh(node) {
-    node.free = freeOf(node, this.podsOf(node.name).values());
+  updateFree(node) {
+    node.free = freeResources(node, this.podsOnNode(node.name).values());
   }
 
-  // pods
+  // Pods
 
   listPods(items) {
     this.pods = new Map();
     this.onNode = new Map();
     this.waiting = new Map();
-    for (const item of items) this.place(podRecord(item));
-    for (const node of this.nodes.values()) this.weigh(node);
-    this.known.add("pods");
-    this.changed("all");
+    for (const item of items) this.add(podRecord(item));
+    for (const node of this.nodes.values()) this.updateFree(node);
+    this.synced.add("pods");
+    this.onChange("all");
   }
 
   podEvent(type, object) {
     const pod = podRecord(object);
     const old = this.pods.get(pod.key);
     if (old) this.remove(old);
-    if (type !== "DELETED") this.place(pod);
+    if (type !== "DELETED") this.add(pod);
     for (const name of new Set([old?.node, pod.node])) {
       const node = name && this.nodes.get(name);
       if (!node) continue;
-      this.weigh(node);
-      this.changed("node", name);
+      this.updateFree(node);
+      this.onChange("node", name);
     }
-    if (old?.waits || pod.waits) this.changed("waiting");
+    if (old?.unscheduled || pod.unscheduled) this.onChange("waiting");
   }
 
-  place(pod) {
+  add(pod) {
     this.pods.set(pod.key, pod);
-    if (pod.waits) this.waiting.set(pod.key, pod);
+    if (pod.unscheduled) this.waiting.set(pod.key, pod);
     if (!pod.node) return;
     if (!this.onNode.has(pod.node)) this.onNode.set(pod.node, new Map());
     this.onNode.get(pod.node).set(pod.key, pod);
@@ -96,13 +96,13 @@ export class State {
     this.onNode.get(pod.node)?.delete(pod.key);
   }
 
-  // events: the newest are kept, in the order in which they came
+  // Events: only the newest are retained, in order of arrival.
 
   listEvents(items) {
-    const records = items.map(eventRecord).sort((one, other) => one.revision - other.revision);
-    this.events = new Map(records.slice(-MOST_EVENTS).map((record) => [record.uid, record]));
-    this.known.add("events");
-    this.changed("events");
+    const records = items.map(eventRecord).sort((a, b) => a.revision - b.revision);
+    this.events = new Map(records.slice(-MAX_EVENTS).map((record) => [record.uid, record]));
+    this.synced.add("events");
+    this.onChange("events");
   }
 
   eventEvent(type, object) {
@@ -110,12 +110,12 @@ export class State {
     if (type === "DELETED" && !this.events.has(record.uid)) return;
     this.events.delete(record.uid);
     if (type !== "DELETED") this.events.set(record.uid, record);
-    if (this.events.size > MOST_EVENTS) this.events.delete(this.events.keys().next().value);
-    this.changed("events");
+    if (this.events.size > MAX_EVENTS) this.events.delete(this.events.keys().next().value);
+    this.onChange("events");
   }
 }
 
-/** Whether two records of a node look the same: a heartbeat is another revision, and nothing to be drawn. */
-function alike(one, other) {
-  return JSON.stringify({ ...one, revision: 0 }) === JSON.stringify({ ...other, revision: 0 });
+/** Compare node records without their revisions, so that heartbeats cause no redraw. */
+function equalIgnoringRevision(a, b) {
+  return JSON.stringify({ ...a, revision: 0 }) === JSON.stringify({ ...b, revision: 0 });
 }

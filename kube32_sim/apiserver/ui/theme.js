@@ -1,6 +1,6 @@
-// Light or dark: as the system says, or as chosen here.
+// Theme selection: system, light or dark.
 
-import { $, say } from "./dom.js";
+import { $, setText } from "./dom.js";
 
 const KEY = "kube32-sim-theme";
 const ORDER = ["system", "light", "dark"];
@@ -10,7 +10,7 @@ export function setUpTheme() {
   if (!ORDER.includes(theme)) theme = "system";
   const show = () => {
     document.documentElement.dataset.theme = theme;
-    say($("theme"), `Theme: ${theme}`);
+    setText($("theme"), `Theme: ${theme}`);
   };
   $("theme").addEventListener("click", () => {
     theme = ORDER[(ORDER.indexOf(theme) + 1) % ORDER.length];

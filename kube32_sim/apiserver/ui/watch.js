@@ -1,16 +1,16 @@
-// List, then watch from there; anew where the history is gone, and again and again where the server is.
+// List and watch a resource, with relisting and reconnection.
 
-import { Refused } from "./api.js";
+import { ApiError } from "./api.js";
 
-const FIRST_PAUSE = 500;
-const LONGEST_PAUSE = 10_000;
-const SILENCE = 150_000; // a bookmark comes every minute, so the connection is dead by then
-const SHORTEST = 1000; // a watch that ends sooner is not followed by the next at once
-const PAGE = 500;
+const INITIAL_BACKOFF_MS = 500;
+const MAX_BACKOFF_MS = 10_000;
+const IDLE_TIMEOUT_MS = 150_000; // bookmarks arrive every minute, so a longer silence means a dead connection
+const MIN_WATCH_MS = 1000; // back off if a watch closes sooner than this
+const PAGE_SIZE = 500;
 
 /**
- * handlers: list(items), event(type, object), and state(state, detail): "connecting", "live", "lost" (detail: the time
- * of the next try), "refused" (detail: the Refused).
+ * Calls the handlers list(items), event(type, object) and state(state, detail). The state is "connecting", "live",
+ * "lost" (detail is the next retry time) or "denied" (detail is the ApiError).
  */
 export class Watch {
   constructor(api, path, handlers) {
@@ -18,50 +18,50 @@ export class Watch {
     this.path = path;
     this.handlers = handlers;
     this.version = "";
-    this.stopping = null;
+    this.controller = null;
     this.failures = 0;
   }
 
   start() {
     this.stop();
-    this.stopping = new AbortController();
-    this.run(this.stopping.signal);
+    this.controller = new AbortController();
+    this.run(this.controller.signal);
   }
 
-  /** What is known stays; `start` goes on from there. */
+  /** Close the watch. A later `start` resumes from the last resourceVersion. */
   stop() {
-    this.stopping?.abort();
-    this.stopping = null;
+    this.controller?.abort();
+    this.controller = null;
   }
 
   async run(signal) {
     while (!signal.aborted) {
       try {
         if (!this.version) await this.list(signal);
-        const begun = performance.now();
-        await this.follow(signal);
-        if (!signal.aborted && performance.now() - begun < SHORTEST) await this.pause(signal);
+        const startedAt = performance.now();
+        await this.stream(signal);
+        if (!signal.aborted && performance.now() - startedAt < MIN_WATCH_MS) await this.backOff(signal);
       } catch (error) {
         if (signal.aborted) return;
-        this.version = ""; // what answers next may be another server, whose revisions mean something else
-        if (error instanceof Refused && error.code === 410) continue;
-        if (error instanceof Refused && [401, 403, 404].includes(error.code)) {
-          this.handlers.state("refused", error);
+        this.version = ""; // a restarted server may have unrelated revisions
+        if (error instanceof ApiError && error.code === 410) continue;
+        if (error instanceof ApiError && [401, 403, 404].includes(error.code)) {
+          this.handlers.state("denied", error);
           return;
         }
-        await this.pause(signal);
+        await this.backOff(signal);
       }
     }
   }
 
-  /** The present state once, without following it. */
-  async look(signal) {
+  /** List once, without watching. */
+  async refresh(signal) {
     try {
       await this.list(signal);
       if (!signal.aborted) this.handlers.state("live");
     } catch (error) {
       if (signal.aborted) return;
-      if (error instanceof Refused) this.handlers.state("refused", error);
+      if (error instanceof ApiError) this.handlers.state("denied", error);
       else this.handlers.state("lost", Date.now());
     }
   }
@@ -70,51 +70,51 @@ export class Watch {
     if (!this.version) this.handlers.state("connecting");
     const items = [];
     let version = "";
-    let rest = "";
+    let continueToken = "";
     do {
-      const query = { limit: PAGE, ...(rest && { continue: rest }) };
-      const answer = await this.api.ask("GET", this.path, { query, signal });
-      items.push(...answer.items);
-      version = answer.metadata.resourceVersion;
-      rest = answer.metadata.continue;
-    } while (rest);
+      const query = { limit: PAGE_SIZE, ...(continueToken && { continue: continueToken }) };
+      const page = await this.api.request("GET", this.path, { query, signal });
+      items.push(...page.items);
+      version = page.metadata.resourceVersion;
+      continueToken = page.metadata.continue;
+    } while (continueToken);
     if (signal.aborted) return;
     this.handlers.list(items);
     this.version = version;
   }
 
-  async follow(signal) {
+  async stream(signal) {
     const ended = new AbortController();
     const query = { watch: "true", allowWatchBookmarks: "true", resourceVersion: this.version };
-    let silence = setTimeout(() => ended.abort(), SILENCE);
+    let idleTimer = setTimeout(() => ended.abort(), IDLE_TIMEOUT_MS);
     try {
       const both = AbortSignal.any([signal, ended.signal]);
       const response = await this.api.open("GET", this.path, { query, signal: both });
       this.failures = 0;
       this.handlers.state("live");
       for await (const line of lines(response.body)) {
-        clearTimeout(silence);
-        silence = setTimeout(() => ended.abort(), SILENCE);
+        clearTimeout(idleTimer);
+        idleTimer = setTimeout(() => ended.abort(), IDLE_TIMEOUT_MS);
         if (signal.aborted) return;
-        this.take(JSON.parse(line));
+        this.handleEvent(JSON.parse(line));
       }
     } finally {
-      clearTimeout(silence);
+      clearTimeout(idleTimer);
       ended.abort();
     }
   }
 
-  take({ type, object }) {
-    if (type === "ERROR") throw new Refused(object.code, object.message, object.reason);
+  handleEvent({ type, object }) {
+    if (type === "ERROR") throw new ApiError(object.code, object.message, object.reason);
     if (type !== "BOOKMARK") this.handlers.event(type, object);
     this.version = object.metadata.resourceVersion;
   }
 
-  /** Longer each time, and never all pages at once. */
-  async pause(signal) {
-    const most = Math.min(LONGEST_PAUSE, FIRST_PAUSE * 2 ** this.failures);
+  /** Wait with exponential backoff and jitter. */
+  async backOff(signal) {
+    const maxDelay = Math.min(MAX_BACKOFF_MS, INITIAL_BACKOFF_MS * 2 ** this.failures);
     this.failures += 1;
-    const milliseconds = most * (0.75 + Math.random() / 4);
+    const milliseconds = maxDelay * (0.75 + Math.random() / 4);
     this.handlers.state("lost", Date.now() + milliseconds);
     await new Promise((resolve) => {
       setTimeout(resolve, milliseconds);
@@ -123,7 +123,7 @@ export class Watch {
   }
 }
 
-/** The lines of a stream of bytes; a piece may hold many, or a part of one. */
+/** Yield the nonempty lines of a byte stream, regardless of chunk boundaries. */
 async function* lines(stream) {
   const reader = stream.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";

@@ -1,7 +1,7 @@
-"""Admission: what a write is changed by and refused for beyond its own kind's rules.
+"""Run the built-in admission plugins in upstream's order.
 
-The registry calls `mutate` before preparation and validation, and `validate` after them.  Plugins are plain functions
-over objects and `WriteContext`, listed here in upstream's order for the types they concern; a refusal is an ApiError.
+The registry calls `mutate` before the strategy prepares and validates an object, and `validate` afterwards. Plugins are
+plain functions that reject a request by raising ApiError.
 """
 
 from __future__ import annotations
@@ -49,27 +49,27 @@ _PRIORITY_CLASSES = ("scheduling.k8s.io", "priorityclasses")
 def mutate(
     verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig
 ) -> Sequence[str]:
-    """Change an object as admission does; answers warnings.  verb: create or update.  Raises ApiError to refuse."""
+    """Mutate `obj` in place for a create or update, and return warnings. Raise ApiError to reject it."""
     lifecycle.check_namespace(verb, obj, context)
     if context.subresource:
         return ()
     group_resource = context.resource_type.group_resource
     for mutator in _MUTATORS.get(group_resource, ()):
         mutator(verb, obj, old, context, config)
-    found: Sequence[str] = ()
+    warnings: Sequence[str] = ()
     if (verb == "create" and group_resource == _PODS) or group_resource in pod_security.POD_TEMPLATE_PATHS:
-        found = pod_security.warnings(obj, context)
+        warnings = pod_security.warnings(obj, context)
     if old is not None and group_resource == NAMESPACES:
-        found = pod_security.namespace_warnings(obj, old, context)
+        warnings = pod_security.namespace_warnings(obj, old, context)
     if verb == "create" and config.unreconciled_warnings:
-        found = (*found, *unreconciled_kinds.creation_warnings(group_resource, obj))
-    return found
+        warnings = (*warnings, *unreconciled_kinds.creation_warnings(group_resource, obj))
+    return warnings
 
 
 def collect_warnings(
     obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig
 ) -> Sequence[str]:
-    """Warnings about an object as it will be stored, when all others have changed it who may."""
+    """Return warnings about the final object, after all mutating admission has run."""
     if context.subresource or not config.annotation_warnings:
         return ()
     return sim_annotations.warnings(context.resource_type.group_resource, context.resource_type.kind, obj, old)
@@ -78,32 +78,32 @@ def collect_warnings(
 def validate(
     verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig
 ) -> None:
-    """Refuse an object by raising ApiError.  verb: create, update or delete (obj: what is to go)."""
+    """Run the validating plugins for a create, update or delete. Raise ApiError to reject the request."""
     if verb == "delete":
         lifecycle.check_delete(context)
         return
-    where = context.resource_type.group_resource
+    group_resource = context.resource_type.group_resource
     if context.subresource:
-        if where == _PODS and context.subresource == "ephemeralcontainers":
+        if group_resource == _PODS and context.subresource == "ephemeralcontainers":
             _check_security(obj, old, context)
         return
-    if where in (_PODS, _CLAIMS):
+    if group_resource in (_PODS, _CLAIMS):
         limit_ranger.validate(verb, obj, context)
-    if where == _PODS:
+    if group_resource == _PODS:
         _check_security(obj, old, context)
         if verb == "create":
             runtime_class.validate(obj, context)
-    if where == NAMESPACES:
+    if group_resource == NAMESPACES:
         pod_security.validate_namespace(obj, old, context)
-    if where == _PRIORITY_CLASSES:
+    if group_resource == _PRIORITY_CLASSES:
         priority.validate(obj, context)
-    if where == _CLAIMS and old is not None:
+    if group_resource == _CLAIMS and old is not None:
         storage.check_resize(obj, old, context)
     check_quota(obj, old, context, config)
 
 
 def check_quota(obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig) -> None:
-    """The last of `validate`, for who decides on a quota when others may have used it up since."""
+    """Enforce ResourceQuotas. Callers repeat this step if other writes may have occurred since `validate`."""
     if config.resource_quota and context.resource_type.namespaced:
         quota.check(obj, old, context, by_status=config.quota_by_status)
 

@@ -1,4 +1,4 @@
-"""Settings of admission."""
+"""Configuration of the built-in admission plugins."""
 
 from __future__ import annotations
 
@@ -9,15 +9,17 @@ from kube32_sim.options import DEFAULT_LIMITS
 
 @dataclass(frozen=True, slots=True)
 class AdmissionConfig:
-    """default_toleration_seconds: of the two default tolerations.  taint_new_nodes: new nodes are not-ready:NoSchedule.
+    """Settings for the built-in admission plugins.
 
-    service_accounts: pods run as `default` where they name no service account, and a named one must exist.
-    unreconciled_warnings: who creates an object of a kind that nothing acts on is told so.
-    annotation_warnings: who gives annotations that are to steer the simulation, and will not, is told so; and who gives
-    none where one is needed to bring containers to their end.
-    resource_quota: what a namespace's quotas do not leave room for is refused.
-    quota_by_status: what quotas allow and what is used is what their status says: nobody counts.
-    max_object_bytes: size of an object that is stored.
+    Attributes:
+        default_toleration_seconds: Duration of the default not-ready and unreachable tolerations.
+        taint_new_nodes: Add the not-ready:NoSchedule taint to new nodes.
+        service_accounts: Default a pod's service account, and require a named one to exist.
+        unreconciled_warnings: Warn on the creation of objects that no controller acts on.
+        annotation_warnings: Warn about invalid simulator annotations, and about containers that need one to exit.
+        resource_quota: Enforce ResourceQuotas.
+        quota_by_status: Read limits and usage from each quota's status instead of counting objects.
+        max_object_bytes: Maximum size of a stored object.
     """
 
     default_toleration_seconds: int = 300

@@ -1,4 +1,4 @@
-"""How admission refuses: 403 with the name the object has, or will have."""
+"""Build the 403 error with which admission plugins reject an object."""
 
 from __future__ import annotations
 

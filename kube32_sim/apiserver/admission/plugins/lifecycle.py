@@ -1,4 +1,4 @@
-"""NamespaceLifecycle: objects live in namespaces that are there and not ending; some namespaces never go."""
+"""NamespaceLifecycle admission: require an active namespace, and protect system objects from deletion."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _EXEMPT_KINDS = frozenset(("LocalSubjectAccessReview", "Binding"))
 
 
 def check_namespace(verb: str, obj: JsonObject, context: WriteContext) -> None:
-    """404 where the namespace is missing, 403 for something new in one that is being terminated."""
+    """Reject a create with 404 if the namespace is missing, or with 403 if it is terminating."""
     if not context.resource_type.namespaced or context.resource_type.kind in _EXEMPT_KINDS:
         return
     namespace = context.cluster.get(NAMESPACES, "", context.namespace)
@@ -31,12 +31,12 @@ def check_namespace(verb: str, obj: JsonObject, context: WriteContext) -> None:
             raise not_found("", "namespaces", context.namespace)
         return
     if verb == "create" and namespace.get("status", {}).get("phase") == "Terminating":
-        where = context.namespace
-        reason = f"unable to create new content in namespace {where} because it is being terminated"
+        name = context.namespace
+        reason = f"unable to create new content in namespace {name} because it is being terminated"
         error = forbidden_error(context, obj, reason)
         cause = {
             "reason": "NamespaceTerminating",
-            "message": f"namespace {where} is being terminated",
+            "message": f"namespace {name} is being terminated",
             "field": "metadata.namespace",
         }
         error.details = {**(error.details or {}), "causes": [cause]}
@@ -44,6 +44,7 @@ def check_namespace(verb: str, obj: JsonObject, context: WriteContext) -> None:
 
 
 def check_delete(context: WriteContext) -> None:
+    """Reject the deletion of system namespaces and system PriorityClasses."""
     group, plural = context.resource_type.group_resource
     reason = _IMMORTAL_OBJECTS.get((group, plural, context.name))
     if reason is not None:

@@ -1,4 +1,4 @@
-"""LimitRanger: requests and limits that a namespace gives its pods, and the bounds it keeps them in."""
+"""LimitRanger admission: apply default requests and limits, and enforce LimitRange constraints."""
 
 from __future__ import annotations
 
@@ -22,21 +22,21 @@ def _get_limits(limit_range: JsonObject, *kinds: str) -> list[JsonObject]:
 
 
 def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig) -> None:
-    """Fill in the default requests and limits of containers, and say so in an annotation."""
+    """Set default requests and limits on a new pod's containers, and record them in an annotation."""
     if verb != "create":
         return
     for limit_range in context.cluster.list(LIMIT_RANGES, context.namespace):
-        told: list[str] = []
+        changes: list[str] = []
         for limit in _get_limits(limit_range, "Container"):
-            for field, called in (("containers", "container"), ("initContainers", "init container")):
+            for field, container_type in (("containers", "container"), ("initContainers", "init container")):
                 for container in obj["spec"].get(field) or ():
-                    told += _apply_defaults(container, limit, called)
-        if told:
-            obj["metadata"].setdefault("annotations", {})[ANNOTATION] = f"LimitRanger plugin set: {'; '.join(told)}"
+                    changes += _apply_defaults(container, limit, container_type)
+        if changes:
+            obj["metadata"].setdefault("annotations", {})[ANNOTATION] = f"LimitRanger plugin set: {'; '.join(changes)}"
 
 
-def _apply_defaults(container: JsonObject, limit: JsonObject, called: str) -> list[str]:
-    told: list[str] = []
+def _apply_defaults(container: JsonObject, limit: JsonObject, container_type: str) -> list[str]:
+    changes: list[str] = []
     resources = container.setdefault("resources", {})
     for kind, word, defaults in (
         ("requests", "request", limit.get("defaultRequest") or {}),
@@ -46,26 +46,26 @@ def _apply_defaults(container: JsonObject, limit: JsonObject, called: str) -> li
         added = {name: amount for name, amount in defaults.items() if name not in given}
         if added:
             resources[kind] = {**given, **added}
-            told.append(f"{', '.join(sorted(added))} {word} for {called} {container.get('name', '')}")
-    return told
+            changes.append(f"{', '.join(sorted(added))} {word} for {container_type} {container.get('name', '')}")
+    return changes
 
 
 def validate(verb: str, obj: JsonObject, context: WriteContext) -> None:
-    """403 where requests or limits are outside of the bounds of the namespace; the first LimitRange that says so."""
+    """Raise a 403 ApiError for the first LimitRange that the pod or claim violates."""
     pods = context.resource_type.plural == "pods"
     if "deletionTimestamp" in obj["metadata"] or (pods and verb != "create"):
         return
     for limit_range in context.cluster.list(LIMIT_RANGES, context.namespace):
-        found = _check_pod(limit_range, obj["spec"]) if pods else _check_claim(limit_range, obj["spec"])
-        if found:
-            raise forbidden_error(context, obj, aggregate(found))
+        violations = _check_pod(limit_range, obj["spec"]) if pods else _check_claim(limit_range, obj["spec"])
+        if violations:
+            raise forbidden_error(context, obj, aggregate(violations))
 
 
 def _check_pod(limit_range: JsonObject, spec: JsonObject) -> list[str]:
-    found: list[str] = []
+    violations: list[str] = []
     for limit in _get_limits(limit_range, "Container", "Pod"):
         if limit["type"] == "Pod":
-            found += _check_constraints("Pod", limit, *pod_requests_and_limits(spec))
+            violations += _check_constraints("Pod", limit, *pod_requests_and_limits(spec))
             continue
         for field in ("containers", "initContainers"):
             for container in spec.get(field) or ():
@@ -74,8 +74,8 @@ def _check_pod(limit_range: JsonObject, spec: JsonObject) -> list[str]:
                     parse_resource_list(resources.get("requests")),
                     parse_resource_list(resources.get("limits")),
                 )
-                found += _check_constraints("Container", limit, requests, limits)
-    return found
+                violations += _check_constraints("Container", limit, requests, limits)
+    return violations
 
 
 def _check_claim(limit_range: JsonObject, spec: JsonObject) -> list[str]:
@@ -85,55 +85,57 @@ def _check_claim(limit_range: JsonObject, spec: JsonObject) -> list[str]:
 
 
 def _check_constraints(kind: str, limit: JsonObject, requests: Amounts, limits: Amounts) -> list[str]:
-    found: list[str] = []
-    for name, bound in parse_resource_list(limit.get("min")).items():
-        found += _check_min(
-            f"minimum {name} usage per {kind} is {bound.text}", bound, requests.get(name), limits.get(name)
+    violations: list[str] = []
+    for name, enforced in parse_resource_list(limit.get("min")).items():
+        violations += _check_min(
+            f"minimum {name} usage per {kind} is {enforced.text}", enforced, requests.get(name), limits.get(name)
         )
-    for name, bound in parse_resource_list(limit.get("max")).items():
-        found += _check_max(
-            f"maximum {name} usage per {kind} is {bound.text}", bound, requests.get(name), limits.get(name)
+    for name, enforced in parse_resource_list(limit.get("max")).items():
+        violations += _check_max(
+            f"maximum {name} usage per {kind} is {enforced.text}", enforced, requests.get(name), limits.get(name)
         )
-    for name, bound in parse_resource_list(limit.get("maxLimitRequestRatio")).items():
-        head = f"{name} max limit to request ratio per {kind} is {bound.text}, but"
-        found += _check_ratio(head, bound, requests.get(name), limits.get(name))
-    return found
+    for name, enforced in parse_resource_list(limit.get("maxLimitRequestRatio")).items():
+        prefix = f"{name} max limit to request ratio per {kind} is {enforced.text}, but"
+        violations += _check_ratio(prefix, enforced, requests.get(name), limits.get(name))
+    return violations
 
 
-def _check_min(head: str, bound: Quantity, request: Quantity | None, limit: Quantity | None) -> Sequence[str]:
+def _check_min(prefix: str, enforced: Quantity, request: Quantity | None, limit: Quantity | None) -> Sequence[str]:
     if request is None:
-        return [f"{head}.  No request is specified"]
-    if request.nanos < bound.nanos:
-        return [f"{head}, but request is {request.text}"]
-    return [f"{head}, but limit is {limit.text}"] if limit is not None and limit.nanos < bound.nanos else []
+        return [f"{prefix}.  No request is specified"]
+    if request.nanos < enforced.nanos:
+        return [f"{prefix}, but request is {request.text}"]
+    return [f"{prefix}, but limit is {limit.text}"] if limit is not None and limit.nanos < enforced.nanos else []
 
 
-def _check_max(head: str, bound: Quantity, request: Quantity | None, limit: Quantity | None) -> Sequence[str]:
+def _check_max(prefix: str, enforced: Quantity, request: Quantity | None, limit: Quantity | None) -> Sequence[str]:
     if limit is None:
-        return [f"{head}.  No limit is specified"]
-    if limit.nanos > bound.nanos:
-        return [f"{head}, but limit is {limit.text}"]
-    return [f"{head}, but request is {request.text}"] if request is not None and request.nanos > bound.nanos else []
+        return [f"{prefix}.  No limit is specified"]
+    if limit.nanos > enforced.nanos:
+        return [f"{prefix}, but limit is {limit.text}"]
+    return (
+        [f"{prefix}, but request is {request.text}"] if request is not None and request.nanos > enforced.nanos else []
+    )
 
 
-def _check_ratio(head: str, bound: Quantity, request: Quantity | None, limit: Quantity | None) -> Sequence[str]:
+def _check_ratio(prefix: str, enforced: Quantity, request: Quantity | None, limit: Quantity | None) -> Sequence[str]:
     if request is None or request.nanos == 0:
-        return [f"{head} no request is specified or request is 0"]
+        return [f"{prefix} no request is specified or request is 0"]
     if limit is None or limit.nanos == 0:
-        return [f"{head} no limit is specified or limit is 0"]
-    if limit.nanos * 1_000_000_000 <= bound.nanos * request.nanos:
+        return [f"{prefix} no limit is specified or limit is 0"]
+    if limit.nanos * 1_000_000_000 <= enforced.nanos * request.nanos:
         return []
-    return [f"{head} provided ratio is {limit.nanos / request.nanos:f}"]
+    return [f"{prefix} provided ratio is {limit.nanos / request.nanos:f}"]
 
 
 def _check_claim_constraints(limit: JsonObject, requests: Amounts) -> list[str]:
-    found: list[str] = []
-    for bounds, word, sign in (("min", "minimum", 1), ("max", "maximum", -1)):
-        for name, bound in parse_resource_list(limit.get(bounds)).items():
-            head = f"{word} {name} usage per PersistentVolumeClaim is {bound.text}"
+    violations: list[str] = []
+    for field, word, sign in (("min", "minimum", 1), ("max", "maximum", -1)):
+        for name, enforced in parse_resource_list(limit.get(field)).items():
+            prefix = f"{word} {name} usage per PersistentVolumeClaim is {enforced.text}"
             request = requests.get(name)
             if request is None:
-                found.append(f"{head}.  No request is specified")
-            elif sign * request.nanos < sign * bound.nanos:
-                found.append(f"{head}, but request is {request.text}")
-    return found
+                violations.append(f"{prefix}.  No request is specified")
+            elif sign * request.nanos < sign * enforced.nanos:
+                violations.append(f"{prefix}, but request is {request.text}")
+    return violations

@@ -1,4 +1,4 @@
-"""TaintNodesByCondition: nobody is scheduled to a new node before it has been seen ready."""
+"""TaintNodesByCondition admission: taint new nodes so that no pods are scheduled until they are ready."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """PodSecurity admission: check pods against the Pod Security Standards that namespace labels select.
 
-`enforce` refuses pods, `warn` only tells, also about the pods that a workload's template would make; whoever changes
-what a namespace enforces is told which of its pods would not be let in.
+The `enforce` mode rejects pods. The `warn` mode returns warnings and also covers pod templates. Tightening the enforced
+level of a namespace returns warnings about the existing pods that violate it.
 """
 
 from __future__ import annotations
@@ -17,10 +17,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins.errors import forbidden_error
 from kube32_sim.apiserver.admission.request import NAMESPACES
 
-# The Pod Security Standards: what the levels `baseline` and `restricted` forbid in a pod spec. Each check answers at
-# most one text, `reason (detail)`, worded as upstream's admission words it; their order is that of the answers. Where a
-# restricted check is a stricter form of a baseline one, `restricted` has only the stricter. A version of the standards
-# is the minor version of the Kubernetes that they came with.
+# A check takes a pod spec and returns `reason (detail)` in upstream's wording, or "" if the pod complies.
 
 Check = Callable[[JsonObject], str]
 
@@ -52,12 +49,12 @@ LEVELS = ("baseline", "restricted")
 
 
 def format_violations(spec: JsonObject, level: str, version: str = "latest") -> str:
-    """What a pod spec does that a level forbids, in one text; "" where nothing."""
+    """Describe all of a pod spec's violations of `level` in one string, which is empty if there are none."""
     return ", ".join(text for check in _select_checks(level, version) if (text := check(spec)))
 
 
 def list_forbidden_reasons(spec: JsonObject, level: str, version: str = "latest") -> list[str]:
-    """The same without who does it."""
+    """Return the reasons why a pod spec violates `level`, without the details."""
     return [text.partition(" (")[0] for check in _select_checks(level, version) if (text := check(spec))]
 
 
@@ -67,8 +64,8 @@ def _iter_containers(spec: JsonObject) -> Iterator[JsonObject]:
 
 
 def _security_context(owner: JsonObject) -> JsonObject:
-    found: JsonObject = owner.get("securityContext") or {}
-    return found
+    security_context: JsonObject = owner.get("securityContext") or {}
+    return security_context
 
 
 def _pluralize(word: str, count: int) -> str:
@@ -80,14 +77,14 @@ def _join_quoted(names: Iterable[str]) -> str:
 
 
 def _format_containers(containers: Sequence[JsonObject]) -> str:
-    """`container "a"`, or `containers "a", "b"`."""
-    return f"{_pluralize('container', len(containers))} {_join_quoted(each.get('name', '') for each in containers)}"
+    """Format container names as `container "a"` or `containers "a", "b"`."""
+    return f"{_pluralize('container', len(containers))} {_join_quoted(item.get('name', '') for item in containers)}"
 
 
-def _format_violators(spec: JsonObject, wrong: Callable[[JsonObject], object], *, pod: bool = True) -> str:
-    """Who does what `wrong` looks for: `pod and container "a"`; "" where nobody."""
-    found = [each for each in _iter_containers(spec) if wrong(each)]
-    setters = [*(["pod"] if pod and wrong(spec) else []), *([_format_containers(found)] if found else [])]
+def _format_violators(spec: JsonObject, violates: Callable[[JsonObject], object], *, pod: bool = True) -> str:
+    """Name the parts of the pod for which `violates` is true, such as `pod and container "a"`."""
+    containers = [container for container in _iter_containers(spec) if violates(container)]
+    setters = [*(["pod"] if pod and violates(spec) else []), *([_format_containers(containers)] if containers else [])]
     return " and ".join(setters)
 
 
@@ -96,16 +93,16 @@ def _format_violation(reason: str, *details: str) -> str:
     return f"{reason} ({'; '.join(given)})" if given else ""
 
 
-def _format_detail(who: str, text: str) -> str:
-    return f"{who} {text}" if who else ""
+def _format_detail(violators: str, text: str) -> str:
+    return f"{violators} {text}" if violators else ""
 
 
 def _check_app_armor(spec: JsonObject) -> str:
-    who = _format_violators(
+    violators = _format_violators(
         spec, lambda owner: (_security_context(owner).get("appArmorProfile") or {}).get("type") == "Unconfined"
     )
     return _format_violation(
-        "forbidden AppArmor profile", _format_detail(who, 'must not set AppArmor profile type to "Unconfined"')
+        "forbidden AppArmor profile", _format_detail(violators, 'must not set AppArmor profile type to "Unconfined"')
     )
 
 
@@ -114,9 +111,11 @@ def _get_capabilities(container: JsonObject, kind: str) -> list[str]:
 
 
 def _check_added_capabilities(spec: JsonObject, allowed: frozenset[str]) -> str:
-    who = _format_violators(spec, lambda each: set(_get_capabilities(each, "add")) - allowed, pod=False)
-    names = sorted({name for each in _iter_containers(spec) for name in _get_capabilities(each, "add")} - allowed)
-    return _format_detail(who, f"must not include {_join_quoted(names)} in securityContext.capabilities.add")
+    violators = _format_violators(spec, lambda container: set(_get_capabilities(container, "add")) - allowed, pod=False)
+    names = sorted(
+        {name for container in _iter_containers(spec) for name in _get_capabilities(container, "add")} - allowed
+    )
+    return _format_detail(violators, f"must not include {_join_quoted(names)} in securityContext.capabilities.add")
 
 
 def _check_capabilities_baseline(spec: JsonObject) -> str:
@@ -136,13 +135,19 @@ def _check_host_path_volumes(spec: JsonObject) -> str:
 
 
 def _check_host_ports(spec: JsonObject) -> str:
-    using = [each for each in _iter_containers(spec) if any(port.get("hostPort") for port in each.get("ports") or ())]
-    if not using:
+    violators = [
+        container
+        for container in _iter_containers(spec)
+        if any(port.get("hostPort") for port in container.get("ports") or ())
+    ]
+    if not violators:
         return ""
-    ports = sorted({str(port["hostPort"]) for each in using for port in each["ports"] if port.get("hostPort")})
-    verb = "uses" if len(using) == 1 else "use"
+    ports = sorted(
+        {str(port["hostPort"]) for container in violators for port in container["ports"] if port.get("hostPort")}
+    )
+    verb = "uses" if len(violators) == 1 else "use"
     return _format_violation(
-        "hostPort", f"{_format_containers(using)} {verb} {_pluralize('hostPort', len(ports))} {', '.join(ports)}"
+        "hostPort", f"{_format_containers(violators)} {verb} {_pluralize('hostPort', len(ports))} {', '.join(ports)}"
     )
 
 
@@ -154,50 +159,52 @@ def _handler_hosts(container: JsonObject) -> set[str]:
 
 
 def _check_handler_hosts(spec: JsonObject) -> str:
-    using = [each for each in _iter_containers(spec) if _handler_hosts(each)]
-    if not using:
+    violators = [container for container in _iter_containers(spec) if _handler_hosts(container)]
+    if not violators:
         return ""
-    hosts = sorted(set().union(*(_handler_hosts(each) for each in using)))
-    verb = "uses" if len(using) == 1 else "use"
+    hosts = sorted(set().union(*(_handler_hosts(container) for container in violators)))
+    verb = "uses" if len(violators) == 1 else "use"
     word = _pluralize("probe or lifecycle host", len(hosts))
-    using.sort(key=lambda each: str(each.get("name", "")))
+    violators.sort(key=lambda container: str(container.get("name", "")))
     return _format_violation(
-        "probe or lifecycle host", f"{_format_containers(using)} {verb} {word} {_join_quoted(hosts)}"
+        "probe or lifecycle host", f"{_format_containers(violators)} {verb} {word} {_join_quoted(hosts)}"
     )
 
 
 def _check_privileged(spec: JsonObject) -> str:
-    who = _format_violators(spec, lambda each: _security_context(each).get("privileged"), pod=False)
-    return _format_violation("privileged", _format_detail(who, "must not set securityContext.privileged=true"))
+    violators = _format_violators(spec, lambda container: _security_context(container).get("privileged"), pod=False)
+    return _format_violation("privileged", _format_detail(violators, "must not set securityContext.privileged=true"))
 
 
 def _check_proc_mount(spec: JsonObject) -> str:
     kinds = sorted(
-        {_security_context(each).get("procMount", "Default") for each in _iter_containers(spec)} - {"Default"}
+        {_security_context(container).get("procMount", "Default") for container in _iter_containers(spec)} - {"Default"}
     )
-    who = _format_violators(
-        spec, lambda each: _security_context(each).get("procMount", "Default") != "Default", pod=False
+    violators = _format_violators(
+        spec, lambda container: _security_context(container).get("procMount", "Default") != "Default", pod=False
     )
     return _format_violation(
-        "procMount", _format_detail(who, f"must not set securityContext.procMount to {_join_quoted(kinds)}")
+        "procMount", _format_detail(violators, f"must not set securityContext.procMount to {_join_quoted(kinds)}")
     )
 
 
 def _check_se_linux(allowed: Sequence[str], spec: JsonObject) -> str:
-    def options(owner: JsonObject) -> JsonObject:
-        found: JsonObject = _security_context(owner).get("seLinuxOptions") or {}
-        return found
+    def get_options(owner: JsonObject) -> JsonObject:
+        options: JsonObject = _security_context(owner).get("seLinuxOptions") or {}
+        return options
 
-    def wrong(owner: JsonObject) -> bool:
-        given = options(owner)
+    def violates(owner: JsonObject) -> bool:
+        given = get_options(owner)
         return bool(given.get("type", "") not in allowed or given.get("user") or given.get("role"))
 
     owners = [spec, *_iter_containers(spec)]
-    kinds = sorted({options(owner).get("type", "") for owner in owners}.difference(allowed))
+    kinds = sorted({get_options(owner).get("type", "") for owner in owners}.difference(allowed))
     details = [f"{_pluralize('type', len(kinds))} {_join_quoted(kinds)}"] if kinds else []
-    details += [f"{key} may not be set" for key in ("user", "role") if any(options(owner).get(key) for owner in owners)]
+    details += [
+        f"{key} may not be set" for key in ("user", "role") if any(get_options(owner).get(key) for owner in owners)
+    ]
     text = f"set forbidden securityContext.seLinuxOptions: {'; '.join(details)}"
-    return _format_violation("seLinuxOptions", _format_detail(_format_violators(spec, wrong), text))
+    return _format_violation("seLinuxOptions", _format_detail(_format_violators(spec, violates), text))
 
 
 def _is_unconfined(owner: JsonObject) -> bool:
@@ -210,81 +217,86 @@ def _check_seccomp_baseline(spec: JsonObject) -> str:
 
 
 def _check_sysctls(allowed: frozenset[str], spec: JsonObject) -> str:
-    names = [each.get("name", "") for each in _security_context(spec).get("sysctls") or ()]
+    names = [sysctl.get("name", "") for sysctl in _security_context(spec).get("sysctls") or ()]
     return _format_violation("forbidden sysctls", ", ".join(name for name in names if name not in allowed))
 
 
 def _check_host_process(spec: JsonObject) -> str:
-    who = _format_violators(
+    violators = _format_violators(
         spec, lambda owner: (_security_context(owner).get("windowsOptions") or {}).get("hostProcess")
     )
     return _format_violation(
-        "hostProcess", _format_detail(who, "must not set securityContext.windowsOptions.hostProcess=true")
+        "hostProcess", _format_detail(violators, "must not set securityContext.windowsOptions.hostProcess=true")
     )
 
 
 def _check_privilege_escalation(spec: JsonObject) -> str:
-    who = _format_violators(
-        spec, lambda each: _security_context(each).get("allowPrivilegeEscalation") is not False, pod=False
+    violators = _format_violators(
+        spec, lambda container: _security_context(container).get("allowPrivilegeEscalation") is not False, pod=False
     )
     text = "must set securityContext.allowPrivilegeEscalation=false"
-    return _format_violation("allowPrivilegeEscalation != false", _format_detail(who, text))
+    return _format_violation("allowPrivilegeEscalation != false", _format_detail(violators, text))
 
 
 def _check_capabilities_restricted(spec: JsonObject) -> str:
-    kept = _format_violators(spec, lambda each: "ALL" not in _get_capabilities(each, "drop"), pod=False)
+    missing_drop = _format_violators(
+        spec, lambda container: "ALL" not in _get_capabilities(container, "drop"), pod=False
+    )
     text = 'must set securityContext.capabilities.drop=["ALL"]'
     added = _check_added_capabilities(spec, frozenset(("NET_BIND_SERVICE",)))
-    return _format_violation("unrestricted capabilities", _format_detail(kept, text), added)
+    return _format_violation("unrestricted capabilities", _format_detail(missing_drop, text), added)
 
 
 def _check_restricted_volumes(spec: JsonObject) -> str:
-    wrong = [volume for volume in spec.get("volumes") or () if not volume.keys() & _SAFE_VOLUMES]
-    if not wrong:
+    forbidden = [volume for volume in spec.get("volumes") or () if not volume.keys() & _SAFE_VOLUMES]
+    if not forbidden:
         return ""
-    kinds = sorted({kind for volume in wrong for kind in volume if kind != "name"})
-    head = f"{_pluralize('volume', len(wrong))} {_join_quoted(volume.get('name', '') for volume in wrong)}"
-    verb = "uses" if len(wrong) == 1 else "use"
+    kinds = sorted({kind for volume in forbidden for kind in volume if kind != "name"})
+    head = f"{_pluralize('volume', len(forbidden))} {_join_quoted(volume.get('name', '') for volume in forbidden)}"
+    verb = "uses" if len(forbidden) == 1 else "use"
     text = f"{head} {verb} restricted volume {_pluralize('type', len(kinds))} {_join_quoted(kinds)}"
     return _format_violation("restricted volume types", text)
 
 
 def _check_run_as_non_root(spec: JsonObject) -> str:
-    refused = _format_violators(spec, lambda owner: _security_context(owner).get("runAsNonRoot") is False)
-    silent = [each for each in _iter_containers(spec) if _security_context(each).get("runAsNonRoot") is None]
-    text = _format_detail(refused, "must not set securityContext.runAsNonRoot=false")
-    if not refused and silent and not _security_context(spec).get("runAsNonRoot"):
-        text = f"pod or {_format_containers(silent)} must set securityContext.runAsNonRoot=true"
+    violators = _format_violators(spec, lambda owner: _security_context(owner).get("runAsNonRoot") is False)
+    unset = [
+        container for container in _iter_containers(spec) if _security_context(container).get("runAsNonRoot") is None
+    ]
+    text = _format_detail(violators, "must not set securityContext.runAsNonRoot=false")
+    if not violators and unset and not _security_context(spec).get("runAsNonRoot"):
+        text = f"pod or {_format_containers(unset)} must set securityContext.runAsNonRoot=true"
     return _format_violation("runAsNonRoot != true", text)
 
 
 def _check_run_as_user(spec: JsonObject) -> str:
-    who = _format_violators(spec, lambda owner: _security_context(owner).get("runAsUser") == 0)
-    return _format_violation("runAsUser=0", _format_detail(who, "must not set runAsUser=0"))
+    violators = _format_violators(spec, lambda owner: _security_context(owner).get("runAsUser") == 0)
+    return _format_violation("runAsUser=0", _format_detail(violators, "must not set runAsUser=0"))
 
 
 def _check_seccomp_restricted(spec: JsonObject) -> str:
-    found = _check_seccomp_baseline(spec)
-    silent = [each for each in _iter_containers(spec) if "seccompProfile" not in _security_context(each)]
-    if not found and silent and "seccompProfile" not in _security_context(spec):
+    violation = _check_seccomp_baseline(spec)
+    unset = [container for container in _iter_containers(spec) if "seccompProfile" not in _security_context(container)]
+    if not violation and unset and "seccompProfile" not in _security_context(spec):
         text = 'must set securityContext.seccompProfile.type to "RuntimeDefault" or "Localhost"'
-        return _format_violation("seccompProfile", f"pod or {_format_containers(silent)} {text}")
-    return found
+        return _format_violation("seccompProfile", f"pod or {_format_containers(unset)} {text}")
+    return violation
 
 
 def _skip_on_windows(check: Check) -> Check:
-    """A check of what Windows does not have."""
     return lambda spec: "" if (spec.get("os") or {}).get("name") == "windows" else check(spec)
 
 
 def _skip_in_user_namespace(check: Check) -> Check:
-    """A check of what does not matter where a pod has users of its own."""
     return lambda spec: "" if spec.get("hostUsers") is False else check(spec)
 
 
 @cache
 def _select_checks(level: str, version: str) -> tuple[Check, ...]:
-    """The checks of a level in their order, as they were in that version: `latest`, or `v1.` and a number."""
+    """Return the checks of a level in upstream's order, for version `latest` or `v1.N`.
+
+    If a restricted check is a stricter form of a baseline check, it replaces the baseline check.
+    """
     minor = (
         _LATEST_MINOR_VERSION if version == "latest" else min(int(version.removeprefix("v1.")), _LATEST_MINOR_VERSION)
     )
@@ -314,7 +326,7 @@ def _select_checks(level: str, version: str) -> tuple[Check, ...]:
         (restricted and minor >= 23, users(_check_run_as_user)),
         (restricted and minor >= 19, windows(_check_seccomp_restricted)),
     )
-    return tuple(check for there, check in table if there)
+    return tuple(check for enabled, check in table if enabled)
 
 
 def _never_skip(check: Check) -> Check:
@@ -338,13 +350,12 @@ POD_TEMPLATE_PATHS = {
     ("batch", "jobs"): ("spec", "template"),
     ("batch", "cronjobs"): ("spec", "jobTemplate", "spec", "template"),
 }
-"""Where workloads keep their pod template."""
 
 
 def _get_policy(context: WriteContext, mode: str) -> tuple[str, str]:
-    """(level, version) that the namespace asks for; ("", "") where it forbids nothing.
+    """Return the namespace's (level, version) for a mode, or empty strings if it has no restrictions.
 
-    Who asks for no warnings but has a level enforced is warned of what that forbids.
+    The `warn` mode defaults to the enforced level.
     """
     namespace = context.cluster.get(NAMESPACES, "", context.namespace)
     labels = ((namespace or {}).get("metadata") or {}).get("labels") or {}
@@ -358,35 +369,32 @@ def _get_policy(context: WriteContext, mode: str) -> tuple[str, str]:
 
 
 def warnings(obj: JsonObject, context: WriteContext) -> list[str]:
-    """What the namespace wants to be told about a pod, or about the pods of a workload."""
+    """Return a warning if a pod or pod template violates the namespace's `warn` level."""
     level, version = _get_policy(context, "warn")
     if not level:
         return []
     spec: Any = obj
     for key in (*POD_TEMPLATE_PATHS.get(context.resource_type.group_resource, ()), "spec"):
         spec = (spec or {}).get(key)
-    wrong = format_violations(spec or {}, level, version)
-    return [f'would violate PodSecurity "{level}:{version}": {wrong}'] if wrong else []
+    violations = format_violations(spec or {}, level, version)
+    return [f'would violate PodSecurity "{level}:{version}": {violations}'] if violations else []
 
 
 def validate(obj: JsonObject, context: WriteContext) -> None:
-    """403 for a pod that the namespace's enforced level forbids."""
+    """Raise a 403 ApiError if the pod violates the namespace's enforced level."""
     level, version = _get_policy(context, "enforce")
-    wrong = format_violations(obj["spec"], level, version) if level else ""
-    if wrong:
-        raise forbidden_error(context, obj, f'violates PodSecurity "{level}:{version}": {wrong}')
+    violations = format_violations(obj["spec"], level, version) if level else ""
+    if violations:
+        raise forbidden_error(context, obj, f'violates PodSecurity "{level}:{version}": {violations}')
 
 
 def is_significant_update(new: JsonObject, old: JsonObject) -> bool:
-    """Whether a change of a pod is one that is looked at: containers more or fewer, or other images."""
+    """Return whether a pod update must be checked again because its containers or images changed."""
     return any(
         [container.get("image") for container in new["spec"].get(field) or ()]
         != [container.get("image") for container in old["spec"].get(field) or ()]
         for field in ("containers", "initContainers", "ephemeralContainers")
     )
-
-
-# namespaces
 
 
 def _get_security_labels(namespace: JsonObject | None) -> JsonObject:
@@ -399,33 +407,37 @@ def _get_security_labels(namespace: JsonObject | None) -> JsonObject:
 
 
 def _validate_labels(labels: JsonObject) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for mode in ("enforce", "audit", "warn"):
         level, version = labels.get(_LABEL_PREFIX + mode), labels.get(f"{_LABEL_PREFIX}{mode}-version")
         if level is not None and level not in _VALID_LEVELS:
             path = f"metadata.labels[{_LABEL_PREFIX}{mode}]"
-            found.append(invalid_value(path, level, f"must be one of {', '.join(_VALID_LEVELS)}"))
+            errors.append(invalid_value(path, level, f"must be one of {', '.join(_VALID_LEVELS)}"))
         if version is not None and not _is_version(version):
             path = f"metadata.labels[{_LABEL_PREFIX}{mode}-version]"
-            found.append(invalid_value(path, version, 'must be "latest" or "v1.x"'))
-    return found
+            errors.append(invalid_value(path, version, 'must be "latest" or "v1.x"'))
+    return errors
 
 
 def validate_namespace(obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:
-    """422 for labels that are no level or no version, unless they were there before."""
-    wrong = _validate_labels(_get_security_labels(obj))
-    if wrong and wrong != _validate_labels(_get_security_labels(old)):
-        raise invalid("", "Namespace", context.name, wrong)
+    """Reject invalid level or version labels with 422, unless the old namespace had the same errors."""
+    errors = _validate_labels(_get_security_labels(obj))
+    if errors and errors != _validate_labels(_get_security_labels(old)):
+        raise invalid("", "Namespace", context.name, errors)
 
 
 def namespace_warnings(obj: JsonObject, old: JsonObject, context: WriteContext) -> list[str]:
-    """Which pods of a namespace its new enforced level would not let in, those with one reason together."""
-    labels, before = _get_security_labels(obj), _get_security_labels(old)
-    level, was = (each.get(f"{_LABEL_PREFIX}enforce", "privileged") for each in (labels, before))
-    version, former = (each.get(f"{_LABEL_PREFIX}enforce-version", "latest") for each in (labels, before))
-    if _validate_labels(labels) or level not in LEVELS or (level, version) == (was, former):
+    """Return warnings about existing pods that violate a namespace's new enforced level, grouped by reason."""
+    labels, old_labels = _get_security_labels(obj), _get_security_labels(old)
+    level, old_level = (source.get(f"{_LABEL_PREFIX}enforce", "privileged") for source in (labels, old_labels))
+    version, old_version = (source.get(f"{_LABEL_PREFIX}enforce-version", "latest") for source in (labels, old_labels))
+    if _validate_labels(labels) or level not in LEVELS or (level, version) == (old_level, old_version):
         return []
-    if version == former and was in _VALID_LEVELS and _VALID_LEVELS.index(level) <= _VALID_LEVELS.index(was):
+    if (
+        version == old_version
+        and old_level in _VALID_LEVELS
+        and _VALID_LEVELS.index(level) <= _VALID_LEVELS.index(old_level)
+    ):
         return []
     pods: dict[str, list[str]] = {}
     for pod in context.cluster.list(PODS, context.name):
@@ -434,8 +446,8 @@ def namespace_warnings(obj: JsonObject, old: JsonObject, context: WriteContext) 
     if not pods:
         return []
     head = f'existing pods in namespace "{context.name}" violate the new PodSecurity enforce level "{level}:{version}"'
-    told = sorted(f"{min(names)}{_format_other_pods(len(names) - 1)}: {reasons}" for reasons, names in pods.items())
-    return [head, *told]
+    details = sorted(f"{min(names)}{_format_other_pods(len(names) - 1)}: {reasons}" for reasons, names in pods.items())
+    return [head, *details]
 
 
 def _format_other_pods(count: int) -> str:

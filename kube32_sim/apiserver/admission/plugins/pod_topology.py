@@ -1,4 +1,4 @@
-"""PodTopologyLabels: a pod that has its node says where that is, by the node's labels for zone and region."""
+"""PodTopologyLabels admission: copy a node's zone and region labels to the pods bound to it."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ _TOPOLOGY_LABELS = ("topology.kubernetes.io/zone", "topology.kubernetes.io/regio
 
 
 def get_topology_labels(node_name: str, context: WriteContext) -> dict[str, str]:
-    """What a pod on that node is labelled with."""
+    """Return the node's zone and region labels."""
     node = context.cluster.get(_NODES, "", node_name)
     labels = ((node or {}).get("metadata") or {}).get("labels") or {}
     return {key: labels[key] for key in _TOPOLOGY_LABELS if key in labels}
@@ -23,7 +23,7 @@ def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteCon
 
 
 def add_topology_labels(pod: JsonObject, context: WriteContext) -> None:
-    """Label a pod that has a node; a label that it has stays as it is."""
+    """Copy the node's topology labels to a bound pod without overwriting existing labels."""
     name = (pod.get("spec") or {}).get("nodeName")
     if name and (labels := get_topology_labels(name, context)):
         metadata = pod["metadata"]

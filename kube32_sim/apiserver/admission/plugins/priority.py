@@ -1,4 +1,4 @@
-"""Priority: the number behind a pod's priority class, and at most one default class."""
+"""Priority admission: resolve a pod's PriorityClass, and allow only one default class."""
 
 from __future__ import annotations
 
@@ -15,40 +15,43 @@ _MISMATCH_MESSAGE = "must not be provided in pod spec; priority admission contro
 
 
 def find_default_class(context: WriteContext) -> JsonObject | None:
-    """The class of pods that name none: of those marked as default, the one with the lowest value."""
-    marked = [each for each in context.cluster.list(PRIORITY_CLASSES) if each.get("globalDefault")]
-    return min(marked, key=lambda each: int(each.get("value", 0)), default=None)
+    """Return the global default PriorityClass, if any. If there are several, the lowest value wins."""
+    defaults = [item for item in context.cluster.list(PRIORITY_CLASSES) if item.get("globalDefault")]
+    return min(defaults, key=lambda item: int(item.get("value", 0)), default=None)
 
 
 def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig) -> None:
+    """Set a new pod's priority and preemption policy from its class, or preserve them on an update."""
     spec = obj["spec"]
     if old is not None:
         for field in ("priority", "preemptionPolicy"):
             if field in old["spec"]:
                 spec.setdefault(field, old["spec"][field])
         return
-    named = spec.get("priorityClassName")
-    found = context.cluster.get(PRIORITY_CLASSES, "", named) if named else find_default_class(context)
-    if named and found is None:
-        raise forbidden_error(context, obj, f"no PriorityClass with name {named} was found")
-    if found is not None and not named:
-        spec["priorityClassName"] = found["metadata"]["name"]
-    value = found.get("value", 0) if found is not None else 0
-    policy = found.get("preemptionPolicy", _PREEMPT_LOWER_PRIORITY) if found is not None else _PREEMPT_LOWER_PRIORITY
+    class_name = spec.get("priorityClassName")
+    resolved = context.cluster.get(PRIORITY_CLASSES, "", class_name) if class_name else find_default_class(context)
+    if class_name and resolved is None:
+        raise forbidden_error(context, obj, f"no PriorityClass with name {class_name} was found")
+    if resolved is not None and not class_name:
+        spec["priorityClassName"] = resolved["metadata"]["name"]
+    value = resolved.get("value", 0) if resolved is not None else 0
+    policy = (
+        resolved.get("preemptionPolicy", _PREEMPT_LOWER_PRIORITY) if resolved is not None else _PREEMPT_LOWER_PRIORITY
+    )
     _set_or_reject(spec, "priority", value, f"the integer value of priority ({spec.get('priority')})", obj, context)
-    shown = f"the string value of PreemptionPolicy ({spec.get('preemptionPolicy')})"
-    _set_or_reject(spec, "preemptionPolicy", policy, shown, obj, context)
+    subject = f"the string value of PreemptionPolicy ({spec.get('preemptionPolicy')})"
+    _set_or_reject(spec, "preemptionPolicy", policy, subject, obj, context)
 
 
 def _set_or_reject(
-    spec: JsonObject, field: str, value: Any, shown: str, obj: JsonObject, context: WriteContext
+    spec: JsonObject, field: str, value: Any, subject: str, obj: JsonObject, context: WriteContext
 ) -> None:
     if spec.setdefault(field, value) != value:
-        raise forbidden_error(context, obj, f"{shown} {_MISMATCH_MESSAGE} {value} from the given PriorityClass name")
+        raise forbidden_error(context, obj, f"{subject} {_MISMATCH_MESSAGE} {value} from the given PriorityClass name")
 
 
 def validate(obj: JsonObject, context: WriteContext) -> None:
-    """403 for a second default class."""
+    """Raise a 403 ApiError if the object would become a second default PriorityClass."""
     if obj.get("globalDefault"):
         other = find_default_class(context)
         if other is not None and other["metadata"]["name"] != obj["metadata"].get("name"):

@@ -1,4 +1,4 @@
-"""RuntimeClass: what the class of its container runtime adds to a new pod: overhead, a node selector, tolerations."""
+"""RuntimeClass admission: apply the class's overhead, node selector and tolerations to a new pod."""
 
 from __future__ import annotations
 
@@ -12,26 +12,26 @@ RUNTIME_CLASSES = ("node.k8s.io", "runtimeclasses")
 
 
 def _get_runtime_class(obj: JsonObject, context: WriteContext) -> JsonObject:
-    """The pod's class; empty where it names none.  403 for a name that is none's."""
+    """Return the pod's RuntimeClass, or {} if it names none. Raise a 403 ApiError if it does not exist."""
     name = obj["spec"].get("runtimeClassName")
     if name is None:
         return {}
-    found = context.cluster.get(RUNTIME_CLASSES, "", name)
-    if found is None:
+    runtime_class = context.cluster.get(RUNTIME_CLASSES, "", name)
+    if runtime_class is None:
         raise forbidden_error(context, obj, f'pod rejected: RuntimeClass "{name}" not found')
-    return found
+    return runtime_class
 
 
 def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig) -> None:
     if verb != "create":
         return
-    spec, found = obj["spec"], _get_runtime_class(obj, context)
-    fixed = _get_overhead(found)
-    if fixed:
-        if spec.get("overhead") and not _quantities_equal(spec["overhead"], fixed):
+    spec, runtime_class = obj["spec"], _get_runtime_class(obj, context)
+    overhead = _get_overhead(runtime_class)
+    if overhead:
+        if spec.get("overhead") and not _quantities_equal(spec["overhead"], overhead):
             raise forbidden_error(context, obj, _OVERHEAD_MISMATCH)
-        spec["overhead"] = dict(fixed)
-    scheduling = found.get("scheduling") or {}
+        spec["overhead"] = dict(overhead)
+    scheduling = runtime_class.get("scheduling") or {}
     _merge_node_selector(obj, scheduling.get("nodeSelector") or {}, context)
     _merge_tolerations(spec, scheduling.get("tolerations") or [])
 
@@ -40,14 +40,14 @@ _OVERHEAD_MISMATCH = "pod rejected: Pod's Overhead doesn't match RuntimeClass's 
 _OVERHEAD_WITHOUT_CLASS = "pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead"
 
 
-def _get_overhead(found: JsonObject) -> JsonObject:
-    fixed: JsonObject = (found.get("overhead") or {}).get("podFixed") or {}
-    return fixed
+def _get_overhead(runtime_class: JsonObject) -> JsonObject:
+    overhead: JsonObject = (runtime_class.get("overhead") or {}).get("podFixed") or {}
+    return overhead
 
 
-def _quantities_equal(one: JsonObject, other: JsonObject) -> bool:
-    return {name: parse(text).nanos for name, text in one.items()} == {
-        name: parse(text).nanos for name, text in other.items()
+def _quantities_equal(left: JsonObject, right: JsonObject) -> bool:
+    return {name: parse(text).nanos for name, text in left.items()} == {
+        name: parse(text).nanos for name, text in right.items()
     }
 
 
@@ -55,28 +55,28 @@ def _merge_node_selector(obj: JsonObject, selector: JsonObject, context: WriteCo
     spec = obj["spec"]
     if not selector:
         return
-    given = spec.get("nodeSelector") or {}
+    existing = spec.get("nodeSelector") or {}
     for key, value in sorted(selector.items()):
-        if given.get(key, value) != value:
+        if existing.get(key, value) != value:
             reason = (
                 f"conflict: runtimeClass.scheduling.nodeSelector[{key}] = {value}; pod.spec.nodeSelector[{key}] = "
-                f"{given[key]}"
+                f"{existing[key]}"
             )
             raise forbidden_error(context, obj, reason)
-    spec["nodeSelector"] = {**given, **selector}
+    spec["nodeSelector"] = {**existing, **selector}
 
 
 def _merge_tolerations(spec: JsonObject, tolerations: list[JsonObject]) -> None:
-    given = spec.get("tolerations") or []
-    added = [toleration for toleration in tolerations if toleration not in given]
+    existing = spec.get("tolerations") or []
+    added = [toleration for toleration in tolerations if toleration not in existing]
     if added:
-        spec["tolerations"] = [*given, *added]
+        spec["tolerations"] = [*existing, *added]
 
 
 def validate(obj: JsonObject, context: WriteContext) -> None:
-    """403 for overhead that is not the class's."""
-    given, fixed = obj["spec"].get("overhead") or {}, _get_overhead(_get_runtime_class(obj, context))
-    if fixed and not _quantities_equal(given, fixed):
+    """Raise a 403 ApiError if the pod's overhead differs from that of its RuntimeClass."""
+    existing, overhead = obj["spec"].get("overhead") or {}, _get_overhead(_get_runtime_class(obj, context))
+    if overhead and not _quantities_equal(existing, overhead):
         raise forbidden_error(context, obj, _OVERHEAD_MISMATCH)
-    if given and not fixed:
+    if existing and not overhead:
         raise forbidden_error(context, obj, _OVERHEAD_WITHOUT_CLASS)

@@ -1,4 +1,4 @@
-"""ServiceAccount: which account a pod runs as.  Tokens are not mounted: no container runs that could use one."""
+"""ServiceAccount admission: assign a pod's service account. No tokens are mounted because no containers run."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ MIRROR_POD_ANNOTATION = "kubernetes.io/config.mirror"
 
 
 def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig) -> None:
-    """The default account where none is named, and the account's pull secrets where the pod brings none.
+    """Default a new pod's service account and image pull secrets.
 
-    A named account must exist; that of the name `default` may still be on its way in a new namespace.
+    The account must exist, except for `default`, which may not have been created yet in a new namespace.
     """
     if (
         verb != "create"
@@ -29,9 +29,9 @@ def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteCon
     account = context.cluster.get(SERVICE_ACCOUNTS, context.namespace, name)
     if account is None:
         if name != DEFAULT_SERVICE_ACCOUNT:
-            where = f"{context.namespace}/{name}"
+            key = f"{context.namespace}/{name}"
             raise forbidden_error(
-                context, obj, f'error looking up service account {where}: serviceaccount "{name}" not found'
+                context, obj, f'error looking up service account {key}: serviceaccount "{name}" not found'
             )
     elif account.get("imagePullSecrets") and not spec.get("imagePullSecrets"):
         spec["imagePullSecrets"] = [dict(secret) for secret in account["imagePullSecrets"]]

@@ -1,7 +1,7 @@
-"""Warnings about annotations that are to steer the simulation and will not: misspelt, malformed, or in a wrong place.
+"""Warn about simulator annotations that are misspelled, malformed, misplaced or missing.
 
-And about the one that is missing where containers are to come to an end: in a cluster they would by themselves.  Which
-there are is in `apis/sim/annotations.py`.  The boards tell the same by events, where they come upon them.
+Simulated containers do not exit by themselves, so Jobs and run-to-completion pods need `run-seconds`. The annotations
+are defined in `apis/sim/annotations.py`.
 """
 
 from __future__ import annotations
@@ -17,14 +17,14 @@ _KINDS = {_PODS: "Pod", ("", "nodes"): "Node"}
 
 
 def warnings(group_resource: tuple[str, str], kind: str, obj: JsonObject, old: JsonObject | None) -> list[str]:
-    """About a new object, or about what a change (of `old`) brings."""
-    found = _check_annotations(group_resource, kind, obj)
+    """Return the warnings for a new object, or the warnings that an update introduces."""
+    problems = _check_annotations(group_resource, kind, obj)
     if old is None:
-        return found + _check_completion(group_resource, obj)
-    if not found:
-        return found
-    before = _check_annotations(group_resource, kind, old)
-    return [problem for problem in found if problem not in before]
+        return problems + _check_completion(group_resource, obj)
+    if not problems:
+        return problems
+    old_problems = _check_annotations(group_resource, kind, old)
+    return [problem for problem in problems if problem not in old_problems]
 
 
 def _check_annotations(group_resource: tuple[str, str], kind: str, obj: JsonObject) -> list[str]:
@@ -34,21 +34,21 @@ def _check_annotations(group_resource: tuple[str, str], kind: str, obj: JsonObje
     if path is None:
         return []
     annotations = obj["metadata"].get("annotations") or {}
-    where = ".".join((*path, "metadata.annotations"))
+    field_path = ".".join((*path, "metadata.annotations"))
     misplaced = [
-        f"annotation {name} does nothing on a {kind}; it belongs into {where}"
+        f"annotation {name} has no effect on a {kind}; move it to {field_path}"
         for name in annotations
         if name in KNOWN_ANNOTATIONS["Pod"]
     ]
     template: Any = obj
     for key in path:
         template = (template or {}).get(key)
-    inside = validate_sim_annotations("Pod", (template or {}).get("metadata") or {})
-    return misplaced + [f"{where}: {problem}" for problem in inside]
+    template_problems = validate_sim_annotations("Pod", (template or {}).get("metadata") or {})
+    return misplaced + [f"{field_path}: {problem}" for problem in template_problems]
 
 
 def _check_completion(group_resource: tuple[str, str], obj: JsonObject) -> list[str]:
-    """Of a new Job, or of a new pod that is to end some day; that an owner has one is told where that is created."""
+    """Warn about a new Job or pod that will never complete. For owned objects, the owner got the warning."""
     if group_resource not in (_PODS, _JOBS) or obj["metadata"].get("ownerReferences"):
         return []
     spec = obj.get("spec") or {}
@@ -62,7 +62,7 @@ def _check_completion(group_resource: tuple[str, str], obj: JsonObject) -> list[
 
 
 def _never_completes(pod: JsonObject) -> bool:
-    """Whether containers of a pod, or a template, are there to end and never will (see `kubelet/behavior.py`)."""
+    """Return whether a run-to-completion pod or template will run forever (see `kubelet/behavior.py`)."""
     spec = pod.get("spec") or {}
     if spec.get("restartPolicy") not in ("Never", "OnFailure") or spec.get("activeDeadlineSeconds") is not None:
         return False

@@ -1,4 +1,4 @@
-"""Claims, volumes and ingresses: protected while in use, and of the default class where they name none."""
+"""Admission plugins for default storage and ingress classes, in-use protection and claim resizing."""
 
 from __future__ import annotations
 
@@ -26,25 +26,27 @@ _PROTECTION_FINALIZERS = {
 def add_protection_finalizer(
     verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig
 ) -> None:
-    """StorageObjectInUseProtection: a finalizer keeps what may be in use."""
+    """Add the StorageObjectInUseProtection finalizer to a new object."""
     if verb == "create":
         finalizers = obj["metadata"].setdefault("finalizers", [])
         if _PROTECTION_FINALIZERS[context.resource_type.plural] not in finalizers:
             finalizers.append(_PROTECTION_FINALIZERS[context.resource_type.plural])
 
 
-def _find_default_class(group_resource: tuple[str, str], marks: tuple[str, ...], context: WriteContext) -> str | None:
-    """The default class's name: the newest of those marked so, then the first by name."""
-    marked = [each for each in context.cluster.list(group_resource) if is_default(each, marks)]
-    newest = max((each["metadata"].get("creationTimestamp", "") for each in marked), default=None)
-    names = [each["metadata"]["name"] for each in marked if each["metadata"].get("creationTimestamp", "") == newest]
+def _find_default_class(
+    group_resource: tuple[str, str], annotation_keys: tuple[str, ...], context: WriteContext
+) -> str | None:
+    """Return the name of the newest class annotated as the default, breaking ties by name."""
+    defaults = [obj for obj in context.cluster.list(group_resource) if is_default(obj, annotation_keys)]
+    newest = max((obj["metadata"].get("creationTimestamp", "") for obj in defaults), default=None)
+    names = [obj["metadata"]["name"] for obj in defaults if obj["metadata"].get("creationTimestamp", "") == newest]
     return min(names, default=None)
 
 
 def set_default_storage_class(
     verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig
 ) -> None:
-    """DefaultStorageClass: for claims that name no class (an empty name is one: no class at all)."""
+    """Set the default StorageClass on a new claim that omits it. An empty class name is left unchanged."""
     annotations = obj["metadata"].get("annotations") or {}
     if verb != "create" or "storageClassName" in obj["spec"] or BETA_STORAGE_CLASS_ANNOTATION in annotations:
         return
@@ -56,7 +58,7 @@ def set_default_storage_class(
 def set_default_ingress_class(
     verb: str, obj: JsonObject, old: JsonObject | None, context: WriteContext, config: AdmissionConfig
 ) -> None:
-    """DefaultIngressClass: for ingresses that name no class."""
+    """Set the default IngressClass on a new Ingress that does not specify a class."""
     annotations = obj["metadata"].get("annotations") or {}
     spec = obj.setdefault("spec", {})
     if verb != "create" or "ingressClassName" in spec or INGRESS_CLASS_ANNOTATION in annotations:
@@ -73,14 +75,14 @@ _RESIZE_FORBIDDEN = (
 
 
 def check_resize(obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
-    """PersistentVolumeClaimResize: 403 where a claim grows that is not bound, or whose class does not let it."""
+    """Reject the expansion of a claim that is unbound or whose StorageClass does not allow it."""
     if _requested_storage(obj) <= _requested_storage(old):
         return
     if (old.get("status") or {}).get("phase") != "Bound":
         raise forbidden_error(context, obj, "Only bound persistent volume claims can be expanded")
     name = get_storage_class(obj)
-    found = context.cluster.get(_STORAGE_CLASSES, "", name) if name and name == get_storage_class(old) else None
-    if found is None or not found.get("allowVolumeExpansion"):
+    storage_class = context.cluster.get(_STORAGE_CLASSES, "", name) if name and name == get_storage_class(old) else None
+    if storage_class is None or not storage_class.get("allowVolumeExpansion"):
         raise forbidden_error(context, obj, _RESIZE_FORBIDDEN)
 
 

@@ -1,4 +1,4 @@
-"""DefaultTolerationSeconds: how long a pod stays on a node that is not ready or out of reach, if it does not say so."""
+"""DefaultTolerationSeconds admission: give pods default tolerations for not-ready and unreachable nodes."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ UNREACHABLE = "node.kubernetes.io/unreachable"
 
 
 def tolerates(tolerations: list[JsonObject], key: str) -> bool:
-    """Whether there is something to say about a NoExecute taint already: same key or none, that effect or none."""
+    """Return whether any toleration applies to the NoExecute taint with this key."""
     return any(
         toleration.get("key", "") in ("", key) and toleration.get("effect", "") in ("", "NoExecute")
         for toleration in tolerations

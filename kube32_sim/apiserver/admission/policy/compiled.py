@@ -1,6 +1,6 @@
 """Compile admission policies and bindings, match them to requests and resolve their parameters.
 
-What both kinds of policies have in common; what they do is `validating`'s and `mutating`'s business.
+Shared by validating and mutating policies. Follows upstream's `apiserver/pkg/admission/plugin/policy/generic`.
 """
 
 from __future__ import annotations
@@ -26,34 +26,33 @@ from kube32_sim.apiserver.admission.matching import (
 from kube32_sim.apiserver.admission.policy.evaluation import MatchConditions
 from kube32_sim.apiserver.admission.request import AdmissionRequest
 
-# The objects of parameters that a policy is evaluated with: what its paramKind and the paramRef of a binding mean.
-# Upstream's `apiserver/pkg/admission/plugin/policy/generic`.
-
 
 class PolicyConfigurationError(ValueError):
-    """A policy or binding that cannot be used as it is, in upstream's words."""
+    """A policy or binding is misconfigured. The message matches upstream's."""
 
 
 def resolve_param_kind(kind: JsonObject, table: ResourceTable) -> ResourceType:
-    """The type that a paramKind names; raises Misconfigured."""
+    """Return the resource type of a paramKind, or raise PolicyConfigurationError."""
     group, version = split_version(kind["apiVersion"])
     resource_type = table.by_kind(group, version, kind["kind"])
     if resource_type is None or not resource_type.stored:
-        named = f"{group}/{version}, Kind={kind['kind']}"
-        raise PolicyConfigurationError(f"failed to find resource referenced by paramKind: '{named}'")
+        gvk = f"{group}/{version}, Kind={kind['kind']}"
+        raise PolicyConfigurationError(f"failed to find resource referenced by paramKind: '{gvk}'")
     return resource_type
 
 
 def find_params(
     resource_type: ResourceType, reference: JsonObject, namespace: str, cluster: ObjectReader
 ) -> Sequence[JsonObject | None]:
-    """The objects that a paramRef means, with apiVersion and kind; raises Misconfigured.
+    """Return the objects that a paramRef selects for a request in `namespace`, with apiVersion and kind.
 
-    namespace: of the request.  No objects: there are none, and the binding allows that.
+    Raises:
+        PolicyConfigurationError: The paramRef has the wrong scope, or it selects nothing and its
+            parameterNotFoundAction is Deny.
     """
-    where = _resolve_namespace(resource_type, reference, namespace)
-    found = _select_params(resource_type, reference, where, cluster)
-    if not found and reference.get("parameterNotFoundAction") == "Deny":
+    param_namespace = _resolve_namespace(resource_type, reference, namespace)
+    params = _select_params(resource_type, reference, param_namespace, cluster)
+    if not params and reference.get("parameterNotFoundAction") == "Deny":
         raise PolicyConfigurationError("no params found for policy binding with `Deny` parameterNotFoundAction")
     return [
         {
@@ -61,37 +60,37 @@ def find_params(
             "kind": resource_type.kind,
             **conversion.from_storage_version(resource_type, obj),
         }
-        for obj in found
+        for obj in params
     ]
 
 
 def _resolve_namespace(resource_type: ResourceType, reference: JsonObject, namespace: str) -> str:
-    given: str = reference.get("namespace") or ""
+    explicit: str = reference.get("namespace") or ""
     if not resource_type.namespaced:
-        if given:
+        if explicit:
             raise PolicyConfigurationError("paramRef.namespace must not be provided for a cluster-scoped `paramKind`")
         return ""
-    if not (given or namespace):
+    if not (explicit or namespace):
         raise PolicyConfigurationError(
             "cannot use namespaced paramRef in policy binding that matches cluster-scoped resources"
         )
-    return given or namespace
+    return explicit or namespace
 
 
 def _select_params(
     resource_type: ResourceType, reference: JsonObject, namespace: str, cluster: ObjectReader
 ) -> Sequence[JsonObject]:
     if reference.get("name"):
-        one = cluster.get(resource_type.group_resource, namespace, reference["name"])
-        return [] if one is None else [one]
+        obj = cluster.get(resource_type.group_resource, namespace, reference["name"])
+        return [] if obj is None else [obj]
     selector = label_selector(reference.get("selector"))
-    everything = cluster.list(resource_type.group_resource, namespace)
-    return [one for one in everything if selector.matches(one["metadata"].get("labels") or {})]
+    candidates = cluster.list(resource_type.group_resource, namespace)
+    return [obj for obj in candidates if selector.matches(obj["metadata"].get("labels") or {})]
 
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """fail_open: of its failurePolicy.  param_kind: None where it has no parameters."""
+    """The compiled fields common to all admission policies. `fail_open` means that failurePolicy is Ignore."""
 
     name: str
     matcher: RequestMatcher
@@ -102,7 +101,7 @@ class Policy:
 
 
 class Binding(NamedTuple):
-    """matcher: None where it is for all that its policy is for.  actions: of a ValidatingAdmissionPolicyBinding."""
+    """A compiled policy binding. If `matcher` is None, it applies to every request that its policy matches."""
 
     name: str
     policy: str
@@ -112,30 +111,34 @@ class Binding(NamedTuple):
 
 
 class CommonPolicyFields(NamedTuple):
-    """The fields of a `Policy`, and the scope in which its other expressions are compiled."""
+    """Constructor arguments for a `Policy`, and the compiler for its remaining expressions."""
 
     fields: JsonObject
     scope: ExpressionCompiler
 
 
 def compile_common_fields(obj: JsonObject) -> CommonPolicyFields:
-    """What a stored policy of either kind has."""
+    """Compile the fields that validating and mutating policies share."""
     spec = obj["spec"]
-    params, ignore = spec.get("paramKind"), spec.get("failurePolicy") == "Ignore"
+    params, fail_open = spec.get("paramKind"), spec.get("failurePolicy") == "Ignore"
     scope = ExpressionCompiler(params=params is not None, composed=True)
     fields = {
         "name": obj["metadata"]["name"],
         "matcher": build_policy_matcher(spec["matchConstraints"]),
-        "fail_open": ignore,
+        "fail_open": fail_open,
         "param_kind": params,
-        "conditions": MatchConditions(spec.get("matchConditions") or (), params=params is not None, ignore=ignore),
-        "variables": {one["name"]: scope.add(one["name"], one["expression"]) for one in spec.get("variables") or ()},
+        "conditions": MatchConditions(
+            spec.get("matchConditions") or (), params=params is not None, fail_open=fail_open
+        ),
+        "variables": {
+            item["name"]: scope.add(item["name"], item["expression"]) for item in spec.get("variables") or ()
+        },
     }
     return CommonPolicyFields(fields, scope)
 
 
 def compile_binding(obj: JsonObject) -> Binding:
-    """A stored binding of either kind."""
+    """Compile a stored validating or mutating policy binding."""
     spec = obj["spec"]
     match = spec.get("matchResources")
     return Binding(
@@ -148,8 +151,7 @@ def compile_binding(obj: JsonObject) -> Binding:
 
 
 class Invocation(NamedTuple):
-    """A policy that is to be evaluated.  resource_type: the type as which it sees the request.  params: None for
-    none."""
+    """A policy to evaluate, with its binding, the matched resource type and an optional parameter object."""
 
     policy: Policy
     binding: Binding
@@ -163,24 +165,24 @@ class Invocation(NamedTuple):
 
 
 class PolicyFailure(NamedTuple):
-    """A policy, or a binding of it, that cannot be used for a request.  why: upstream's words."""
+    """An error that prevents a policy or one of its bindings from being applied to a request."""
 
     policy: Policy
     binding: Binding | None
-    why: str
+    message: str
 
 
 PolicyWithBindings = tuple[Policy, Sequence[Binding]]
 
 
 def find_invocations(
-    bound: Iterable[PolicyWithBindings], request: AdmissionRequest, equivalents: EquivalentResourceMapper
+    policies: Iterable[PolicyWithBindings], request: AdmissionRequest, equivalents: EquivalentResourceMapper
 ) -> Iterator[Invocation | PolicyFailure]:
-    """What the policies that a request matches are to be evaluated with."""
-    for policy, bindings in bound:
+    """Yield an Invocation per matching policy, binding and parameter, or a PolicyFailure if misconfigured."""
+    for policy, bindings in policies:
         try:
             resource_type = policy.matcher.match_type(request, equivalents, request.cluster)
-            of_params = (
+            param_type = (
                 None
                 if policy.param_kind is None or resource_type is None
                 else resolve_param_kind(policy.param_kind, request.table)
@@ -192,7 +194,7 @@ def find_invocations(
             continue
         for binding in bindings:
             try:
-                for params in _collect_params(binding, of_params, request, equivalents):
+                for params in _collect_params(binding, param_type, request, equivalents):
                     yield Invocation(policy, binding, resource_type, params)
             except (ApiError, PolicyConfigurationError) as error:
                 yield PolicyFailure(policy, binding, f"failed to configure binding: {_error_message(error)}")
@@ -203,18 +205,21 @@ def _error_message(error: ApiError | PolicyConfigurationError) -> str:
 
 
 def _collect_params(
-    binding: Binding, of_params: ResourceType | None, request: AdmissionRequest, equivalents: EquivalentResourceMapper
+    binding: Binding, param_type: ResourceType | None, request: AdmissionRequest, equivalents: EquivalentResourceMapper
 ) -> Sequence[JsonObject | None]:
-    """No parameters at all: the binding is not for this request, or says that it is nothing without them."""
+    """Return one entry per evaluation: a parameter object, or None if there are no parameters.
+
+    An empty result means that the binding is skipped.
+    """
     if binding.matcher is not None and binding.matcher.match_type(request, equivalents, request.cluster) is None:
         return ()
-    if of_params is None or binding.param_ref is None:
+    if param_type is None or binding.param_ref is None:
         return (None,)
-    return find_params(of_params, binding.param_ref, namespace_name(request), request.cluster)
+    return find_params(param_type, binding.param_ref, namespace_name(request), request.cluster)
 
 
 def forbidden_error(request: AdmissionRequest, message: str) -> ApiError:
-    """403 with the name that the object has, or will have; its causes tell the message by itself."""
+    """Build a 403 error for the request's object, with `message` repeated as its cause."""
     metadata = (request.obj or {}).get("metadata") or {}
     name = request.name or metadata.get("name") or metadata.get("generateName") or "Unknown"
     error = forbidden(request.resource_type.group, request.resource_type.plural, name, message)

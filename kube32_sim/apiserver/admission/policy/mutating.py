@@ -1,6 +1,7 @@
 """Evaluate MutatingAdmissionPolicies and apply their patches.
 
-Words and order are upstream's `apiserver/pkg/admission/plugin/policy/mutating`.
+Order and messages follow upstream's `apiserver/pkg/admission/plugin/policy/mutating`. Patches operate on versioned
+objects, which include apiVersion and kind, and never modify their input.
 """
 
 from __future__ import annotations
@@ -43,61 +44,61 @@ from kube32_sim.apiserver.admission.policy.evaluation import Evaluation
 from kube32_sim.apiserver.admission.request import AdmissionRequest
 from kube32_sim.apiserver.registry.field_manager import get_resource_shape
 
-# What an evaluated mutation makes of an object: server-side apply without owners, or a JSON patch. Words are upstream's
-# `apiserver/pkg/admission/plugin/policy/mutating/patch`. Objects carry apiVersion and kind, as a version shows them;
-# none is changed.
 
-
-def apply_configuration(resource_type: ResourceType, shown: JsonObject, value: Any) -> JsonObject:
-    """The object with what an `Object{...}` says; raises Fault.  resource_type: its type."""
+def apply_configuration(resource_type: ResourceType, obj: JsonObject, value: Any) -> JsonObject:
+    """Return `obj` merged with an `Object{...}` value by server-side apply rules, or raise ExpressionError."""
     _check_types(value)
-    config = {**_to_json(value), "apiVersion": shown["apiVersion"], "kind": shown["kind"]}
+    config = {**_to_json(value), "apiVersion": obj["apiVersion"], "kind": obj["kind"]}
     shape = get_resource_shape(resource_type)
-    if found := validate_value(shape, config):
-        reason = found[0] if len(found) == 1 else "\n".join(["errors:", *(f"  {fault}" for fault in found)])
+    if errors := validate_value(shape, config):
+        reason = errors[0] if len(errors) == 1 else "\n".join(["errors:", *(f"  {error}" for error in errors)])
         raise ExpressionError(f"error applying patch: failed to convert patch object to typed object: {reason}")
-    if whole := _find_atomic_paths(shape, config, ""):
-        what = f"may not mutate atomic arrays, maps or structs: {', '.join(whole)}"
-        raise ExpressionError(f"error applying patch: invalid ApplyConfiguration: {what}")
-    made: JsonObject = merge_values(shape, shown, config)
-    return made
+    if atomic_paths := _find_atomic_paths(shape, config, ""):
+        detail = f"may not mutate atomic arrays, maps or structs: {', '.join(atomic_paths)}"
+        raise ExpressionError(f"error applying patch: invalid ApplyConfiguration: {detail}")
+    result: JsonObject = merge_values(shape, obj, config)
+    return result
 
 
 def _find_atomic_paths(shape: Shape, value: Any, path: str) -> list[str]:
-    """The paths of lists and maps that are managed as a whole: whoever names a part of one would lose the rest."""
+    """Return the paths of the atomic lists and maps in a patch, which would overwrite the entire value."""
     if not isinstance(value, dict | list):
         return []
     if effective_kind(shape, value) == LEAF:
         return [path]
     if isinstance(value, dict):
         return [
-            one
+            atomic
             for name, item in value.items()
-            for one in _find_atomic_paths(child_shape(shape, name), item, f"{path}.{name}")
+            for atomic in _find_atomic_paths(child_shape(shape, name), item, f"{path}.{name}")
         ]
-    of_items = shape.item or FREE_SHAPE
-    return [one for index, item in enumerate(value) for one in _find_atomic_paths(of_items, item, f"{path}[{index}]")]
+    item_shape = shape.item or FREE_SHAPE
+    return [
+        atomic
+        for index, item in enumerate(value)
+        for atomic in _find_atomic_paths(item_shape, item, f"{path}[{index}]")
+    ]
 
 
-def apply_operations(resource_type: ResourceType, shown: JsonObject, value: Any) -> JsonObject:
-    """The object with the operations of a list of `JSONPatch{...}`; raises Fault.
+def apply_operations(resource_type: ResourceType, obj: JsonObject, value: Any) -> JsonObject:
+    """Return `obj` with a list of `JSONPatch{...}` operations applied, or raise ExpressionError.
 
-    An operation `test` that fails is no fault: the object is answered as it was.
+    If a `test` operation fails, the object is returned unchanged.
     """
-    made: Any = shown
+    result: Any = obj
     for operation in value:
         if "value" in operation:
             _check_types(operation["value"])
         try:
-            made = apply_json_patch(made, [_to_json(operation)])
+            result = apply_json_patch(result, [_to_json(operation)])
         except ApiError:
             if operation.get("op") == "test":
-                return shown
+                return obj
             raise ExpressionError(_format_patch_error(operation)) from None
-    if not isinstance(made, dict) or not made.get("kind"):
-        raise ExpressionError(f"Object 'Kind' is missing in '{orjson.dumps(made).decode()}'")
-    _check_unknown_fields(resource_type, made)
-    return made
+    if not isinstance(result, dict) or not result.get("kind"):
+        raise ExpressionError(f"Object 'Kind' is missing in '{orjson.dumps(result).decode()}'")
+    _check_unknown_fields(resource_type, result)
+    return result
 
 
 def _format_patch_error(operation: JsonObject) -> str:
@@ -106,20 +107,20 @@ def _format_patch_error(operation: JsonObject) -> str:
         return f"JSONPath: Unexpected kind: {name}"
     if name in ("move", "copy"):
         return f"JSONPath: {name} operation does not apply: doc is missing from path: {operation.get('from', '')}"
-    shown = f'"{path}"' if name != "replace" else path
-    return f"JSONPath: {name} operation does not apply: doc is missing path: {shown}: missing value"
+    display_path = f'"{path}"' if name != "replace" else path
+    return f"JSONPath: {name} operation does not apply: doc is missing path: {display_path}: missing value"
 
 
 def _check_types(value: Any) -> None:
-    if found := validate_type_names(value):
-        raise ExpressionError(f"type mismatch: {chr(10).join(found)}")
+    if errors := validate_type_names(value):
+        raise ExpressionError(f"type mismatch: {chr(10).join(errors)}")
 
 
-def _check_unknown_fields(resource_type: ResourceType, made: JsonObject) -> None:
+def _check_unknown_fields(resource_type: ResourceType, obj: JsonObject) -> None:
     if not resource_type.schema:
         return
     try:
-        unknown = decode_value(made, resource_type.schema)[1]
+        unknown = decode_value(obj, resource_type.schema)[1]
     except DecodeError as error:
         raise ExpressionError(str(error)) from None
     if unknown:
@@ -127,20 +128,19 @@ def _check_unknown_fields(resource_type: ResourceType, made: JsonObject) -> None
 
 
 def _to_json(value: Any) -> JsonObject:
-    """A value as JSON has it; times become their texts."""
+    """Convert a CEL value to plain JSON data, with timestamps as strings."""
     try:
-        made: JsonObject = orjson.loads(orjson.dumps(strip_type_tags(value), option=orjson.OPT_UTC_Z))
+        result: JsonObject = orjson.loads(orjson.dumps(strip_type_tags(value), option=orjson.OPT_UTC_Z))
     except orjson.JSONEncodeError as error:
         raise ExpressionError(f"a value of the patch could not be marshalled to JSON: {error}") from None
-    return made
+    return result
 
 
-_REINVOCATION_KEY = "MutatingAdmissionPolicy"
-"""Under which a request remembers the policies that may be asked again."""
+_REINVOCATION_KEY = "MutatingAdmissionPolicy"  # key in `AdmissionRequest.plugin_state`
 
 
 class Mutation(NamedTuple):
-    """kind: its patchType."""
+    """A compiled mutation. `kind` is its patchType."""
 
     kind: str
     expression: Expression
@@ -148,104 +148,104 @@ class Mutation(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class MutatingPolicy(Policy):
-    """reinvoke: its reinvocationPolicy lets it be asked again."""
+    """A compiled MutatingAdmissionPolicy. `reinvoke` is true if its reinvocationPolicy is IfNeeded."""
 
     mutations: Sequence[Mutation]
     reinvoke: bool
 
 
 def compile_mutating(obj: JsonObject) -> MutatingPolicy:
-    """A stored MutatingAdmissionPolicy."""
+    """Compile a stored MutatingAdmissionPolicy."""
     fields, scope = compile_common_fields(obj)
     spec = obj["spec"]
     mutations = []
-    for each in spec.get("mutations") or ():
-        kind = each["patchType"]
-        source = each[PATCH_FIELDS[kind]]["expression"]
+    for mutation in spec.get("mutations") or ():
+        kind = mutation["patchType"]
+        source = mutation[PATCH_FIELDS[kind]]["expression"]
         mutations.append(Mutation(kind, scope.compile(source, returns=(RETURN_TYPES[kind],), patch=True)))
     return MutatingPolicy(**fields, mutations=mutations, reinvoke=spec.get("reinvocationPolicy") == "IfNeeded")
 
 
 def mutate(
-    bound: Iterable[PolicyWithBindings],
+    policies: Iterable[PolicyWithBindings],
     request: AdmissionRequest,
     equivalents: EquivalentResourceMapper,
     authorizer: Authorizer,
     *,
-    again: bool,
+    reinvocation: bool,
 ) -> None:
-    """Let all policies (MutatingPolicy ones) that are for a request change its object.  Raises ApiError to refuse.
+    """Apply all matching policies to the request's object. Raise ApiError to deny the request.
 
-    again: only those that were asked before and let themselves be asked again.
+    On reinvocation, only IfNeeded policies that ran in the first pass are applied.
     """
-    invoked = request.notes.setdefault(_REINVOCATION_KEY, set())
-    faults: list[tuple[str, str]] = []
-    # Which ones the request matches is found out before any of them changes it.
-    for found in list(find_invocations(bound, request, equivalents)):
-        if isinstance(found, PolicyFailure):
-            if not found.policy.fail_open:
-                faults.append((_format_failure(found), ""))
+    invoked = request.plugin_state.setdefault(_REINVOCATION_KEY, set())
+    failures: list[tuple[str, str]] = []
+    # Match all policies before any of them changes the object.
+    for invocation in list(find_invocations(policies, request, equivalents)):
+        if isinstance(invocation, PolicyFailure):
+            if not invocation.policy.fail_open:
+                failures.append((_format_failure(invocation), ""))
             continue
-        policy = found.policy
+        policy = invocation.policy
         assert isinstance(policy, MutatingPolicy)
-        if again and found.key not in invoked:
+        if reinvocation and invocation.key not in invoked:
             continue
         try:
-            if not policy.conditions.match(_create_evaluation(found, request, authorizer)):
+            if not policy.conditions.match(_create_evaluation(invocation, request, authorizer)):
                 continue
-            happened = _apply_mutations(found, request, authorizer)
+            errors = _apply_mutations(invocation, request, authorizer)
             if policy.reinvoke:
-                invoked.add(found.key)
-        except ExpressionError as fault:
-            happened = [str(fault)]
+                invoked.add(invocation.key)
+        except ExpressionError as error:
+            errors = [str(error)]
         if not policy.fail_open:
-            faults += [
-                (_format_failure(PolicyFailure(policy, found.binding, reason)), "Invalid") for reason in happened
+            failures += [
+                (_format_failure(PolicyFailure(policy, invocation.binding, reason)), "Invalid") for reason in errors
             ]
-    if faults:
-        raise _denied_error(request, faults)
+    if failures:
+        raise _denied_error(request, failures)
 
 
 def _format_failure(failure: PolicyFailure) -> str:
     name, binding = failure.policy.name, failure.binding
-    by = f'policy "{name}"' if binding is None else f"policy '{name}' with binding '{binding.name}'"
-    return f"{by} denied request: {failure.why}"
+    subject = f'policy "{name}"' if binding is None else f"policy '{name}' with binding '{binding.name}'"
+    return f"{subject} denied request: {failure.message}"
 
 
-def _denied_error(request: AdmissionRequest, faults: Sequence[tuple[str, str]]) -> ApiError:
-    """A 403 even where its reason is Invalid, as upstream's."""
-    message, reason = faults[0]
+def _denied_error(request: AdmissionRequest, failures: Sequence[tuple[str, str]]) -> ApiError:
+    """Build the denial. As in upstream, its code is 403 even if its reason is Invalid."""
+    message, reason = failures[0]
     details = forbidden_error(request, message).details or {}
-    details["causes"] = [{"message": message} for message, _ in faults]
+    details["causes"] = [{"message": message} for message, _ in failures]
     return ApiError(403, reason or "Forbidden", message, details)
 
 
 def _apply_mutations(invocation: Invocation, request: AdmissionRequest, authorizer: Authorizer) -> list[str]:
-    """Apply the mutations one after the other; answers what went wrong."""
+    """Apply a policy's mutations in order and return the messages of those that failed."""
     policy = invocation.policy
     assert isinstance(policy, MutatingPolicy)
-    faults: list[str] = []
+    failures: list[str] = []
     for mutation in policy.mutations:
         try:
             _apply(mutation, invocation, request, authorizer)
-        except ExpressionError as fault:
-            faults.append(str(fault))
+        except ExpressionError as expression_error:
+            failures.append(str(expression_error))
         except ApiError as error:
-            faults.append(error.message)
-    return faults
+            failures.append(error.message)
+    return failures
 
 
 def _apply(mutation: Mutation, invocation: Invocation, request: AdmissionRequest, authorizer: Authorizer) -> None:
-    """Raises ExpressionError, and ApiError where what comes out is no object of its kind."""
-    resource_type, shown = (
+    """Apply one mutation. Raise ExpressionError if it fails, or ApiError if the result cannot be decoded."""
+    resource_type, obj = (
         request.object_type(invocation.resource_type),
         request.versioned_object(invocation.resource_type),
     )
-    if shown is None:
+    if obj is None:
         return
     value = _create_evaluation(invocation, request, authorizer).value(mutation.expression)
-    patched = apply_configuration if mutation.kind == APPLY else apply_operations
-    request.change(patched(resource_type, shown, value), invocation.resource_type)
+    apply_patch = apply_configuration if mutation.kind == APPLY else apply_operations
+    request.change(apply_patch(resource_type, obj, value), invocation.resource_type)
 
 
 def _create_evaluation(invocation: Invocation, request: AdmissionRequest, authorizer: Authorizer) -> Evaluation:

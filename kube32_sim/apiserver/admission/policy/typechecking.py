@@ -1,8 +1,8 @@
-"""What the expressions of a ValidatingAdmissionPolicy get wrong about the types that it is for: its `typeChecking`.
+"""Type-check a ValidatingAdmissionPolicy to produce its `status.typeChecking`.
 
-A policy is for types that nobody may have looked at when it is written, so its expressions are compiled without knowing
-them; this compiles them once more, against schemas, and finds fields that do not exist.  What is found is told in the
-policy's status and changes nothing else.  Upstream's `validating/typechecking.go`.
+Expressions are normally compiled with dynamic types. This module recompiles them against the schemas of the matched
+resources to find mistakes such as unknown fields. The result does not affect admission. Follows upstream's
+`validating/typechecking.go`.
 """
 
 from __future__ import annotations
@@ -32,14 +32,13 @@ from kube32_sim.apis.cel.types import (
     object_type,
 )
 
-MAX_TYPES = 10
-"""Of one rule's, after which no more are looked at."""
+MAX_TYPES = 10  # stop collecting types once a single rule has matched this many
 _SCALAR_TYPES = {"boolean": BOOL, "integer": INT, "number": DOUBLE, "string": STRING}
 _FORMATS = {"byte": BYTES, "date-time": TIMESTAMP}
 
 
 def type_warnings(policy: JsonObject, table: ResourceTable) -> list[JsonObject]:
-    """The ExpressionWarnings of a policy."""
+    """Return the ExpressionWarnings for a policy's validations."""
     spec = policy["spec"]
     params = _params_cel_type(spec.get("paramKind"), table)
     scopes = [
@@ -49,15 +48,15 @@ def type_warnings(policy: JsonObject, table: ResourceTable) -> list[JsonObject]:
         )
         for resource_type in _find_types_to_check(spec, table)
     ]
-    found: list[JsonObject] = []
+    warnings: list[JsonObject] = []
     for index, validation in enumerate(spec.get("validations") or ()):
         for field in ("expression", "messageExpression"):
             source = validation.get(field)
-            faults = [(name, scope.compile(source).compile_error) for name, scope in scopes] if source else []
-            told = [f"{name}: {fault.removeprefix('compilation failed: ')}\n" for name, fault in faults if fault]
-            if told:
-                found.append({"fieldRef": f"spec.validations[{index}].{field}", "warning": "\n".join(told)})
-    return found
+            errors = [(name, scope.compile(source).compile_error) for name, scope in scopes] if source else []
+            messages = [f"{name}: {error.removeprefix('compilation failed: ')}\n" for name, error in errors if error]
+            if messages:
+                warnings.append({"fieldRef": f"spec.validations[{index}].{field}", "warning": "\n".join(messages)})
+    return warnings
 
 
 def _build_scope(resource_type: ResourceType, params: CelType | None, spec: JsonObject) -> ExpressionCompiler:
@@ -70,25 +69,25 @@ def _build_scope(resource_type: ResourceType, params: CelType | None, spec: Json
 
 
 def _find_types_to_check(spec: JsonObject, table: ResourceTable) -> list[ResourceType]:
-    """The types that a policy names, by group, version and kind; none of a rule with wildcards."""
-    found: dict[tuple[str, str, str], ResourceType] = {}
+    """Return the types that a policy names without wildcards, sorted by group, version and kind."""
+    types: dict[tuple[str, str, str], ResourceType] = {}
     for rule in (spec.get("matchConstraints") or {}).get("resourceRules") or ():
         count = 0
         for group, version, plural in _expand_rule(rule):
             resource_type = table.by_path(group, version, plural)
             if resource_type is not None:
-                found[resource_type.group, resource_type.version, resource_type.kind] = resource_type
+                types[resource_type.group, resource_type.version, resource_type.kind] = resource_type
                 count += 1
             if count == MAX_TYPES:
-                return [found[key] for key in sorted(found)]
-    return [found[key] for key in sorted(found)]
+                return [types[key] for key in sorted(types)]
+    return [types[key] for key in sorted(types)]
 
 
 def _expand_rule(rule: JsonObject) -> Iterator[tuple[str, str, str]]:
     groups, versions = rule.get("apiGroups") or (), rule.get("apiVersions") or ()
-    if any("*" in each for each in (*groups, *versions)):
+    if any("*" in name for name in (*groups, *versions)):
         return
-    plurals = [each for each in rule.get("resources") or () if "*" not in each and "/" not in each]
+    plurals = [name for name in rule.get("resources") or () if "*" not in name and "/" not in name]
     for group in sorted(groups):
         for version in sorted(versions):
             for plural in sorted(plurals):
@@ -96,7 +95,7 @@ def _expand_rule(rule: JsonObject) -> Iterator[tuple[str, str, str]]:
 
 
 def _params_cel_type(kind: JsonObject | None, table: ResourceTable) -> CelType | None:
-    """The type of parameters: any where nobody knows it; None where the policy has none."""
+    """Return the CEL type of `params`: dyn if the kind is unknown, or None if there is no paramKind."""
     if kind is None:
         return None
     group, version = split_version(kind["apiVersion"])
@@ -116,31 +115,31 @@ def _definition_cel_type(key: str) -> CelType:
     return _object_cel_type(key, ())
 
 
-def _object_cel_type(key: str, around: tuple[str, ...]) -> CelType:
-    """The type of a definition.  around: the definitions that it is inside of; one that is inside itself is of any."""
-    found = schema.definition(key)
-    properties = found.get("properties")
-    if key in around:
+def _object_cel_type(key: str, ancestors: tuple[str, ...]) -> CelType:
+    """Return the CEL type of a schema definition. A recursive reference to one of `ancestors` becomes dyn."""
+    definition = schema.definition(key)
+    properties = definition.get("properties")
+    if key in ancestors:
         return DYN
     if not properties:
-        return _schema_cel_type(found, (*around, key))
-    named = ((escape(name), inner) for name, inner in properties.items())
-    fields = {name: _schema_cel_type(inner, (*around, key)) for name, inner in named if name is not None}
+        return _schema_cel_type(definition, (*ancestors, key))
+    escaped = ((escape(name), inner) for name, inner in properties.items())
+    fields = {name: _schema_cel_type(inner, (*ancestors, key)) for name, inner in escaped if name is not None}
     return object_type(key.replace(".", "_").replace("-", "_"), fields)
 
 
-def _schema_cel_type(found: Mapping[str, Any], around: tuple[str, ...]) -> CelType:
-    key = schema.ref_key(dict(found))
-    for part in found.get("allOf", ()):
+def _schema_cel_type(definition: Mapping[str, Any], ancestors: tuple[str, ...]) -> CelType:
+    key = schema.ref_key(dict(definition))
+    for part in definition.get("allOf", ()):
         key = key or schema.ref_key(part)
     if key is not None:
-        return _object_cel_type(key, around)
-    kind = schema.json_type(dict(found))
+        return _object_cel_type(key, ancestors)
+    kind = schema.json_type(dict(definition))
     if kind == "array":
-        return list_of(_schema_cel_type(found.get("items") or {}, around))
+        return list_of(_schema_cel_type(definition.get("items") or {}, ancestors))
     if kind == "object":
-        values = found.get("additionalProperties")
-        return map_of(_schema_cel_type(values, around)) if isinstance(values, dict) else DYN
+        values = definition.get("additionalProperties")
+        return map_of(_schema_cel_type(values, ancestors)) if isinstance(values, dict) else DYN
     if kind == "string":
-        return _FORMATS.get(found.get("format", ""), STRING)
+        return _FORMATS.get(definition.get("format", ""), STRING)
     return _SCALAR_TYPES.get(kind or "", DYN)

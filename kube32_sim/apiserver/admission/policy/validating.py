@@ -1,7 +1,7 @@
-"""ValidatingAdmissionPolicy: what is wrong with a request, and what follows from it.
+"""Evaluate ValidatingAdmissionPolicies.
 
-Words and order are upstream's `apiserver/pkg/admission/plugin/policy/validating`.  Audit annotations are evaluated, for
-their errors refuse requests, and then forgotten: nothing keeps an audit log.
+Order and messages follow upstream's `apiserver/pkg/admission/plugin/policy/validating`. Audit annotations are evaluated
+because an error in one denies the request, but their values are discarded.
 """
 
 from __future__ import annotations
@@ -30,12 +30,11 @@ from kube32_sim.apiserver.admission.request import AdmissionRequest
 
 _EVALUATION_ERROR = ""
 _CODES_BY_REASON = {"Forbidden": 403, "Invalid": 422, "RequestEntityTooLarge": 413, "Unauthorized": 401}
-MAX_MESSAGE_BYTES = 5 * 1024
-"""Bytes of what a messageExpression makes; of a longer one nothing is used."""
+MAX_MESSAGE_BYTES = 5 * 1024  # a longer messageExpression result is ignored
 
 
 class Validation(NamedTuple):
-    """fallback: the message where `message` makes none.  reason: a Kubernetes StatusReason."""
+    """A compiled validation. `fallback` is used if the `message` expression is missing or unusable."""
 
     expression: Expression
     message: Expression | None
@@ -45,115 +44,120 @@ class Validation(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ValidatingPolicy(Policy):
+    """A compiled ValidatingAdmissionPolicy."""
+
     validations: Sequence[Validation]
     annotations: Sequence[Expression]
 
 
 class Denial(NamedTuple):
-    """reason: _EVALUATION_ERROR where an expression went wrong."""
+    """A failed validation. `reason` is a StatusReason, or `_EVALUATION_ERROR` if evaluation failed."""
 
     message: str
     reason: str = _EVALUATION_ERROR
 
 
 def compile_validating(obj: JsonObject) -> ValidatingPolicy:
-    """A stored ValidatingAdmissionPolicy."""
+    """Compile a stored ValidatingAdmissionPolicy."""
     fields, scope = compile_common_fields(obj)
     spec = obj["spec"]
     validations = []
-    for each in spec.get("validations") or ():
-        source, built = each["expression"], each.get("messageExpression")
-        fallback = each.get("message", "").strip() or f"failed expression: {source.strip()}"
+    for item in spec.get("validations") or ():
+        source, message_source = item["expression"], item.get("messageExpression")
+        fallback = item.get("message", "").strip() or f"failed expression: {source.strip()}"
         validations.append(
             Validation(
                 scope.compile(source, returns=(BOOL,)),
-                scope.compile(built, returns=(STRING,), authorizer=False) if built else None,
+                scope.compile(message_source, returns=(STRING,), authorizer=False) if message_source else None,
                 fallback,
-                each.get("reason") or "Invalid",
+                item.get("reason") or "Invalid",
             )
         )
     annotations = [
-        scope.compile(each["valueExpression"], returns=(STRING, NULL)) for each in spec.get("auditAnnotations") or ()
+        scope.compile(item["valueExpression"], returns=(STRING, NULL)) for item in spec.get("auditAnnotations") or ()
     ]
     return ValidatingPolicy(**fields, validations=validations, annotations=annotations)
 
 
 def validate(
-    bound: Iterable[PolicyWithBindings],
+    policies: Iterable[PolicyWithBindings],
     request: AdmissionRequest,
     equivalents: EquivalentResourceMapper,
     authorizer: Authorizer,
 ) -> list[str]:
-    """Ask all policies (ValidatingPolicy ones) that are for a request.  Answers warnings; raises ApiError to refuse."""
-    refusals: list[tuple[Policy, Binding | None, Denial]] = []
+    """Evaluate all matching policies and return their warnings. Raise ApiError to deny the request."""
+    rejections: list[tuple[Policy, Binding | None, Denial]] = []
     warnings: list[str] = []
-    for invoked in find_invocations(bound, request, equivalents):
-        if isinstance(invoked, PolicyFailure):
-            if not invoked.policy.fail_open:
-                refusals.append((invoked.policy, invoked.binding, Denial(invoked.why)))
+    for invocation in find_invocations(policies, request, equivalents):
+        if isinstance(invocation, PolicyFailure):
+            if not invocation.policy.fail_open:
+                rejections.append((invocation.policy, invocation.binding, Denial(invocation.message)))
             continue
-        policy, binding = invoked.policy, invoked.binding
+        policy, binding = invocation.policy, invocation.binding
         assert isinstance(policy, ValidatingPolicy)
-        run = Evaluation(request, invoked.resource_type, authorizer, params=invoked.params, variables=policy.variables)
-        denials, unusable = _evaluate(policy, run)
+        evaluation = Evaluation(
+            request, invocation.resource_type, authorizer, params=invocation.params, variables=policy.variables
+        )
+        denials, annotation_errors = _evaluate(policy, evaluation)
         for denial in denials:
             if "Deny" in binding.actions:
-                refusals.append((policy, binding, denial))
+                rejections.append((policy, binding, denial))
             if "Warn" in binding.actions:
-                where = f"ValidatingAdmissionPolicy '{policy.name}' with binding '{binding.name}'"
-                warnings.append(f"Validation failed for {where}: {denial.message}")
-        refusals += [(policy, binding, denial) for denial in unusable]
-    if refusals:
-        error = _denied_error(request, *refusals[0])
+                subject = f"ValidatingAdmissionPolicy '{policy.name}' with binding '{binding.name}'"
+                warnings.append(f"Validation failed for {subject}: {denial.message}")
+        rejections += [(policy, binding, denial) for denial in annotation_errors]
+    if rejections:
+        error = _denied_error(request, *rejections[0])
         error.warnings = warnings
         raise error
     return warnings
 
 
 def _denied_error(request: AdmissionRequest, policy: Policy, binding: Binding | None, denial: Denial) -> ApiError:
-    by = f"ValidatingAdmissionPolicy '{policy.name}'" + (f" with binding '{binding.name}'" if binding else "")
-    error = forbidden_error(request, f"{by} denied request: {denial.message}")
+    subject = f"ValidatingAdmissionPolicy '{policy.name}'" + (f" with binding '{binding.name}'" if binding else "")
+    error = forbidden_error(request, f"{subject} denied request: {denial.message}")
     error.reason = denial.reason or "Invalid"
     error.code = _CODES_BY_REASON.get(error.reason, 422)
     return error
 
 
-def _evaluate(policy: ValidatingPolicy, run: Evaluation) -> tuple[list[Denial], list[Denial]]:
-    """What is wrong with the request, and which audit annotations are, which always refuse it.
+def _evaluate(policy: ValidatingPolicy, evaluation: Evaluation) -> tuple[list[Denial], list[Denial]]:
+    """Return a policy's failed validations and its audit annotation errors.
 
-    What goes wrong itself counts unless the policy says that it is to be ignored.
+    Annotation errors deny the request regardless of validationActions. If the policy fails open, all evaluation errors
+    are dropped.
     """
     try:
-        if not policy.conditions.match(run):
+        if not policy.conditions.match(evaluation):
             return [], []
-    except ExpressionError as fault:
-        return [Denial(str(fault))], []
+    except ExpressionError as error:
+        return [Denial(str(error))], []
     denials: list[Denial] = []
     for validation in policy.validations:
         try:
-            if run.value(validation.expression) is not True:
-                denials.append(Denial(_evaluate_message(validation, run), validation.reason))
-        except ExpressionError as fault:
-            denials.append(Denial(str(fault)))
-    unusable: list[Denial] = []
+            if evaluation.value(validation.expression) is not True:
+                denials.append(Denial(_evaluate_message(validation, evaluation), validation.reason))
+        except ExpressionError as error:
+            denials.append(Denial(str(error)))
+    annotation_errors: list[Denial] = []
     for annotation in policy.annotations:
         try:
-            run.value(annotation)
-        except ExpressionError as fault:
-            unusable.append(Denial(str(fault)))
+            evaluation.value(annotation)
+        except ExpressionError as error:
+            annotation_errors.append(Denial(str(error)))
     if policy.fail_open:
         return [denial for denial in denials if denial.reason != _EVALUATION_ERROR], []
-    return denials, unusable
+    return denials, annotation_errors
 
 
-def _evaluate_message(validation: Validation, run: Evaluation) -> str:
-    """A messageExpression that goes wrong, or makes several lines, nothing or far too much, is as if it were not."""
-    made: Any = ""
+def _evaluate_message(validation: Validation, evaluation: Evaluation) -> str:
+    """Evaluate the messageExpression. Use the fallback if it fails or is empty, multiline or too long."""
+    result: Any = ""
     if validation.message is not None:
         try:
-            made = run.value(validation.message)
+            result = evaluation.value(validation.message)
         except ExpressionError:
-            made = ""
-    text = made.strip() if isinstance(made, str) else ""
+            result = ""
+    text = result.strip() if isinstance(result, str) else ""
     usable = text and "\n" not in text and len(text.encode()) <= MAX_MESSAGE_BYTES
     return text if usable else validation.fallback

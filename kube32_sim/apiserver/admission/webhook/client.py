@@ -1,4 +1,8 @@
-"""Resolve a webhook's address, verify its certificate and call it over HTTPS_PORT. Timeouts use real time."""
+"""Resolve a webhook's address, verify its certificate and call it over HTTPS. Timeouts use real time.
+
+Nothing listens in simulated pods, so a Service is reachable only if it has type ExternalName or manually written
+Endpoints. In both cases, the certificate must be valid for `NAME.NAMESPACE.svc`.
+"""
 
 from __future__ import annotations
 
@@ -20,33 +24,28 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.webhook.review import MAX_RESPONSE_BYTES
 from kube32_sim.version import VERSION
 
-# Where a webhook is reached and whom it has to be: URLs, Services, certificates; and failures as Go tells them.
-# Services of a simulated cluster lead nowhere, but a Service of type ExternalName leads to a real host (as upstream),
-# and so does one whose Endpoints somebody has written; the certificate is the Service's all the same
-# (`NAME.NAMESPACE.svc`).
-
 HTTPS_PORT = 443
 _SERVICES, _ENDPOINTS = ("", "services"), ("", "endpoints")
 _SERVICE_SUFFIX = ".svc"
 
 
 class WebhookUnreachableError(Exception):
-    """A webhook that cannot be called; the text says why, in Go's words where Go has any."""
+    """A webhook could not be called. The message uses Go's wording if there is an equivalent."""
 
 
 class WebhookTarget(NamedTuple):
-    """url: without the query.  context: whom to trust."""
+    """A webhook's URL, without the query, and the TLS context that verifies its certificate."""
 
     url: str
     context: ssl.SSLContext
 
 
-def resolve_target(client: JsonObject) -> WebhookTarget:
-    """Where a clientConfig leads; raises Unreachable where its certificates cannot be used."""
-    context = _create_ssl_context(client.get("caBundle") or "")
-    service = client.get("service")
+def resolve_target(client_config: JsonObject) -> WebhookTarget:
+    """Resolve a clientConfig. Raise WebhookUnreachableError if its caBundle is invalid."""
+    context = _create_ssl_context(client_config.get("caBundle") or "")
+    service = client_config.get("service")
     if service is None:
-        return WebhookTarget(client.get("url", ""), context)
+        return WebhookTarget(client_config.get("url", ""), context)
     host = f"{service['name']}.{service['namespace']}{_SERVICE_SUFFIX}:{service.get('port', HTTPS_PORT)}"
     path = service.get("path") or ""
     return WebhookTarget(f"https://{host}{path if path.startswith('/') else f'/{path}'}", context)
@@ -54,10 +53,9 @@ def resolve_target(client: JsonObject) -> WebhookTarget:
 
 @lru_cache(maxsize=200)
 def _create_ssl_context(bundle: str) -> ssl.SSLContext:
-    """bundle: certificates in PEM, in base64; "" for those of the system.
+    """Create a TLS context that trusts a base64-encoded PEM bundle, or the system CAs if it is empty.
 
-    As strict as Go: what is in the bundle is trusted by itself, and only what the certificate says of alternative names
-    counts.
+    As in Go, every certificate in the bundle is a trust anchor, and only subject alternative names are checked.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.hostname_checks_common_name = False
@@ -74,7 +72,7 @@ def _create_ssl_context(bundle: str) -> ssl.SSLContext:
 
 
 class ServiceResolver(AbstractResolver):
-    """Names of Services lead to where these do; all others are looked up."""
+    """DNS resolver that looks up `NAME.NAMESPACE.svc` in the cluster and other names in real DNS."""
 
     def __init__(self, cluster: ObjectReader) -> None:
         self._cluster = cluster
@@ -83,13 +81,13 @@ class ServiceResolver(AbstractResolver):
     async def resolve(
         self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_INET
     ) -> list[ResolveResult]:
-        """Raises WebhookUnreachableError for a Service that leads nowhere, and OSError."""
+        """Resolve a host. Raise WebhookUnreachableError for an unreachable Service, or OSError if DNS fails."""
         name, _, namespace = host.removesuffix(_SERVICE_SUFFIX).partition(".")
         if not host.endswith(_SERVICE_SUFFIX) or not namespace or "." in namespace:
             return await self._fallback.resolve(host, port, family)
-        real, real_port = self._resolve_service(namespace, name, port)
-        found = await self._fallback.resolve(real, real_port, family)
-        return [{**each, "hostname": host} for each in found]
+        target_host, target_port = self._resolve_service(namespace, name, port)
+        addresses = await self._fallback.resolve(target_host, target_port, family)
+        return [{**entry, "hostname": host} for entry in addresses]
 
     def _resolve_service(self, namespace: str, name: str, port: int) -> tuple[str, int]:
         service = self._cluster.get(_SERVICES, namespace, name)
@@ -98,15 +96,15 @@ class ServiceResolver(AbstractResolver):
         spec = service["spec"]
         if spec.get("type") == "ExternalName":
             return spec.get("externalName", ""), port
-        if all(each.get("port") != port for each in spec.get("ports") or ()):
+        if all(entry.get("port") != port for entry in spec.get("ports") or ()):
             raise WebhookUnreachableError(f'no service port {port} found for service "{name}"')
         if not spec.get("selector"):
             address = _find_endpoint(self._cluster.get(_ENDPOINTS, namespace, name) or {}, service, port)
             if address is not None:
                 return address
         raise WebhookUnreachableError(
-            f'no endpoints available for service "{name}": pods are simulated, nothing listens in them; let the '
-            "Service be of type ExternalName, or give the webhook a url"
+            f'no endpoints available for service "{name}": simulated pods do not accept connections; '
+            "use an ExternalName Service or set the webhook's clientConfig.url"
         )
 
     async def close(self) -> None:
@@ -114,26 +112,23 @@ class ServiceResolver(AbstractResolver):
 
 
 def _find_endpoint(endpoints: JsonObject, service: JsonObject, port: int) -> tuple[str, int] | None:
-    """Where the endpoints say that a port of the Service leads."""
+    """Return the first endpoint IP and port that back a Service port, if any."""
     ports = service["spec"].get("ports") or ()
-    asked = next((each.get("name", "") for each in ports if each.get("port") == port), None)
+    port_name = next((entry.get("name", "") for entry in ports if entry.get("port") == port), None)
     for subset in endpoints.get("subsets") or ():
-        for each in subset.get("ports") or ():
-            if each.get("name", "") == asked and subset.get("addresses"):
-                return subset["addresses"][0]["ip"], each["port"]
+        for entry in subset.get("ports") or ():
+            if entry.get("name", "") == port_name and subset.get("addresses"):
+                return subset["addresses"][0]["ip"], entry["port"]
     return None
 
 
-# failures
-
-_UNTRUSTED_CODES = frozenset((2, 18, 19, 20, 21))
-"""OpenSSL's codes for certificates of nobody that is trusted."""
+_UNTRUSTED_CODES = frozenset((2, 18, 19, 20, 21))  # OpenSSL verify codes for an unknown authority
 _EXPIRED_CODES = frozenset((9, 10))
 _HOST_MISMATCH_CODES = frozenset((62, 64))
 
 
 def format_connection_error(error: BaseException, url: str) -> str:
-    """What went wrong on the way to a URL, as Go says it."""
+    """Format a connection error the way Go's HTTP client does."""
     host = urlsplit(url)
     address = f"{host.hostname}:{host.port or HTTPS_PORT}"
     if isinstance(error, WebhookUnreachableError):
@@ -153,22 +148,22 @@ def format_connection_error(error: BaseException, url: str) -> str:
         return _format_tls_error(error.os_error)
     if isinstance(error, aiohttp.ClientConnectorError):
         cause = error.os_error
-        told = os.strerror(cause.errno).lower() if cause.errno and cause.errno > 0 else str(cause)
-        return f"dial tcp {address}: connect: {told}"
+        detail = os.strerror(cause.errno).lower() if cause.errno and cause.errno > 0 else str(cause)
+        return f"dial tcp {address}: connect: {detail}"
     return "EOF" if isinstance(error, aiohttp.ServerDisconnectedError) else str(error) or type(error).__name__
 
 
 def _format_certificate_error(error: Exception, host: str) -> str:
     code = getattr(error, "verify_code", 0)
     if code in _HOST_MISMATCH_CODES:
-        told = f"certificate is valid for other names, not {host}"
+        detail = f"certificate is valid for other names, not {host}"
     elif code in _EXPIRED_CODES:
-        told = "certificate has expired or is not yet valid"
+        detail = "certificate has expired or is not yet valid"
     elif code in _UNTRUSTED_CODES:
-        told = "certificate signed by unknown authority"
+        detail = "certificate signed by unknown authority"
     else:
-        told = getattr(error, "verify_message", "") or str(error)
-    return f"tls: failed to verify certificate: x509: {told}"
+        detail = getattr(error, "verify_message", "") or str(error)
+    return f"tls: failed to verify certificate: x509: {detail}"
 
 
 def _format_tls_error(error: OSError) -> str:
@@ -185,31 +180,31 @@ HEADERS = {
 
 
 class WebhookClient:
-    """Keeps connections open between calls.  Close it with `close`."""
+    """HTTPS client for webhooks. It reuses connections until `close` is called."""
 
     def __init__(self, cluster: ObjectReader) -> None:
         self._cluster = cluster
         self._session: aiohttp.ClientSession | None = None
 
-    async def call(self, client: JsonObject, body: JsonObject, seconds: int) -> tuple[int, bytes]:
-        """HTTP status and body of the answer.  client: a clientConfig.  Raises WebhookUnreachableError."""
-        where = resolve_target(client)
-        url = f"{where.url}?timeout={seconds}s"
+    async def call(self, client_config: JsonObject, body: JsonObject, timeout: int) -> tuple[int, bytes]:
+        """POST `body` to a webhook and return the HTTP status and response body, or raise WebhookUnreachableError."""
+        target = resolve_target(client_config)
+        url = f"{target.url}?timeout={timeout}s"
         try:
-            async with self._open().post(
+            async with self._get_session().post(
                 url,
                 data=orjson.dumps(body),
-                ssl=where.context,
-                timeout=aiohttp.ClientTimeout(total=seconds),
+                ssl=target.context,
+                timeout=aiohttp.ClientTimeout(total=timeout),
                 allow_redirects=False,
             ) as response:
-                return response.status, await _read(response)
+                return response.status, await _read_limited(response)
         except (aiohttp.ClientError, TimeoutError, OSError, ValueError, WebhookUnreachableError) as error:
             raise WebhookUnreachableError(
                 f'failed to call webhook: Post "{url}": {format_connection_error(error, url)}'
             ) from None
 
-    def _open(self) -> aiohttp.ClientSession:
+    def _get_session(self) -> aiohttp.ClientSession:
         if self._session is None:
             connector = aiohttp.TCPConnector(limit=0, resolver=ServiceResolver(self._cluster), use_dns_cache=False)
             self._session = aiohttp.ClientSession(
@@ -223,12 +218,12 @@ class WebhookClient:
             self._session = None
 
 
-async def _read(response: aiohttp.ClientResponse) -> bytes:
+async def _read_limited(response: aiohttp.ClientResponse) -> bytes:
     parts, size = [], 0
     async for chunk in response.content.iter_any():
         parts.append(chunk)
         size += len(chunk)
         if size > MAX_RESPONSE_BYTES:
             response.close()
-            raise WebhookUnreachableError(f"the answer has more than {MAX_RESPONSE_BYTES} bytes")
+            raise WebhookUnreachableError(f"the response is larger than {MAX_RESPONSE_BYTES} bytes")
     return b"".join(parts)

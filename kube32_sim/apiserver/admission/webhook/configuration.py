@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.matching import RequestMatcher, build_webhook_matcher
 
-if TYPE_CHECKING:  # what is behind takes time, and few webhooks have conditions
+if TYPE_CHECKING:  # CEL is slow to import, and few webhooks have matchConditions
     from kube32_sim.apiserver.admission.policy.evaluation import MatchConditions
 
 
@@ -22,19 +22,23 @@ from kube32_sim.apiserver.admission.matching import EXEMPT_RESOURCES, Equivalent
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
 
-REVIEW_VERSIONS = ("v1", "v1beta1")
-"""Of AdmissionReview, that are spoken."""
-DRY_RUN_SIDE_EFFECTS = ("None", "NoneOnDryRun")
-"""Side effects with which a webhook is called in a dry run too."""
+REVIEW_VERSIONS = ("v1", "v1beta1")  # supported AdmissionReview versions
+DRY_RUN_SIDE_EFFECTS = ("None", "NoneOnDryRun")  # sideEffects values that allow calls during a dry run
 DEFAULT_TIMEOUT = 10
 
 
 @dataclass(frozen=True)
 class Webhook:
-    """key: the name of its configuration and its own, which no other has.  client: its clientConfig.
+    """A compiled webhook entry.
 
-    version: of AdmissionReview, "" for none that is spoken.  timeout: seconds.  fail_open: its failures do not matter.
-    reinvoke: it wants to be asked again when others have changed the object since.  dry_run: it may be called in one.
+    Attributes:
+        key: The unique (configuration name, webhook name) pair.
+        client: The clientConfig.
+        version: The AdmissionReview version to send, or empty if the webhook lists no supported one.
+        timeout: Call timeout in seconds.
+        fail_open: Whether failurePolicy is Ignore.
+        reinvoke: Whether reinvocationPolicy is IfNeeded.
+        dry_run: Whether the webhook can be called during a dry run.
     """
 
     key: tuple[str, str]
@@ -50,29 +54,29 @@ class Webhook:
 
     @cached_property
     def conditions(self) -> MatchConditions | None:
-        """None where there are none.  Compiled when first asked for."""
+        """The matchConditions, compiled on first use, or None if there are none."""
         if not self.raw_conditions:
             return None
         from kube32_sim.apiserver.admission.policy.evaluation import MatchConditions
 
-        return MatchConditions(self.raw_conditions, ignore=self.fail_open)
+        return MatchConditions(self.raw_conditions, fail_open=self.fail_open)
 
 
 def compile_webhooks(configuration: JsonObject) -> list[Webhook]:
-    """The webhooks of a configuration with its defaults, in their order."""
-    where = configuration["metadata"]["name"]
-    return [_compile_webhook(where, each) for each in configuration.get("webhooks") or ()]
+    """Compile the webhooks of a defaulted configuration, preserving their order."""
+    configuration_name = configuration["metadata"]["name"]
+    return [_compile_webhook(configuration_name, entry) for entry in configuration.get("webhooks") or ()]
 
 
-def _compile_webhook(where: str, webhook: JsonObject) -> Webhook:
+def _compile_webhook(configuration_name: str, webhook: JsonObject) -> Webhook:
     name = webhook["name"]
-    spoken = (each for each in webhook.get("admissionReviewVersions") or () if each in REVIEW_VERSIONS)
+    supported = (entry for entry in webhook.get("admissionReviewVersions") or () if entry in REVIEW_VERSIONS)
     return Webhook(
-        (where, name),
+        (configuration_name, name),
         name,
         webhook.get("clientConfig") or {},
         build_webhook_matcher(webhook),
-        next(spoken, ""),
+        next(supported, ""),
         webhook.get("timeoutSeconds", DEFAULT_TIMEOUT),
         webhook.get("failurePolicy") == "Ignore",
         webhook.get("reinvocationPolicy") == "IfNeeded",
@@ -87,11 +91,11 @@ VALIDATING: GroupResource = (_GROUP, "validatingwebhookconfigurations")
 
 
 class WebhookConfigurations:
-    """Those of one kind, by the name of their configuration and then as they stand in it (upstream's order)."""
+    """All mutating or all validating webhooks, ordered by configuration name and then by position."""
 
     def __init__(self, table: ResourceTable, store: Store, group_resource: GroupResource) -> None:
         self._table = table
-        self._configurations = {one.name: compile_webhooks(one.object()) for one in store.list(group_resource)}
+        self._configurations = {stored.name: compile_webhooks(stored.object()) for stored in store.list(group_resource)}
         self._cache: dict[tuple[ResourceType, str, str], Sequence[Webhook]] = {}
         self._table_version = table.changed
         self.equivalents = EquivalentResourceMapper(table)
@@ -113,23 +117,23 @@ class WebhookConfigurations:
         return bool(self._all)
 
     def find(self, resource_type: ResourceType, subresource: str, operation: str) -> Sequence[Webhook]:
-        """Those with rules for such requests; what else they want is looked at for each of these."""
+        """Return the webhooks whose rules could match. Selectors and conditions are checked per request."""
         if self._table_version != self._table.changed:
             self._table_version = self._table.changed
             self._cache.clear()
-        found = self._cache.get((resource_type, subresource, operation))
-        if found is None:
-            found = self._cache[resource_type, subresource, operation] = self._filter_by_rules(
+        hooks = self._cache.get((resource_type, subresource, operation))
+        if hooks is None:
+            hooks = self._cache[resource_type, subresource, operation] = self._filter_by_rules(
                 resource_type, subresource, operation
             )
-        return found
+        return hooks
 
     def _filter_by_rules(self, resource_type: ResourceType, subresource: str, operation: str) -> Sequence[Webhook]:
         if resource_type.group_resource in EXEMPT_RESOURCES:
             return ()
-        possible = (
+        candidates = (
             hook
             for hook in self._all
             if hook.matcher.could_match(resource_type, subresource, operation, self.equivalents)
         )
-        return tuple(possible)
+        return tuple(candidates)

@@ -1,6 +1,6 @@
-"""Asking the webhooks that a request concerns: mutating ones one after the other, validating ones at the same time.
+"""Call the webhooks that match a request: mutating ones in sequence, validating ones concurrently.
 
-The rules of who is asked again, and of whose failures count, are upstream's `plugin/webhook/mutating` and `validating`.
+Reinvocation and failure handling follow upstream's `plugin/webhook/mutating` and `validating`.
 """
 
 from __future__ import annotations
@@ -33,23 +33,26 @@ REINVOCATION_KEY = "webhooks"
 
 @dataclass(slots=True)
 class _ReinvocationContext:
-    """What is remembered of a request between its two rounds.
+    """Webhook state carried from the first mutating pass of a request to the second.
 
-    invoked: who may be asked again.  to_reinvoke: who is to be.  changes: of the request, when the round was over.
+    Attributes:
+        invoked: IfNeeded webhooks called since the object last changed.
+        to_reinvoke: Webhooks to call in the second pass.
+        changes: The request's change count at the end of the last pass.
     """
 
     invoked: set[tuple[str, str]] = field(default_factory=set)
     to_reinvoke: set[tuple[str, str]] = field(default_factory=set)
     changes: int = 0
 
-    def changed(self) -> None:
-        """The object is another one: all who were asked before are to be asked again."""
+    def mark_changed(self) -> None:
+        """Schedule the webhooks called so far for reinvocation."""
         self.to_reinvoke |= self.invoked
         self.invoked.clear()
 
 
 class Dispatcher:
-    """See `apiserver.registry.dynamic_admission.WebhookDispatcher`."""
+    """Implementation of `WebhookDispatcher` that calls the webhooks configured in the store."""
 
     def __init__(
         self,
@@ -60,7 +63,6 @@ class Dispatcher:
         clock: Clock,
         ids: IdGenerator,
     ) -> None:
-        """authorizer: whom conditions ask.  ids: for the uids of reviews."""
         self._mutating = WebhookConfigurations(table, store, MUTATING)
         self._validating = WebhookConfigurations(table, store, VALIDATING)
         self._cluster = cluster
@@ -84,54 +86,50 @@ class Dispatcher:
             or self._validating.find(resource_type, subresource, operation)
         )
 
-    # changing
-
-    async def mutate(self, request: AdmissionRequest, *, again: bool) -> Sequence[str]:
-        rounds: _ReinvocationContext = request.notes.setdefault(REINVOCATION_KEY, _ReinvocationContext())
-        if again and request.changes != rounds.changes:
-            rounds.changed()
-        found: list[str] = []
+    async def mutate(self, request: AdmissionRequest, *, reinvocation: bool) -> Sequence[str]:
+        state: _ReinvocationContext = request.plugin_state.setdefault(REINVOCATION_KEY, _ReinvocationContext())
+        if reinvocation and request.changes != state.changes:
+            state.mark_changed()
+        warnings: list[str] = []
         hooks = self._mutating.find(request.resource_type, request.subresource, request.operation)
         try:
             for hook in hooks:
                 resource_type = self._match(hook, request, self._mutating)
-                if resource_type is None or (again and hook.key not in rounds.to_reinvoke):
+                if resource_type is None or (reinvocation and hook.key not in state.to_reinvoke):
                     continue
-                if await self._call_mutating(hook, request, resource_type, found):
-                    rounds.changed()
+                if await self._call_mutating(hook, request, resource_type, warnings):
+                    state.mark_changed()
                 if hook.reinvoke:
-                    rounds.invoked.add(hook.key)
+                    state.invoked.add(hook.key)
         except ApiError as error:
-            error.warnings = (*found, *error.warnings)
+            error.warnings = (*warnings, *error.warnings)
             raise
-        rounds.changes = request.changes
-        return found
+        state.changes = request.changes
+        return warnings
 
     async def _call_mutating(
-        self, hook: Webhook, request: AdmissionRequest, resource_type: ResourceType, found: list[str]
+        self, hook: Webhook, request: AdmissionRequest, resource_type: ResourceType, warnings: list[str]
     ) -> bool:
-        """Whether the webhook made another object of the request's."""
-        answer = await self._call_with_failure_policy(hook, request, resource_type, mutating=True)
-        if answer is None:
+        """Call a webhook, apply its patch and return whether the object changed."""
+        response = await self._call_with_failure_policy(hook, request, resource_type, mutating=True)
+        if response is None:
             return False
-        found += answer.warnings
-        if not answer.allowed:
-            raise review.denied_error(hook.name, answer.status)
-        if not answer.patch:
+        warnings += response.warnings
+        if not response.allowed:
+            raise review.denied_error(hook.name, response.status)
+        if not response.patch:
             return False
-        shown = request.versioned_object(resource_type)
-        if shown is None:
+        obj = request.versioned_object(resource_type)
+        if obj is None:
             raise review.patch_unsupported_error(hook.name)
-        return request.change(_apply_patch(shown, answer.patch), resource_type)
-
-    # refusing
+        return request.change(_apply_patch(obj, response.patch), resource_type)
 
     async def validate(self, request: AdmissionRequest) -> Sequence[str]:
         hooks = self._validating.find(request.resource_type, request.subresource, request.operation)
-        wanted = [(hook, self._match(hook, request, self._validating)) for hook in hooks]
+        matches = [(hook, self._match(hook, request, self._validating)) for hook in hooks]
         calls = [
             self._call_validating(hook, request, resource_type)
-            for hook, resource_type in wanted
+            for hook, resource_type in matches
             if resource_type is not None
         ]
         if not calls:
@@ -142,17 +140,15 @@ class Dispatcher:
     async def _call_validating(
         self, hook: Webhook, request: AdmissionRequest, resource_type: ResourceType
     ) -> Sequence[str]:
-        answer = await self._call_with_failure_policy(hook, request, resource_type, mutating=False)
-        if answer is None or answer.allowed:
-            return answer.warnings if answer is not None else ()
-        error = review.denied_error(hook.name, answer.status)
-        error.warnings = answer.warnings
+        response = await self._call_with_failure_policy(hook, request, resource_type, mutating=False)
+        if response is None or response.allowed:
+            return response.warnings if response is not None else ()
+        error = review.denied_error(hook.name, response.status)
+        error.warnings = response.warnings
         raise error
 
-    # asking
-
     def _match(self, hook: Webhook, request: AdmissionRequest, hooks: WebhookConfigurations) -> ResourceType | None:
-        """The version in which the webhook is to be asked; None: it is not."""
+        """Return the resource type in which to send the request, or None if the webhook does not match."""
         resource_type = hook.matcher.match_type(request, hooks.equivalents, self._cluster)
         if resource_type is None or hook.conditions is None:
             return resource_type
@@ -161,23 +157,23 @@ class Dispatcher:
 
         try:
             matches = hook.conditions.match(Evaluation(request, resource_type, self._authorizer))
-        except ExpressionError as fault:
+        except ExpressionError as error:
             raise errors.forbidden(
-                request.resource_type.group, request.resource_type.plural, request.name, str(fault)
+                request.resource_type.group, request.resource_type.plural, request.name, str(error)
             ) from None
         return resource_type if matches else None
 
     async def _call_with_failure_policy(
         self, hook: Webhook, request: AdmissionRequest, resource_type: ResourceType, *, mutating: bool
     ) -> review.AdmissionResponse | None:
-        """None where it could not be asked, and need not be."""
+        """Call a webhook. Return None if the call fails and its failurePolicy is Ignore."""
         if request.dry_run and not hook.dry_run:
             raise review.dry_run_unsupported_error(hook.name)
         try:
             return await self._call(hook, request, resource_type, mutating=mutating)
-        except (WebhookUnreachableError, review.InvalidResponseError) as failure:
-            quotes = isinstance(failure, review.InvalidResponseError) and is_sensitive(request.resource_type)
-            reason = "its answer cannot be used" if quotes else str(failure)
+        except (WebhookUnreachableError, review.InvalidResponseError) as error:
+            redact = isinstance(error, review.InvalidResponseError) and is_sensitive(request.resource_type)
+            reason = "the webhook returned an invalid response" if redact else str(error)
             if not hook.fail_open:
                 raise review.call_failed_error(hook.name, reason) from None
             log.warning("failed calling webhook, failing open %s: %s", hook.name, reason)
@@ -195,30 +191,30 @@ class Dispatcher:
         return review.parse_response(code, data, uid, hook.version, mutating=mutating)
 
 
-def _apply_patch(shown: dict[str, Any], patch: Any) -> dict[str, Any]:
+def _apply_patch(obj: dict[str, Any], patch: Any) -> dict[str, Any]:
     try:
-        made = apply_json_patch(shown, patch)
-    except PatchNotApplicableError as failure:
-        raise review.patch_failed_error(failure.why) from None
-    except ApiError as failure:
-        raise review.patch_failed_error(failure.message) from None
-    if not isinstance(made, dict):
+        patched = apply_json_patch(obj, patch)
+    except PatchNotApplicableError as error:
+        raise review.patch_failed_error(error.detail) from None
+    except ApiError as error:
+        raise review.patch_failed_error(error.message) from None
+    if not isinstance(patched, dict):
         raise review.patch_failed_error("json: cannot unmarshal array into Go value of type map[string]interface {}")
-    return made
+    return patched
 
 
 def _merge_results(results: Iterable[Sequence[str] | BaseException]) -> list[str]:
-    """The warnings of all; raises the first failure, with these."""
-    found: list[str] = []
-    first: BaseException | None = None
+    """Return all warnings, or raise the first error with the warnings attached."""
+    warnings: list[str] = []
+    first_error: BaseException | None = None
     for result in results:
         if isinstance(result, BaseException):
-            found += getattr(result, "warnings", ())
-            first = first or result
+            warnings += getattr(result, "warnings", ())
+            first_error = first_error or result
         else:
-            found += result
-    if first is None:
-        return found
-    if isinstance(first, ApiError):
-        first.warnings = tuple(found)
-    raise first
+            warnings += result
+    if first_error is None:
+        return warnings
+    if isinstance(first_error, ApiError):
+        first_error.warnings = tuple(warnings)
+    raise first_error

@@ -1,4 +1,4 @@
-"""AdmissionReview: what a webhook is sent of a request, and how its answer is read.  Words are upstream's."""
+"""Build AdmissionReview requests and parse webhook responses, with upstream's error messages."""
 
 from __future__ import annotations
 
@@ -23,8 +23,7 @@ from kube32_sim.apiserver.admission.request import (
 )
 
 GROUP, KIND = "admission.k8s.io", "AdmissionReview"
-MAX_RESPONSE_BYTES = 16 << 20
-"""Bytes that an answer may have: the object may be as large as a body, and the patch says it anew in base64."""
+MAX_RESPONSE_BYTES = 16 << 20  # a base64-encoded patch can replace an object of the maximum size
 UNKNOWN_VERSIONS = (
     "could not create admission objects: webhook does not accept known AdmissionReview versions (v1, v1beta1)"
 )
@@ -32,11 +31,11 @@ _MAX_ERROR_BODY_BYTES = 2048
 
 
 class InvalidResponseError(Exception):
-    """An answer that says nothing, or not what was asked; the text says why."""
+    """A webhook returned an HTTP error or a malformed response."""
 
 
 class AdmissionResponse(NamedTuple):
-    """patch: a JSON Patch, not yet looked at.  status: of a refusal."""
+    """A webhook's decision. `status` explains a denial, and `patch` is a JSON Patch that has not been applied yet."""
 
     allowed: bool
     status: JsonObject
@@ -45,13 +44,13 @@ class AdmissionResponse(NamedTuple):
 
 
 def build_review(uid: str, version: str, request: AdmissionRequest, resource_type: ResourceType) -> JsonObject:
-    """What to send.  resource_type: the version that the webhook knows the object in."""
-    of, asked = request.object_type(resource_type), request.object_type()
+    """Build the AdmissionReview for a request, with its objects in the version of `resource_type`."""
+    object_type, requested_type = request.object_type(resource_type), request.object_type()
     body: JsonObject = {
         "uid": uid,
-        "kind": group_version_kind(of),
+        "kind": group_version_kind(object_type),
         "resource": group_version_resource(resource_type),
-        "requestKind": group_version_kind(asked),
+        "requestKind": group_version_kind(requested_type),
         "requestResource": group_version_resource(request.resource_type),
         "operation": request.operation,
         "userInfo": request.user.info(),
@@ -69,23 +68,20 @@ def build_review(uid: str, version: str, request: AdmissionRequest, resource_typ
     return {"kind": KIND, "apiVersion": f"{GROUP}/{version}", "request": body}
 
 
-# the answer
-
-
 def parse_response(code: int, data: bytes, uid: str, version: str, *, mutating: bool) -> AdmissionResponse:
-    """What the webhook says; raises Unusable."""
+    """Parse and validate a webhook's HTTP response, or raise InvalidResponseError."""
     if not 200 <= code <= 206:
         raise _call_error(_format_http_error(code, data))
     if not data:
         raise _call_error(f"0-length response with status code: {code} and content type: application/json")
-    answer = _decode_review(data)
-    response = answer.get("response")
+    review = _decode_review(data)
+    response = review.get("response")
     if response is None:
         raise _invalid_response_error("webhook response was absent")
     if not isinstance(response, dict):
         raise _call_error(_format_type_error(response, "response", "AdmissionResponse"))
     if version == "v1":
-        _check_v1(answer, response, uid)
+        _check_v1(review, response, uid)
     return _convert_response(response, version, mutating=mutating)
 
 
@@ -99,32 +95,30 @@ def _invalid_response_error(reason: str) -> InvalidResponseError:
 
 def _decode_review(data: bytes) -> JsonObject:
     try:
-        answer = jsontext.loads(data)
-        jsontext.check_limits(answer)
+        review = jsontext.loads(data)
+        jsontext.check_limits(review)
     except jsontext.JsonError as error:
         raise _call_error(f"couldn't get version/kind; json parse error: {error}") from None
-    if not isinstance(answer, dict):
-        raise _call_error(
-            "couldn't get version/kind; json parse error: json: cannot unmarshal the answer, it is no object"
-        )
-    for name, shown in (("kind", "Kind"), ("apiVersion", "apiVersion")):
-        if not isinstance(answer.get(name), str) or not answer[name]:
+    if not isinstance(review, dict):
+        raise _call_error("couldn't get version/kind; json parse error: json: the response is not an object")
+    for name, go_name in (("kind", "Kind"), ("apiVersion", "apiVersion")):
+        if not isinstance(review.get(name), str) or not review[name]:
             raise _call_error(
-                f"Object '{shown}' is missing in '{data[:_MAX_ERROR_BODY_BYTES].decode('utf-8', 'replace')}'"
+                f"Object '{go_name}' is missing in '{data[:_MAX_ERROR_BODY_BYTES].decode('utf-8', 'replace')}'"
             )
-    if answer["kind"] != KIND or not answer["apiVersion"].startswith(f"{GROUP}/"):
-        raise _call_error(f'no kind "{answer["kind"]}" is registered for version "{answer["apiVersion"]}"')
-    return answer
+    if review["kind"] != KIND or not review["apiVersion"].startswith(f"{GROUP}/"):
+        raise _call_error(f'no kind "{review["kind"]}" is registered for version "{review["apiVersion"]}"')
+    return review
 
 
-def _check_v1(answer: JsonObject, response: JsonObject, uid: str) -> None:
-    given = response.get("uid", "")
-    if given != uid:
-        raise _invalid_response_error(f"expected response.uid={go_value(uid)}, got {go_value(given)}")
-    if answer["apiVersion"] != f"{GROUP}/v1":
-        wanted = f"{GROUP}/v1, Kind={KIND}"
+def _check_v1(review: JsonObject, response: JsonObject, uid: str) -> None:
+    actual = response.get("uid", "")
+    if actual != uid:
+        raise _invalid_response_error(f"expected response.uid={go_value(uid)}, got {go_value(actual)}")
+    if review["apiVersion"] != f"{GROUP}/v1":
+        expected = f"{GROUP}/v1, Kind={KIND}"
         raise _invalid_response_error(
-            f"expected webhook response of {wanted}, got {answer['apiVersion']}, Kind={answer['kind']}"
+            f"expected webhook response of {expected}, got {review['apiVersion']}, Kind={review['kind']}"
         )
 
 
@@ -133,14 +127,14 @@ _RESPONSE_FIELD_TYPES: Mapping[str, tuple[type, str]] = {
     "status": (dict, "v1.Status"),
     "warnings": (list, "[]string"),
 }
-"""Of an answer's fields: what they are, and what Go calls it."""
+"""The Python type and Go type name of each response field."""
 
 
 def _convert_response(response: JsonObject, version: str, *, mutating: bool) -> AdmissionResponse:
-    for name, (kind, shown) in _RESPONSE_FIELD_TYPES.items():
+    for name, (kind, go_name) in _RESPONSE_FIELD_TYPES.items():
         value = response.get(name)
         if value is not None and not isinstance(value, kind):
-            raise _call_error(_format_type_error(value, f"response.{name}", shown))
+            raise _call_error(_format_type_error(value, f"response.{name}", go_name))
     patch = _extract_patch(response, version, mutating=mutating)
     warnings = [text for text in response.get("warnings") or () if isinstance(text, str)]
     return AdmissionResponse(bool(response.get("allowed")), response.get("status") or {}, patch, warnings)
@@ -183,8 +177,8 @@ def _decode_patch(data: bytes) -> Any:
         patch = orjson.loads(data)
     except orjson.JSONDecodeError as error:
         raise InvalidResponseError(f"received undecodable patch in webhook response: {error}") from None
-    if patch is not None and not (isinstance(patch, list) and all(isinstance(each, dict) for each in patch)):
-        reason = "json: cannot unmarshal it into Go value of type jsonpatch.Patch"
+    if patch is not None and not (isinstance(patch, list) and all(isinstance(operation, dict) for operation in patch)):
+        reason = "json: cannot unmarshal patch into Go value of type jsonpatch.Patch"
         raise InvalidResponseError(f"received undecodable patch in webhook response: {reason}")
     return patch
 
@@ -204,13 +198,13 @@ _STATUS_MESSAGES: Mapping[int, str] = {
     503: "the server is currently unable to handle the request",
     504: "the server was unable to return a response in the time allotted, but may still be processing the request",
 }
-"""What client-go makes of an HTTP status."""
+"""The message that client-go uses for each HTTP status."""
 
 
 def _format_http_error(code: int, data: bytes) -> str:
-    said = _STATUS_MESSAGES.get(code)
-    if said is not None:
-        return said
+    message = _STATUS_MESSAGES.get(code)
+    if message is not None:
+        return message
     text = data[:_MAX_ERROR_BODY_BYTES].decode("utf-8", "replace").strip() or "unknown"
     if code in (403, 406, 415):
         return text
@@ -219,11 +213,8 @@ def _format_http_error(code: int, data: bytes) -> str:
     return f"the server responded with the status code {code} but did not return more information"
 
 
-# what follows from it
-
-
 def call_failed_error(name: str, reason: str) -> ApiError:
-    """A webhook that could not be asked, and has to be."""
+    """Build the error for a failed call to a webhook whose failurePolicy is Fail."""
     return errors.internal_error(f"failed calling webhook {go_value(name)}: {reason}")
 
 
@@ -237,15 +228,17 @@ def patch_unsupported_error(name: str) -> ApiError:
 
 
 def patch_failed_error(reason: str) -> ApiError:
-    """reason: which operation does not apply, and why; upstream does not say whose it is."""
+    """Build the error for a patch that cannot be applied. As in upstream, it does not name the webhook."""
     return errors.internal_error(reason)
 
 
 def denied_error(name: str, status: JsonObject) -> ApiError:
-    """The refusal of a webhook.  status: as it says it; what it leaves out is upstream's: code 400, and no reason."""
+    """Convert a webhook's denial to an ApiError. As in upstream, the code defaults to 400."""
     code, reason, details = status.get("code"), status.get("reason"), status.get("details")
     reason = reason if isinstance(reason, str) else ""
-    why = status.get("message") or reason
-    text = f"admission webhook {go_value(name)} denied the request" + (f": {why}" if why else " without explanation")
-    known = code if isinstance(code, int) and 400 <= code <= 599 else 400
-    return ApiError(known, reason, text, details if isinstance(details, dict) else None)
+    message = status.get("message") or reason
+    text = f"admission webhook {go_value(name)} denied the request" + (
+        f": {message}" if message else " without explanation"
+    )
+    status_code = code if isinstance(code, int) and 400 <= code <= 599 else 400
+    return ApiError(status_code, reason, text, details if isinstance(details, dict) else None)

@@ -1,9 +1,9 @@
-"""What OpenAPI documents say about the types that CustomResourceDefinitions define.
+"""Convert CRD schemas to OpenAPI definitions, as apiextensions-apiserver does.
 
-A version's schema is published as apiextensions-apiserver publishes it: without what is no part of a structural schema,
-with the fields that every object has, and with what `x-kubernetes-int-or-string` and `x-kubernetes-embedded-resource`
-stand for.  Version 2 knows neither alternatives nor `nullable` nor defaults, and kubectl takes what it lists for all
-there is, so whatever may hold unknown fields, or null, loses its fields and its type there.
+Non-structural keywords are removed, the standard object fields are added, and `x-kubernetes-int-or-string` and
+`x-kubernetes-embedded-resource` are expanded. The v2 form also drops combinators, `nullable` and defaults. Because
+kubectl treats a v2 property list as exhaustive, schemas that allow null or unknown fields lose their properties and
+type.
 """
 
 from __future__ import annotations
@@ -26,8 +26,7 @@ LIST_META = "io.k8s.apimachinery.pkg.apis.meta.v1.ListMeta"
 _PRESERVE_UNKNOWN_FIELDS = "x-kubernetes-preserve-unknown-fields"
 _EMBEDDED = "x-kubernetes-embedded-resource"
 _INT_OR_STRING = "x-kubernetes-int-or-string"
-_FALSY_ALLOWED_KEYWORDS = ("additionalProperties", "default", "enum")
-"""May be false and mean it."""
+_FALSY_ALLOWED_KEYWORDS = ("additionalProperties", "default", "enum")  # published even if false
 _PUBLISHED_KEYWORDS = frozenset(
     "type title description format pattern required nullable minimum maximum exclusiveMinimum"
     " exclusiveMaximum minLength maxLength minItems maxItems uniqueItems multipleOf minProperties maxProperties"
@@ -40,18 +39,16 @@ _NOT_IN_V2 = frozenset((*_COMBINATORS, "not", "nullable", "default"))
 _INT_OR_STRING_SCHEMAS = [{"type": "integer"}, {"type": "string"}]
 
 
-_MAX_DEPTH = 100
-"""What is nested deeper could not be written down any more; validation lets fields go as deep."""
+_MAX_DEPTH = 100  # deeper schemas cannot be serialized
 
 
 class _NotStructuralError(Exception):
-    """The schema is none that upstream would publish: it has a list of schemas for items, or is too deep."""
+    """A schema cannot be published because `items` is a list or it is nested too deeply."""
 
 
 @dataclass(frozen=True, slots=True)
 class PublishedVersion:
-    """One served version of a custom type.  schema: its openAPIV3Schema.  preserve_unknown_fields:
-    spec.preserveUnknownFields."""
+    """A served version of a CRD. `schema` is its openAPIV3Schema."""
 
     group: str
     version: str
@@ -60,8 +57,7 @@ class PublishedVersion:
     plural: str
     schema: JsonObject | None
     preserve_unknown_fields: bool
-    hash: str
-    """Tells what is published apart from what would be published of another revision."""
+    hash: str  # changes whenever the published content does
 
     @property
     def key(self) -> str:
@@ -73,20 +69,16 @@ class PublishedVersion:
 
 
 GroupVersionKind = tuple[str, str, str]
-"""Group, version and kind."""
 
 
 def get_published_versions(crd: JsonObject) -> dict[GroupVersionKind, PublishedVersion]:
-    """What is published of a CustomResourceDefinition, for all versions that it serves.
-
-    Nothing, where it says itself that it is not established, as one whose names another one has.
-    """
-    found = () if _is_rejected(crd) else _iter_served_versions(crd["spec"])
-    return {(each.group, each.version, each.kind): each for each in found}
+    """Return the served versions of a CRD, or nothing if it has an Established condition that is not True."""
+    versions = () if _is_rejected(crd) else _iter_served_versions(crd["spec"])
+    return {(published.group, published.version, published.kind): published for published in versions}
 
 
 def from_resource_type(resource_type: ResourceType) -> PublishedVersion:
-    """A custom type that is served, though there is no definition of it."""
+    """Return a schemaless PublishedVersion for a custom resource type that has no stored CRD."""
     return PublishedVersion(
         resource_type.group,
         resource_type.version,
@@ -101,7 +93,7 @@ def from_resource_type(resource_type: ResourceType) -> PublishedVersion:
 
 def _is_rejected(crd: JsonObject) -> bool:
     conditions = (crd.get("status") or {}).get("conditions") or ()
-    return any(each.get("type") == "Established" and each.get("status") != "True" for each in conditions)
+    return any(condition.get("type") == "Established" and condition.get("status") != "True" for condition in conditions)
 
 
 def _iter_served_versions(spec: JsonObject) -> Iterator[PublishedVersion]:
@@ -109,7 +101,7 @@ def _iter_served_versions(spec: JsonObject) -> Iterator[PublishedVersion]:
     kind = names.get("kind", "")
     for version in spec.get("versions") or ():
         if version.get("served"):
-            hashed = hashlib.sha256(orjson.dumps([names, version, spec.get("preserveUnknownFields")]))
+            digest = hashlib.sha256(orjson.dumps([names, version, spec.get("preserveUnknownFields")]))
             yield PublishedVersion(
                 spec.get("group", ""),
                 version.get("name", ""),
@@ -118,57 +110,66 @@ def _iter_served_versions(spec: JsonObject) -> Iterator[PublishedVersion]:
                 names.get("plural", ""),
                 (version.get("schema") or {}).get("openAPIV3Schema"),
                 bool(spec.get("preserveUnknownFields")),
-                hashed.hexdigest(),
+                digest.hexdigest(),
             )
 
 
-def build_crd_definitions(each: PublishedVersion, flavour: OpenAPIVersion) -> dict[str, JsonObject]:
-    """The definitions of the type and of its list, by key."""
-    return {each.key: _build_object_schema(each, flavour), each.list_key: _build_list_schema(each, flavour)}
+def build_crd_definitions(published: PublishedVersion, openapi_version: OpenAPIVersion) -> dict[str, JsonObject]:
+    """Build the definitions of a custom kind and its list type, by definition key."""
+    return {
+        published.key: _build_object_schema(published, openapi_version),
+        published.list_key: _build_list_schema(published, openapi_version),
+    }
 
 
-def _build_object_schema(each: PublishedVersion, flavour: OpenAPIVersion) -> JsonObject:
-    kind = {"group": each.group, "version": each.version, "kind": each.kind}
-    named = {"x-kubernetes-group-version-kind": [kind]}
-    schema = each.schema
-    # kubectl takes a list of fields for a complete one: where there may be others, none are listed
-    bare = {"type": "object", **named}
-    if schema is None or (flavour == 2 and (each.preserve_unknown_fields or schema.get(_PRESERVE_UNKNOWN_FIELDS))):
+def _build_object_schema(published: PublishedVersion, openapi_version: OpenAPIVersion) -> JsonObject:
+    kind = {"group": published.group, "version": published.version, "kind": published.kind}
+    gvk_extension = {"x-kubernetes-group-version-kind": [kind]}
+    schema = published.schema
+    # kubectl treats a property list as exhaustive, so omit it if unknown fields are allowed.
+    bare = {"type": "object", **gvk_extension}
+    if schema is None or (
+        openapi_version == 2 and (published.preserve_unknown_fields or schema.get(_PRESERVE_UNKNOWN_FIELDS))
+    ):
         return bare
     try:
-        made = _to_structural(schema, 0)
+        result = _to_structural(schema, 0)
     except _NotStructuralError:
         return bare
-    if flavour == 2:
-        made = _to_v2(made)
-    made["properties"] = {
-        **made.get("properties", {}),
+    if openapi_version == 2:
+        result = _to_v2(result)
+    result["properties"] = {
+        **result.get("properties", {}),
         **_build_type_meta(),
-        "metadata": _build_metadata_schema(OBJECT_META, flavour),
+        "metadata": _build_metadata_schema(OBJECT_META, openapi_version),
     }
-    _add_embedded(made, flavour)
-    return {**made, **named}
+    _add_embedded(result, openapi_version)
+    return {**result, **gvk_extension}
 
 
-def _build_list_schema(each: PublishedVersion, flavour: OpenAPIVersion) -> JsonObject:
-    kind = {"group": each.group, "version": each.version, "kind": each.list_kind}
+def _build_list_schema(published: PublishedVersion, openapi_version: OpenAPIVersion) -> JsonObject:
+    kind = {"group": published.group, "version": published.version, "kind": published.list_kind}
     items = {
-        "description": f"List of {each.plural}.",
+        "description": f"List of {published.plural}.",
         "type": "array",
-        "items": {"$ref": REF_PREFIX[flavour] + each.key},
+        "items": {"$ref": REF_PREFIX[openapi_version] + published.key},
     }
     return {
-        "description": f"{each.list_kind} is a list of {each.kind}",
+        "description": f"{published.list_kind} is a list of {published.kind}",
         "type": "object",
         "required": ["items"],
-        "properties": {**_build_type_meta(), "items": items, "metadata": _build_metadata_schema(LIST_META, flavour)},
+        "properties": {
+            **_build_type_meta(),
+            "items": items,
+            "metadata": _build_metadata_schema(LIST_META, openapi_version),
+        },
         "x-kubernetes-group-version-kind": [kind],
     }
 
 
 @cache
 def _descriptions() -> Mapping[str, str]:
-    """What Kubernetes says of the fields that all objects and lists have."""
+    """Return upstream's descriptions of apiVersion, kind and metadata."""
     pod = definition("io.k8s.api.core.v1.Pod")["properties"]
     listing = definition("io.k8s.api.coordination.v1.LeaseList")["properties"]
     return {
@@ -183,33 +184,33 @@ def _build_type_meta() -> JsonObject:
     return {name: {"description": _descriptions()[name], "type": "string"} for name in ("apiVersion", "kind")}
 
 
-def _build_metadata_schema(key: str, flavour: OpenAPIVersion) -> JsonObject:
-    reference = {"$ref": REF_PREFIX[flavour] + key}
-    told = {"description": _descriptions()[key]}
-    return {"allOf": [reference], **told} if flavour == 3 else {**reference, **told}
+def _build_metadata_schema(key: str, openapi_version: OpenAPIVersion) -> JsonObject:
+    reference = {"$ref": REF_PREFIX[openapi_version] + key}
+    description = {"description": _descriptions()[key]}
+    return {"allOf": [reference], **description} if openapi_version == 3 else {**reference, **description}
 
 
 def _to_structural(schema: Any, depth: int) -> JsonObject:
-    """A copy of what a structural schema is made of; raises _NotStructural."""
+    """Copy the structural keywords of a schema, or raise _NotStructuralError."""
     if not isinstance(schema, dict) or depth > _MAX_DEPTH:
         raise _NotStructuralError
-    made: JsonObject = {}
+    result: JsonObject = {}
     for name, value in schema.items():
         if name == "properties":
-            made[name] = {field: _to_structural(part, depth + 1) for field, part in value.items()}
+            result[name] = {field: _to_structural(part, depth + 1) for field, part in value.items()}
         elif name in _COMBINATORS:
-            made[name] = [_to_structural(part, depth + 1) for part in value]
+            result[name] = [_to_structural(part, depth + 1) for part in value]
         elif name in ("items", "not") or (name == "additionalProperties" and isinstance(value, dict)):
-            made[name] = _to_structural(value, depth + 1)
+            result[name] = _to_structural(value, depth + 1)
         elif name in _FALSY_ALLOWED_KEYWORDS or (name in _PUBLISHED_KEYWORDS and value is not False):
-            made[name] = value
-    if made.get(_INT_OR_STRING):
-        _unfold(made)
-    return made
+            result[name] = value
+    if result.get(_INT_OR_STRING):
+        _unfold(result)
+    return result
 
 
 def _unfold(schema: JsonObject) -> None:
-    """Say in plain schema terms what `x-kubernetes-int-or-string` means, unless the schema says so itself."""
+    """Expand `x-kubernetes-int-or-string` into an anyOf, unless the schema already has it."""
     if any(part.get("anyOf") == _INT_OR_STRING_SCHEMAS for part in (schema, *schema.get("allOf", ()))):
         return
     if "anyOf" in schema:
@@ -219,50 +220,50 @@ def _unfold(schema: JsonObject) -> None:
 
 
 def _to_v2(schema: JsonObject) -> JsonObject:
-    """A structural schema in the terms of version 2."""
-    gone = set(_NOT_IN_V2)
+    """Convert a structural schema to OpenAPI v2."""
+    dropped = set(_NOT_IN_V2)
     if schema.get("nullable"):
-        gone |= {"type", "items", "properties"}
+        dropped |= {"type", "items", "properties"}
     if schema.get(_PRESERVE_UNKNOWN_FIELDS):
-        gone |= {"items", "properties"}
+        dropped |= {"items", "properties"}
         if schema.get("type") == "object":
-            gone.add("type")
+            dropped.add("type")
     kind = schema.get("type")
-    if kind == "array" and ("items" in gone or "items" not in schema):
-        gone.add("type")
-    made = {name: value for name, value in schema.items() if name not in gone}
-    required = _filter_required(schema, made.get("properties", {}))
-    made.pop("required", None)
+    if kind == "array" and ("items" in dropped or "items" not in schema):
+        dropped.add("type")
+    result = {name: value for name, value in schema.items() if name not in dropped}
+    required = _filter_required(schema, result.get("properties", {}))
+    result.pop("required", None)
     if required:
-        made["required"] = required
+        result["required"] = required
     for name in ("items", "additionalProperties"):
-        if isinstance(made.get(name), dict):
-            made[name] = _to_v2(made[name])
-    if "properties" in made:
-        made["properties"] = {name: _to_v2(part) for name, part in made["properties"].items()}
-    return made
+        if isinstance(result.get(name), dict):
+            result[name] = _to_v2(result[name])
+    if "properties" in result:
+        result["properties"] = {name: _to_v2(part) for name, part in result["properties"].items()}
+    return result
 
 
 def _filter_required(schema: JsonObject, properties: Mapping[str, JsonObject]) -> list[str]:
-    """kubectl would refuse the null of a field that is required and may be null."""
+    """Return the required fields that are not nullable. kubectl would reject null for a required field."""
     extra = schema.get("additionalProperties")
     if isinstance(extra, dict) and extra.get("nullable"):
         return []
     return [name for name in schema.get("required", ()) if not properties.get(name, {}).get("nullable")]
 
 
-def _add_embedded(schema: JsonObject, flavour: OpenAPIVersion) -> None:
-    """Give whole objects inside the object the fields that all objects have, unless v2 may not list any."""
+def _add_embedded(schema: JsonObject, openapi_version: OpenAPIVersion) -> None:
+    """Add apiVersion, kind and metadata to embedded resources, unless v2 must omit their properties."""
     for part in schema.get("properties", {}).values():
-        _add_embedded(part, flavour)
+        _add_embedded(part, openapi_version)
     for name in ("items", "additionalProperties"):
         if isinstance(schema.get(name), dict):
-            _add_embedded(schema[name], flavour)
-    if not schema.get(_EMBEDDED) or (flavour == 2 and schema.get(_PRESERVE_UNKNOWN_FIELDS)):
+            _add_embedded(schema[name], openapi_version)
+    if not schema.get(_EMBEDDED) or (openapi_version == 2 and schema.get(_PRESERVE_UNKNOWN_FIELDS)):
         return
     schema["properties"] = {
         **schema.get("properties", {}),
         **_build_type_meta(),
-        "metadata": _build_metadata_schema(OBJECT_META, flavour),
+        "metadata": _build_metadata_schema(OBJECT_META, openapi_version),
     }
     schema["required"] = list(dict.fromkeys((*schema.get("required", ()), "kind", "apiVersion")))

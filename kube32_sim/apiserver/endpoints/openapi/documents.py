@@ -1,8 +1,7 @@
-"""Which OpenAPI documents there are and what is in them.
+"""Build and cache the OpenAPI documents.
 
-A document is built when first asked for and kept until something changes that it is made from: the rows of its group
-version, or the CustomResourceDefinitions of it.  The hashes in the index stand for what a document is made from, so
-that the index needs none of them built.
+A document is built on first use and cached until its resource types or CRDs change. The hashes in the v3 index are
+computed from these inputs, so serving the index builds no documents.
 """
 
 from __future__ import annotations
@@ -58,10 +57,10 @@ _SECURITY = {
 
 
 class CRDSource(Protocol):
-    """The CustomResourceDefinitions that are stored."""
+    """Interface for reading the stored CustomResourceDefinitions."""
 
     def all(self) -> Mapping[Hashable, Callable[[], JsonObject]]:
-        """What a revision of one of them is known by -> how to get it.  Cheap."""
+        """Map a key that identifies each CRD's revision to a function that loads the CRD. This must be cheap."""
         ...
 
 
@@ -71,11 +70,11 @@ class EmptyCRDSource:
 
 
 class DocumentCache:
-    """The documents of one table, by name: `v2`, and those of version 3 such as `apis/apps/v1`."""
+    """Cache of encoded OpenAPI documents, keyed by `v2` or by a v3 name such as `apis/apps/v1`."""
 
-    def __init__(self, table: ResourceTable, stored: CRDSource) -> None:
+    def __init__(self, table: ResourceTable, crds: CRDSource) -> None:
         self._table = table
-        self._crds = stored
+        self._crds = crds
         self._table_version = -1
         self._revisions: dict[Hashable, dict[GroupVersionKind, PublishedVersion]] = {}
         self._custom: dict[GroupVersionKind, PublishedVersion] = {}
@@ -86,24 +85,26 @@ class DocumentCache:
         return name in self._sources
 
     def refresh(self) -> None:
-        """Forget what is no longer true.  To be called before anything else is asked for."""
+        """Invalidate outdated documents. Call this before reading from the cache."""
         stored = self._crds.all()
         if self._table_version == self._table.changed and self._revisions.keys() == stored.keys():
             return
         self._table_version = self._table.changed
-        known = self._revisions
+        previous = self._revisions
         self._revisions = {
-            key: known[key] if key in known else get_published_versions(load()) for key, load in stored.items()
+            key: previous[key] if key in previous else get_published_versions(load()) for key, load in stored.items()
         }
-        self._custom = {kind: each for found in self._revisions.values() for kind, each in found.items()}
+        self._custom = {
+            kind: published for versions in self._revisions.values() for kind, published in versions.items()
+        }
         sources = dict(self._inputs())
         if sources != self._sources:
-            kept = {name for name, source in sources.items() if self._sources.get(name) == source}
-            self._bodies = {name: body for name, body in self._bodies.items() if name in kept}
+            unchanged = {name for name, source in sources.items() if self._sources.get(name) == source}
+            self._bodies = {name: body for name, body in self._bodies.items() if name in unchanged}
             self._sources = sources
 
     def index(self) -> bytes:
-        """`/openapi/v3`."""
+        """Return the index served at `/openapi/v3`."""
         paths = {
             name: {"serverRelativeURL": f"/openapi/v3/{name}?hash={self.hash(name)}"} for name in sorted(self._sources)
         }
@@ -119,28 +120,28 @@ class DocumentCache:
         return body
 
     def protobuf(self) -> bytes:
-        """Version 2 in its other form."""
+        """Return the v2 document encoded as protobuf."""
         body = self._bodies.get("protobuf")
         if body is None:
             body = self._bodies["protobuf"] = encode(orjson.loads(self.json("v2")))
         return body
 
     def v2_etag(self) -> str:
-        """What tells one version 2 document from another."""
+        """Return the unquoted ETag of the v2 document."""
         tag = self._bodies.get("tag")
         if tag is None:
             tag = self._bodies["tag"] = hashlib.sha512(self.json("v2")).hexdigest().upper().encode()
         return tag.decode()
 
     def _inputs(self) -> Iterator[tuple[str, bytes]]:
-        """Name of a version 3 document -> what it is made from."""
+        """Yield the name of each v3 document with a fingerprint of its inputs."""
         for name in ("version", "api", "apis"):
             yield name, GIT_VERSION.encode()
         for group in groups_in_order(self._table):
             if group and any(has_definition(resource_type) for resource_type in self._table.resource_types(group)):
                 yield f"apis/{group}", group.encode()
         for group, version in self._group_versions():
-            rows = self._table.resource_types(group, version)
+            resource_types = self._table.resource_types(group, version)
             source = [
                 (
                     resource_type.schema,
@@ -149,30 +150,34 @@ class DocumentCache:
                     resource_type.namespaced,
                     resource_type.verbs,
                 )
-                for resource_type in rows
+                for resource_type in resource_types
             ]
             subs = [
                 (resource_type.plural, sub.name, sub.verbs, sub.kind)
-                for resource_type in rows
+                for resource_type in resource_types
                 for sub in resource_type.subresources
             ]
-            custom = [each.hash for each in self._published(group, version)]
+            custom = [published.hash for published in self._published(group, version)]
             name = f"apis/{group}/{version}" if group else f"api/{version}"
             yield name, orjson.dumps([GIT_VERSION, source, subs, custom])
 
     def _group_versions(self) -> list[tuple[str, str]]:
-        """All there are documents of: those that are served, and those of which only the schemas are known."""
+        """Return every group version that is served or has a published CRD schema."""
         served = [(group, version) for group, versions in groups_in_order(self._table).items() for version in versions]
-        return list(dict.fromkeys([*served, *sorted((each.group, each.version) for each in self._custom.values())]))
+        return list(
+            dict.fromkeys(
+                [*served, *sorted((published.group, published.version) for published in self._custom.values())]
+            )
+        )
 
     def _published(self, group: str, version: str) -> list[PublishedVersion]:
-        found = {kind: each for kind, each in self._custom.items() if kind[:2] == (group, version)}
+        versions = {kind: published for kind, published in self._custom.items() if kind[:2] == (group, version)}
         for resource_type in self._table.resource_types(group, version):
             if not has_definition(resource_type):
-                found.setdefault(
+                versions.setdefault(
                     (resource_type.group, resource_type.version, resource_type.kind), from_resource_type(resource_type)
                 )
-        return [found[kind] for kind in sorted(found)]
+        return [versions[kind] for kind in sorted(versions)]
 
     def _build_v3(self, name: str) -> JsonObject:
         prefix, _, rest = name.partition("/")
@@ -181,29 +186,33 @@ class DocumentCache:
             group, version = version, ""
         if not version:
             return self._build_discovery(name, group)
-        rows = self._table.resource_types(group, version)
+        resource_types = self._table.resource_types(group, version)
         custom = self._published(group, version)
-        paths = OperationBuilder(3, _list_keys(custom)).paths(rows)
-        builtin = any(has_definition(resource_type) for resource_type in rows)
+        paths = OperationBuilder(3, _list_keys(custom)).paths(resource_types)
+        builtin = any(has_definition(resource_type) for resource_type in resource_types)
         if builtin:
             paths[f"/{name}/"] = _build_resource_list_path(3, group, version)
         info = _INFO if builtin else _CUSTOM_INFO
         return _build_document(3, dict(sorted(paths.items())), _collect_definitions(paths, custom, 3), info)
 
     def _build_discovery(self, name: str, group: str) -> JsonObject:
-        """The documents of /version, /api, /apis and /apis/GROUP: one operation each."""
+        """Build the single-operation document for `/version`, `/api`, `/apis` or `/apis/GROUP`."""
         path, entry = _build_discovery_path(3, name, group)
         return _build_document(3, {path: entry}, _collect_definitions({path: entry}, (), 3))
 
     def _build_v2(self) -> JsonObject:
-        rows = list(self._table)
-        custom = [each for group, version in self._group_versions() for each in self._published(group, version)]
-        paths = OperationBuilder(2, _list_keys(custom)).paths(rows)
+        resource_types = list(self._table)
+        custom = [
+            published for group, version in self._group_versions() for published in self._published(group, version)
+        ]
+        paths = OperationBuilder(2, _list_keys(custom)).paths(resource_types)
         for name in (name for name in self._sources if name.count("/") < 2 and not name.startswith("api/")):
             path, entry = _build_discovery_path(2, name, name.partition("/")[2])
             paths[path] = entry
         for group, version in dict.fromkeys(
-            (resource_type.group, resource_type.version) for resource_type in rows if has_definition(resource_type)
+            (resource_type.group, resource_type.version)
+            for resource_type in resource_types
+            if has_definition(resource_type)
         ):
             path = f"/apis/{group}/{version}/" if group else f"/api/{version}/"
             paths[path] = _build_resource_list_path(2, group, version)
@@ -211,50 +220,52 @@ class DocumentCache:
 
 
 def _collect_definitions(
-    paths: JsonObject, custom: Iterable[PublishedVersion], flavour: OpenAPIVersion
+    paths: JsonObject, custom: Iterable[PublishedVersion], openapi_version: OpenAPIVersion
 ) -> dict[str, JsonObject]:
-    """All that paths refer to, and the custom types whether they have paths or not."""
-    made = {key: schema for each in custom for key, schema in build_crd_definitions(each, flavour).items()}
-    return collect_definitions([*made, *find_references(paths)], flavour, made)
+    """Collect the definitions that `paths` refers to and those of all the given custom types."""
+    crd_definitions = {
+        key: schema for published in custom for key, schema in build_crd_definitions(published, openapi_version).items()
+    }
+    return collect_definitions([*crd_definitions, *find_references(paths)], openapi_version, crd_definitions)
 
 
 def _list_keys(custom: Iterable[PublishedVersion]) -> dict[str, str]:
-    return {each.key: each.list_key for each in custom}
+    return {published.key: published.list_key for published in custom}
 
 
-def _build_discovery_path(flavour: OpenAPIVersion, name: str, group: str) -> tuple[str, JsonObject]:
-    """The path of what is no group version, with its only operation."""
-    operations = OperationBuilder(flavour)
-    told: tuple[str, str, str, str, tuple[str, ...]]
+def _build_discovery_path(openapi_version: OpenAPIVersion, name: str, group: str) -> tuple[str, JsonObject]:
+    """Return the path and path item of `/version`, `/api`, `/apis` or `/apis/GROUP`."""
+    operations = OperationBuilder(openapi_version)
+    args: tuple[str, str, str, str, tuple[str, ...]]
     if name == "version":
-        told = ("getCodeVersion", name, "get the version of the server", _VERSION, (JSON,))
+        args = ("getCodeVersion", name, "get the version of the server", _VERSION, (JSON,))
     elif name == "api":
-        told = ("getCoreAPIVersions", "core", "get available API versions", _VERSIONS, RESPONSE_MEDIA_TYPES)
+        args = ("getCoreAPIVersions", "core", "get available API versions", _VERSIONS, RESPONSE_MEDIA_TYPES)
     elif name == "apis":
-        told = ("getAPIVersions", name, "get available API versions", _GROUPS, RESPONSE_MEDIA_TYPES)
+        args = ("getAPIVersions", name, "get available API versions", _GROUPS, RESPONSE_MEDIA_TYPES)
     else:
-        told = (
+        args = (
             f"get{camel_case_group(group)}APIGroup",
             format_tag(group),
             "get information of a group",
             _GROUP,
             RESPONSE_MEDIA_TYPES,
         )
-    return f"/{name}/", operations.build_get_path(*told)
+    return f"/{name}/", operations.build_get_path(*args)
 
 
-def _build_resource_list_path(flavour: OpenAPIVersion, group: str, version: str) -> JsonObject:
-    words = f"{camel_case_group(group)}{version[:1].upper()}{version[1:]}"
-    told = "get available resources"
-    return OperationBuilder(flavour).build_get_path(
-        f"get{words}APIResources", format_tag(group, version), told, RESOURCE_LIST, RESPONSE_MEDIA_TYPES
+def _build_resource_list_path(openapi_version: OpenAPIVersion, group: str, version: str) -> JsonObject:
+    group_version = f"{camel_case_group(group)}{version[:1].upper()}{version[1:]}"
+    description = "get available resources"
+    return OperationBuilder(openapi_version).build_get_path(
+        f"get{group_version}APIResources", format_tag(group, version), description, RESOURCE_LIST, RESPONSE_MEDIA_TYPES
     )
 
 
 def _build_document(
-    flavour: OpenAPIVersion, paths: JsonObject, schemas: JsonObject, info: JsonObject = _INFO
+    openapi_version: OpenAPIVersion, paths: JsonObject, schemas: JsonObject, info: JsonObject = _INFO
 ) -> JsonObject:
-    if flavour == 3:
+    if openapi_version == 3:
         components: JsonObject = {"schemas": schemas, "securitySchemes": _SECURITY}
         return {"openapi": "3.0.0", "info": info, "paths": paths, "components": components}
     security = {"securityDefinitions": _SECURITY, "security": [{"BearerToken": []}]}

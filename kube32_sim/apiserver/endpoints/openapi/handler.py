@@ -1,6 +1,6 @@
-"""Which OpenAPI document a request gets, and in which form.
+"""Route OpenAPI requests and negotiate their encoding.
 
-v3 is served as JSON only: clients that take nothing but protobuf are refused (406); kubectl reads JSON.
+v3 is served only as JSON, which kubectl reads. Clients that accept only protobuf get a 406.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ from kube32_sim.apiserver.endpoints.openapi.documents import CRDSource, Document
 
 PROTOBUF = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
 _DEPRECATED_PROTOBUF = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
-"""What Go clients call it when they ask for it; the answer has the other name."""
+"""The media type that Go clients request. Responses use `PROTOBUF`."""
 _TEXT = "text/plain; charset=utf-8"
 
 
 class OpenAPIResponse(NamedTuple):
-    """status 200, 301, 304, 404 or 406; headers besides the content type.  immutable: it may be kept for good."""
+    """An HTTP response for an OpenAPI path. If `immutable` is true, clients can cache it indefinitely."""
 
     status: int
     body: bytes
@@ -32,13 +32,13 @@ class OpenAPIResponse(NamedTuple):
 
 
 class OpenAPIHandler:
-    """The documents of one table, and of the custom types that `definitions` says are stored."""
+    """Handler that serves the OpenAPI documents of a resource table and the stored CRDs."""
 
     def __init__(self, table: ResourceTable, definitions: CRDSource | None = None) -> None:
         self._documents = DocumentCache(table, definitions or EmptyCRDSource())
 
     def handle(self, info: RequestInfo, query: Query, accept: str = "", if_none_match: str = "") -> OpenAPIResponse:
-        """Answer a request for /openapi/…; raises ApiError 405 for anything but GET."""
+        """Handle a request under `/openapi`. Raise a 405 ApiError for methods other than GET."""
         if info.verb != "get":
             raise method_not_allowed()
         self._documents.refresh()
@@ -54,23 +54,23 @@ class OpenAPIHandler:
         return self._handle_v3(name, query.get("hash", ("",))[0], if_none_match)
 
     def _handle_v2(self, accept: str, if_none_match: str) -> OpenAPIResponse:
-        form = _negotiate(accept, (JSON, PROTOBUF, _DEPRECATED_PROTOBUF))
-        if form is None:
+        media_type = _negotiate(accept, (JSON, PROTOBUF, _DEPRECATED_PROTOBUF))
+        if media_type is None:
             return _not_acceptable()
-        # one tag for both forms, as upstream has it: Vary keeps them apart
+        # As in upstream, both encodings share an ETag, and caches distinguish them through Vary.
         tag = self._documents.v2_etag()
-        if form == JSON:
+        if media_type == JSON:
             return _respond_with_etag(self._documents.json("v2"), JSON, if_none_match, tag)
         return _respond_with_etag(self._documents.protobuf(), PROTOBUF, if_none_match, tag)
 
-    def _handle_v3(self, name: str, hashed: str, if_none_match: str) -> OpenAPIResponse:
+    def _handle_v3(self, name: str, requested_hash: str, if_none_match: str) -> OpenAPIResponse:
         current = self._documents.hash(name)
-        if hashed and hashed != current:
+        if requested_hash and requested_hash != current:
             return OpenAPIResponse(301, b"", JSON, {"Location": f"/openapi/v3/{name}?hash={current}"})
-        answer = _respond_with_etag(self._documents.json(name), JSON, if_none_match, current)
-        if not hashed:
-            return answer
-        return answer._replace(headers={**answer.headers, "Cache-Control": "public, immutable"}, immutable=True)
+        response = _respond_with_etag(self._documents.json(name), JSON, if_none_match, current)
+        if not requested_hash:
+            return response
+        return response._replace(headers={**response.headers, "Cache-Control": "public, immutable"}, immutable=True)
 
 
 def _not_acceptable() -> OpenAPIResponse:
@@ -78,16 +78,16 @@ def _not_acceptable() -> OpenAPIResponse:
 
 
 def _negotiate(accept: str, offered: tuple[str, ...]) -> str | None:
-    """The offered form that the client likes best, of those it likes equally the one that it names first."""
+    """Return the offered media type that the client prefers, breaking ties by order in the Accept header."""
     clauses = []
     for text in accept.split(",") if accept else ("*/*",):
         media, *parameters = (part.strip() for part in text.split(";"))
         quality = next((part[2:] for part in parameters if part.startswith("q=")), "1")
         clauses.append((_parse_quality(quality), media))
     for _, media in sorted(clauses, key=lambda clause: -clause[0]):
-        for form in offered:
-            if media in (form, "*/*", "application/*"):
-                return form
+        for media_type in offered:
+            if media in (media_type, "*/*", "application/*"):
+                return media_type
     return None
 
 
@@ -99,7 +99,7 @@ def _parse_quality(text: str) -> float:
 
 
 def _respond_with_etag(body: bytes, content_type: str, if_none_match: str, tag: str = "") -> OpenAPIResponse:
-    """The document with its ETag, or 304 for a client that has it."""
+    """Return the document with its ETag, or a 304 if the client's copy is current."""
     quoted = f'"{tag or hashlib.sha512(body).hexdigest().upper()}"'
     headers = {"ETag": quoted, "Vary": "Accept"}
     if quoted in if_none_match or if_none_match.strip() == "*":

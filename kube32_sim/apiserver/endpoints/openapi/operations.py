@@ -1,7 +1,7 @@
 """Build the paths, operations and parameters of an OpenAPI document.
 
-Operations carry what clients look for: `x-kubernetes-action`, `x-kubernetes-group-version-kind` and the query
-parameters (kubectl asks the document whether a type knows `fieldValidation` and `dryRun`).
+Clients depend on `x-kubernetes-action`, `x-kubernetes-group-version-kind` and the query parameters. For example,
+kubectl checks whether a resource supports `fieldValidation` and `dryRun` before it sends them.
 """
 
 from __future__ import annotations
@@ -19,13 +19,12 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.endpoints.openapi.schemas import REF_PREFIX, OpenAPIVersion, definition_key, list_key
 
 METHODS = {"get": "get", "create": "post", "update": "put", "patch": "patch", "delete": "delete"}
-"""Verb -> HTTP method, of objects and subresources."""
 
 _OPERATION_VERBS = {"get": "read", "update": "replace"}
 
 
 def camel_case_group(group: str) -> str:
-    """A group in operation ids: `rbac.authorization.k8s.io` -> RbacAuthorization, "" -> Core."""
+    """Format a group for operation IDs: `rbac.authorization.k8s.io` becomes RbacAuthorization, and "" Core."""
     base = group.removesuffix(".k8s.io") or "core"
     return "".join(upper_first(part) for part in re.split(r"[.-]", base))
 
@@ -35,20 +34,20 @@ def upper_first(word: str) -> str:
 
 
 def format_tag(group: str, version: str = "") -> str:
-    """`rbacAuthorization_v1`, `core_v1`; without a version `rbacAuthorization`."""
+    """Format an operation tag such as `rbacAuthorization_v1`, or `rbacAuthorization` without a version."""
     base = camel_case_group(group)
     base = f"{base[:1].lower()}{base[1:]}"
     return f"{base}_{version}" if version else base
 
 
 def describe(resource_type: ResourceType, verb: str, sub: Subresource | None, *, connect: str = "") -> str:
-    """What an operation does; connect: the HTTP method of one that is handed on."""
+    """Return an operation's description. `connect` is the HTTP method of a connect operation."""
     kind = resource_type.kind
     if connect:
         return f"connect {connect.upper()} requests to {sub.name if sub else ''} of {kind}"
     if verb in ("watch", "watchlist"):
-        what = f"an object of kind {kind}" if verb == "watch" else f"a list of {kind}"
-        return f"watch changes to {what}; deprecated: list with the parameter 'watch' instead"
+        subject = f"an object of kind {kind}" if verb == "watch" else f"a list of {kind}"
+        return f"watch changes to {subject}; deprecated: list with the parameter 'watch' instead"
     if sub is not None:
         action = {"get": "read", "create": "create", "update": "replace", "patch": "partially update"}[verb]
         return f"{action} {sub.name} of {'a' if verb == 'create' else 'the specified'} {kind}"
@@ -69,31 +68,28 @@ def operation_id(
     verb: str,
     sub: Subresource | None = None,
     *,
-    everywhere: bool = False,
+    all_namespaces: bool = False,
     connect: str = "",
-    rest: bool = False,
+    has_subpath: bool = False,
 ) -> str:
-    """Unique in all documents.  connect: as of `describe`.  rest: the path goes on after the subresource."""
+    """Return a globally unique operationId. `connect` is the HTTP method of a connect operation."""
     group = f"{camel_case_group(resource_type.group)}{upper_first(resource_type.version)}"
-    scope = "Namespaced" if resource_type.namespaced and not everywhere else ""
+    scope = "Namespaced" if resource_type.namespaced and not all_namespaces else ""
     suffix = upper_first(sub.name) if sub else ""
     if connect:
-        return f"connect{group}{upper_first(connect)}{scope}{resource_type.kind}{suffix}{'WithPath' if rest else ''}"
+        suffix += "WithPath" if has_subpath else ""
+        return f"connect{group}{upper_first(connect)}{scope}{resource_type.kind}{suffix}"
     if verb == "watchlist":
-        return f"watch{group}{scope}{resource_type.kind}List{'ForAllNamespaces' if everywhere else ''}"
-    if everywhere:
+        return f"watch{group}{scope}{resource_type.kind}List{'ForAllNamespaces' if all_namespaces else ''}"
+    if all_namespaces:
         return f"list{group}{resource_type.kind}ForAllNamespaces"
     if verb == "deletecollection":
         return f"delete{group}Collection{scope}{resource_type.kind}"
     return f"{_OPERATION_VERBS.get(verb, verb)}{group}{scope}{resource_type.kind}{suffix}"
 
 
-# The query and path parameters of operations. Which operation takes which is kubectl's business too: it asks the
-# documents whether a type knows `fieldValidation` and `dryRun` before it sends them.
-
-
 class Parameter(NamedTuple):
-    """location: `query` or `path`.  kind: `string`, `boolean` or `integer`."""
+    """An operation parameter. `kind` is its JSON type, and `location` is `query` or `path`."""
 
     name: str
     kind: str
@@ -101,11 +97,11 @@ class Parameter(NamedTuple):
     location: str = "query"
 
 
-def _build_query_parameters(*described: tuple[str, str, str]) -> tuple[Parameter, ...]:
-    return tuple(Parameter(*each) for each in described)
+def _build_query_parameters(*specs: tuple[str, str, str]) -> tuple[Parameter, ...]:
+    return tuple(Parameter(*spec) for spec in specs)
 
 
-PRETTY = Parameter("pretty", "string", "Defaults to 'false'; if 'true', the output is indented for people.")
+PRETTY = Parameter("pretty", "string", "Defaults to 'false'; if 'true', the output is indented.")
 _DRY_RUN = Parameter("dryRun", "string", "When present, nothing is persisted; the only value is All.")
 _WRITE_PARAMETERS = (
     _DRY_RUN,
@@ -115,14 +111,14 @@ _WRITE_PARAMETERS = (
     ),
 )
 _COLLECTION_PARAMETERS = _build_query_parameters(
-    ("continue", "string", "The token of the page before, to go on from."),
+    ("continue", "string", "The continue token from the previous page."),
     ("fieldSelector", "string", "Restrict the list by fields."),
     ("labelSelector", "string", "Restrict the list by labels."),
-    ("limit", "integer", "The most items of one answer."),
+    ("limit", "integer", "The maximum number of items to return."),
     ("resourceVersion", "string", "Which version of the data may be served."),
     ("resourceVersionMatch", "string", "How resourceVersion is applied."),
-    ("sendInitialEvents", "boolean", "Begin a watch with what there is."),
-    ("timeoutSeconds", "integer", "End the call after this time."),
+    ("sendInitialEvents", "boolean", "Start a watch with events for all existing objects."),
+    ("timeoutSeconds", "integer", "Timeout for the call, in seconds."),
 )
 _BOOKMARKS = Parameter("allowWatchBookmarks", "boolean", "Ask for BOOKMARK events in a watch.")
 _WATCH = Parameter("watch", "boolean", "Watch for changes instead of listing.")
@@ -148,27 +144,27 @@ _BY_VERB: dict[str, tuple[Parameter, ...]] = {
     "deletecollection": (*_DELETE_PARAMETERS, *_COLLECTION_PARAMETERS),
 }
 
-_CONTAINER = ("container", "string", "Which container, where the pod has several.")
+_CONTAINER = ("container", "string", "The container to use, if the pod has several.")
 _STREAM_PARAMETERS = (
-    ("stderr", "boolean", "Pass on what the process writes to standard error."),
-    ("stdin", "boolean", "Pass on standard input to the process."),
-    ("stdout", "boolean", "Pass on what the process writes to standard output."),
+    ("stderr", "boolean", "Stream the standard error of the process."),
+    ("stdin", "boolean", "Forward standard input to the process."),
+    ("stdout", "boolean", "Stream the standard output of the process."),
     ("tty", "boolean", "Give the process a terminal."),
 )
 _BY_SUBRESOURCE: dict[str, tuple[Parameter, ...]] = {
     "log": _build_query_parameters(
         _CONTAINER,
-        ("follow", "boolean", "Go on with what is written from now on."),
-        ("insecureSkipTLSVerifyBackend", "boolean", "Take any certificate of the kubelet for good."),
-        ("limitBytes", "integer", "End after so many bytes."),
-        ("previous", "boolean", "Of the container that ran before this one."),
-        ("sinceSeconds", "integer", "Only what is not older than so many seconds."),
+        ("follow", "boolean", "Keep streaming new log output."),
+        ("insecureSkipTLSVerifyBackend", "boolean", "Do not verify the kubelet's certificate."),
+        ("limitBytes", "integer", "The maximum number of bytes to return."),
+        ("previous", "boolean", "Return the log of the previous container instance."),
+        ("sinceSeconds", "integer", "Return only lines newer than this many seconds."),
         ("stream", "string", "All, Stdout or Stderr."),
-        ("tailLines", "integer", "Only the last so many lines."),
-        ("timestamps", "boolean", "Begin every line with its time."),
+        ("tailLines", "integer", "The number of lines to return from the end of the log."),
+        ("timestamps", "boolean", "Prefix each line with its timestamp."),
     ),
     "exec": _build_query_parameters(
-        ("command", "string", "What to run, and its arguments; not through a shell."), _CONTAINER, *_STREAM_PARAMETERS
+        ("command", "string", "The command and its arguments. No shell is used."), _CONTAINER, *_STREAM_PARAMETERS
     ),
     "attach": _build_query_parameters(_CONTAINER, *_STREAM_PARAMETERS),
     "portforward": _build_query_parameters(("ports", "integer", "The ports to forward.")),
@@ -183,21 +179,21 @@ _PATH_DESCRIPTIONS = {
 
 
 def get_query_parameters(verb: str, sub: Subresource | None, *, connect: bool) -> tuple[Parameter, ...]:
-    """The query parameters of one operation, by name but for those that upstream puts last."""
-    own = _BY_SUBRESOURCE.get(sub.name, ()) if sub is not None else ()
-    return own if connect else (*own, *_BY_VERB[verb], PRETTY)
+    """Return the query parameters of an operation."""
+    specific = _BY_SUBRESOURCE.get(sub.name, ()) if sub is not None else ()
+    return specific if connect else (*specific, *_BY_VERB[verb], PRETTY)
 
 
 def get_path_parameters(kind: str, names: Iterable[str]) -> tuple[Parameter, ...]:
-    """The parameters that stand in a path itself: `name`, `namespace`, `path`."""
+    """Return the path parameters with the given names (`name`, `namespace` or `path`)."""
     return tuple(Parameter(name, "string", _PATH_DESCRIPTIONS[name].format(kind=kind), "path") for name in names)
 
 
 def find_common_parameters(operations: Sequence[Sequence[Parameter]]) -> tuple[Parameter, ...]:
-    """Parameters that all operations of a path take: they are said once, for the path, by name."""
+    """Return the parameters shared by all operations of a path, sorted by name."""
     first, *others = operations
-    shared = [each for each in first if all(each in other for other in others)]
-    return tuple(sorted(shared, key=lambda each: each.name))
+    shared = [param for param in first if all(param in other for other in others)]
+    return tuple(sorted(shared, key=lambda param: param.name))
 
 
 STATUS = "io.k8s.apimachinery.pkg.apis.meta.v1.Status"
@@ -226,8 +222,7 @@ _ACTIONS = {"create": "post", "update": "put"}
 
 @dataclass(frozen=True, slots=True)
 class _Op:
-    """One operation before it is written down: `method` on a path of `resource_type`.  connect: it is handed on as it
-    is."""
+    """An HTTP method on a resource path. `connect` marks exec, attach, portforward and proxy."""
 
     method: str
     verb: str
@@ -247,61 +242,63 @@ class _Op:
 
 
 class OperationBuilder:
-    """Makes the operations of one flavour of document.
+    """Builder of path items for one OpenAPI version. `list_keys` maps custom definitions to their list types."""
 
-    list_keys: definition of a custom type -> that of its list, which may have any name.
-    """
-
-    def __init__(self, flavour: OpenAPIVersion, list_keys: Mapping[str, str] | None = None) -> None:
-        self.openapi_version = flavour
+    def __init__(self, openapi_version: OpenAPIVersion, list_keys: Mapping[str, str] | None = None) -> None:
+        self.openapi_version = openapi_version
         self._list_keys = list_keys or {}
 
-    def paths(self, rows: Iterable[ResourceType]) -> dict[str, JsonObject]:
-        """All paths of these rows, by path."""
-        found: dict[str, JsonObject] = {}
-        for resource_type in rows:
+    def paths(self, resource_types: Iterable[ResourceType]) -> dict[str, JsonObject]:
+        """Return the path items of the resource types, sorted by path."""
+        result: dict[str, JsonObject] = {}
+        for resource_type in resource_types:
             for path, names, operations in _iter_paths(resource_type):
                 if operations:
-                    found[path] = self._build_path_item(get_path_parameters(resource_type.kind, names), operations)
-        return dict(sorted(found.items()))
+                    result[path] = self._build_path_item(get_path_parameters(resource_type.kind, names), operations)
+        return dict(sorted(result.items()))
 
     def build_get_path(
-        self, operation: str, tag: str, description: str, key: str, produced: Sequence[str]
+        self, operation: str, tag: str, description: str, key: str, media_types: Sequence[str]
     ) -> JsonObject:
-        """A path with one GET that takes nothing."""
-        answered = self._responses(("200",), self._ref(key), produced)
-        found = {"description": description, "operationId": operation, "tags": [tag], "responses": answered}
+        """Build a path item with a single GET operation and no parameters."""
+        response_schema = self._responses(("200",), self._ref(key), media_types)
+        result = {"description": description, "operationId": operation, "tags": [tag], "responses": response_schema}
         if self.openapi_version == 2:
-            found |= {"consumes": list(produced), "produces": list(produced), "schemes": ["https"]}
-        return {"get": found}
+            result |= {"consumes": list(media_types), "produces": list(media_types), "schemes": ["https"]}
+        return {"get": result}
 
-    def _build_path_item(self, in_path: tuple[Parameter, ...], operations: Sequence[_Op]) -> JsonObject:
+    def _build_path_item(self, path_parameters: tuple[Parameter, ...], operations: Sequence[_Op]) -> JsonObject:
         shared = find_common_parameters([op.query for op in operations])
         entry: JsonObject = {op.method: self._operation(op, shared) for op in operations}
-        of_all = sorted((*in_path, *shared), key=lambda each: each.name)
-        return {**entry, "parameters": [self._parameter(each) for each in of_all]}
+        parameters = sorted((*path_parameters, *shared), key=lambda param: param.name)
+        return {**entry, "parameters": [self._parameter(param) for param in parameters]}
 
     def _parameter(self, parameter: Parameter) -> JsonObject:
-        made: JsonObject = {
+        fields: JsonObject = {
             "name": parameter.name,
             "in": parameter.location,
             "description": parameter.description,
             **({"required": True} if parameter.location == "path" else {}),
         }
         kind: JsonObject = {"type": parameter.kind, "uniqueItems": True}
-        return {**made, "schema": kind} if self.openapi_version == 3 else {**made, **kind}
+        return {**fields, "schema": kind} if self.openapi_version == 3 else {**fields, **kind}
 
     def _operation(self, op: _Op, shared: Sequence[Parameter]) -> JsonObject:
         method = op.method if op.connect else ""
-        answered = self._answer(op)
-        query = sorted((each for each in op.query if each not in shared), key=lambda each: each.name)
+        response_schema = self._response_schema(op)
+        query = sorted((param for param in op.query if param not in shared), key=lambda param: param.name)
         operation: JsonObject = {
             "description": describe(op.resource_type, op.verb, op.sub, connect=method),
             "operationId": operation_id(
-                op.resource_type, op.verb, op.sub, everywhere=op.all_namespaces, connect=method, rest=op.has_subpath
+                op.resource_type,
+                op.verb,
+                op.sub,
+                all_namespaces=op.all_namespaces,
+                connect=method,
+                has_subpath=op.has_subpath,
             ),
-            "parameters": [self._parameter(each) for each in query],
-            "responses": self._responses(_CODES.get(op.verb, ("200",)), answered, _response_media_types(op)),
+            "parameters": [self._parameter(param) for param in query],
+            "responses": self._responses(_CODES.get(op.verb, ("200",)), response_schema, _response_media_types(op)),
             "tags": [format_tag(op.resource_type.group, op.resource_type.version)],
             "x-kubernetes-action": "connect" if op.connect else _ACTIONS.get(op.verb, op.verb),
             "x-kubernetes-group-version-kind": _to_gvk(op.resource_type, op.sub),
@@ -310,21 +307,21 @@ class OperationBuilder:
         return operation
 
     def _add_body(self, operation: JsonObject, op: _Op) -> None:
-        """What the operation takes, and in version 2 in which forms it takes and gives it."""
-        taken = self._taken(op)
-        takes = _patch_types(op.resource_type) if op.verb == "patch" and not op.connect else ("*/*",)
+        """Add the request body to an operation, and for v2 also its media types."""
+        request_schema = self._request_schema(op)
+        consumes = _patch_types(op.resource_type) if op.verb == "patch" and not op.connect else ("*/*",)
         required = op.verb not in ("delete", "deletecollection")
         if self.openapi_version == 3:
-            if taken is not None:
-                body: JsonObject = {"content": {media: {"schema": taken} for media in takes}}
+            if request_schema is not None:
+                body: JsonObject = {"content": {media: {"schema": request_schema} for media in consumes}}
                 operation["requestBody"] = {**body, "required": True} if required else body
             return
-        operation |= {"consumes": list(takes), "produces": list(_response_media_types(op)), "schemes": ["https"]}
-        if taken is not None:
-            body = {"name": "body", "in": "body", "schema": taken}
+        operation |= {"consumes": list(consumes), "produces": list(_response_media_types(op)), "schemes": ["https"]}
+        if request_schema is not None:
+            body = {"name": "body", "in": "body", "schema": request_schema}
             operation["parameters"].insert(0, {**body, "required": True} if required else body)
 
-    def _taken(self, op: _Op) -> JsonObject | None:
+    def _request_schema(self, op: _Op) -> JsonObject | None:
         if op.connect or op.is_watch:
             return None
         if op.verb in ("create", "update"):
@@ -332,7 +329,7 @@ class OperationBuilder:
         key = {"patch": PATCH, "delete": DELETE_OPTIONS, "deletecollection": DELETE_OPTIONS}.get(op.verb)
         return None if key is None else self._ref(key)
 
-    def _answer(self, op: _Op) -> JsonObject:
+    def _response_schema(self, op: _Op) -> JsonObject:
         if op.connect or (op.sub is not None and op.sub.name == "log"):
             return {"type": "string"}
         if op.is_watch:
@@ -343,26 +340,25 @@ class OperationBuilder:
             return self._ref(STATUS)
         return self._ref(_schema_key(op.resource_type, op.sub))
 
-    def _responses(self, codes: Iterable[str], answered: JsonObject, produced: Sequence[str]) -> JsonObject:
+    def _responses(self, codes: Iterable[str], response_schema: JsonObject, media_types: Sequence[str]) -> JsonObject:
         if self.openapi_version == 3:
-            told: JsonObject = {"content": {media: {"schema": answered} for media in produced}}
+            content: JsonObject = {"content": {media: {"schema": response_schema} for media in media_types}}
         else:
-            told = {"schema": answered}
-        found = {code: {"description": _STATUS_DESCRIPTIONS[code], **told} for code in codes}
-        return {**found, "401": {"description": _STATUS_DESCRIPTIONS["401"]}}
+            content = {"schema": response_schema}
+        result = {code: {"description": _STATUS_DESCRIPTIONS[code], **content} for code in codes}
+        return {**result, "401": {"description": _STATUS_DESCRIPTIONS["401"]}}
 
     def _ref(self, key: str) -> JsonObject:
         return {"$ref": REF_PREFIX[self.openapi_version] + key}
 
 
-_Path = tuple[str, tuple[str, ...], list[_Op]]
-"""A path, the names of the parameters in it, its operations."""
+_Path = tuple[str, tuple[str, ...], list[_Op]]  # path, path parameter names, operations
 
 
 def _iter_paths(resource_type: ResourceType) -> Iterable[_Path]:
     scope = ("namespace",) if resource_type.namespaced else ()
     namespace = "{namespace}" if resource_type.namespaced else ""
-    item, named = build_path(resource_type, namespace, "{name}"), ("name", *scope)
+    item, item_params = build_path(resource_type, namespace, "{name}"), ("name", *scope)
     lists = (("list", "get"), ("create", "post"), ("deletecollection", "delete"))
     yield (
         build_path(resource_type, namespace),
@@ -370,35 +366,45 @@ def _iter_paths(resource_type: ResourceType) -> Iterable[_Path]:
         [_Op(method, verb, resource_type) for verb, method in lists if verb in resource_type.verbs],
     )
     objects = ("get", "update", "patch", "delete")
-    yield item, named, [_Op(METHODS[verb], verb, resource_type) for verb in objects if verb in resource_type.verbs]
+    yield (
+        item,
+        item_params,
+        [_Op(METHODS[verb], verb, resource_type) for verb in objects if verb in resource_type.verbs],
+    )
     if resource_type.namespaced and "list" in resource_type.verbs:
         yield build_path(resource_type), (), [_Op("get", "list", resource_type, all_namespaces=True)]
     if "watch" in resource_type.verbs and not _is_custom(resource_type):
-        yield from _iter_watch_paths(resource_type, item, named)
+        yield from _iter_watch_paths(resource_type, item, item_params)
     for sub in resource_type.subresources:
-        yield f"{item}/{sub.name}", named, _subresource_operations(resource_type, sub)
+        yield f"{item}/{sub.name}", item_params, _subresource_operations(resource_type, sub)
         if sub.name == "proxy":
-            yield f"{item}/proxy/{{path}}", (*named, "path"), _subresource_operations(resource_type, sub, rest=True)
+            yield (
+                f"{item}/proxy/{{path}}",
+                (*item_params, "path"),
+                _subresource_operations(resource_type, sub, has_subpath=True),
+            )
 
 
-def _iter_watch_paths(resource_type: ResourceType, item: str, named: tuple[str, ...]) -> Iterable[_Path]:
-    """The deprecated paths under /watch/, which custom resources do not have."""
+def _iter_watch_paths(resource_type: ResourceType, item: str, item_params: tuple[str, ...]) -> Iterable[_Path]:
+    """Yield the deprecated `/watch/` paths, which only built-in resources have."""
     base = build_path(resource_type).removesuffix(f"/{resource_type.plural}")
-    yield item.replace(base, f"{base}/watch", 1), named, [_Op("get", "watch", resource_type)]
+    yield item.replace(base, f"{base}/watch", 1), item_params, [_Op("get", "watch", resource_type)]
     yield (
         f"{base}/watch/{resource_type.plural}",
         (),
         [_Op("get", "watchlist", resource_type, all_namespaces=resource_type.namespaced)],
     )
     if resource_type.namespaced:
-        one = f"{base}/watch/namespaces/{{namespace}}/{resource_type.plural}"
-        yield one, ("namespace",), [_Op("get", "watchlist", resource_type)]
+        path = f"{base}/watch/namespaces/{{namespace}}/{resource_type.plural}"
+        yield path, ("namespace",), [_Op("get", "watchlist", resource_type)]
 
 
-def _subresource_operations(resource_type: ResourceType, sub: Subresource, *, rest: bool = False) -> list[_Op]:
+def _subresource_operations(resource_type: ResourceType, sub: Subresource, *, has_subpath: bool = False) -> list[_Op]:
     connect = sub.name in _CONNECT_SUBRESOURCES
     if sub.name == "proxy":
-        return [_Op(method, "get", resource_type, sub, connect=True, has_subpath=rest) for method in _PROXY_METHODS]
+        return [
+            _Op(method, "get", resource_type, sub, connect=True, has_subpath=has_subpath) for method in _PROXY_METHODS
+        ]
     return [_Op(METHODS[verb], "get" if connect else verb, resource_type, sub, connect=connect) for verb in sub.verbs]
 
 
@@ -407,7 +413,7 @@ def _is_custom(resource_type: ResourceType) -> bool:
 
 
 def _returns_deleted(resource_type: ResourceType) -> bool:
-    """What upstream's documents say, which know nothing of answers with an object that waits for finalizers."""
+    """Return whether upstream's OpenAPI declares that a delete returns the object rather than a Status."""
     return (
         resource_type.strategy is not None
         and resource_type.strategy.returns_deleted
@@ -442,7 +448,7 @@ def _to_gvk(resource_type: ResourceType, sub: Subresource | None) -> JsonObject:
 
 
 def _schema_key(resource_type: ResourceType, sub: Subresource | None) -> str:
-    """The definition of what is written and read; options that are only query parameters have none."""
+    """Return the definition key of an operation's body, falling back to that of the parent resource."""
     if sub is None or (sub.kind == resource_type.kind and not sub.group):
         return definition_key(resource_type)
     kind = _to_gvk(resource_type, sub)

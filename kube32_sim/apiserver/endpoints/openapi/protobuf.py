@@ -1,8 +1,8 @@
-"""The OpenAPI v2 document in the protobuf form that Go clients ask `/openapi/v2` for (package openapi.v2).
+"""Encode the OpenAPI v2 document as the `openapi.v2` protobuf message that Go clients request.
 
-Definitions and paths are there, with Kubernetes' extensions (kubectl up to 1.26 asks the operations of a kind whether
-they know `dryRun` and `fieldValidation`).  The messages are few and the document is only written, so it is written as
-wire format directly: a field is its number and type, and for everything here but numbers a length and bytes.
+Paths are included because kubectl 1.26 and earlier check them for `dryRun` and `fieldValidation` support. There are few
+message types and nothing is decoded, so the wire format is written directly. The constants below are field numbers,
+grouped by message.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ from kube32_sim.apimachinery.types import JsonObject
 
 # Document
 _SWAGGER, _INFO, _PATHS, _DEFINITIONS, _SECURITY, _SCHEMES = 1, 2, 8, 9, 12, 13
-# SecurityRequirement: entries.  SecurityDefinitionsItem, ApiKeySecurity
+# SecurityDefinitionsItem, ApiKeySecurity
 _API_KEY = 2
 _API_KEY_FIELDS = {"type": 1, "name": 2, "in": 3, "description": 4}
 # Info
 _TITLE, _VERSION = 1, 2
-# Definitions, Properties: entries; NamedSchema, NamedAny: name and value
+# Definitions, Properties, NamedSchema, NamedAny
 _ENTRY, _NAME, _VALUE = 1, 1, 2
 # Schema
 _SCHEMA_STRINGS = {"$ref": 1, "format": 2, "title": 3, "description": 4, "pattern": 13}
@@ -38,25 +38,25 @@ _SCHEMA_COUNTS = {
 }
 _REQUIRED, _ENUM = 19, 20
 _ADDITIONAL, _TYPE, _ITEMS, _PROPERTIES, _EXTENSION = 21, 22, 23, 25, 31
-# Any: its text as YAML, which JSON is
+# Any (holds YAML text; JSON is valid YAML)
 _YAML = 2
 # AdditionalPropertiesItem: a schema or a boolean
 _SCHEMA, _BOOLEAN = 1, 2
 # Paths: NamedPathItem
 _PATH = 2
-# PathItem: an Operation a method
+# PathItem
 _METHODS = {"get": 2, "put": 3, "post": 4, "delete": 5, "options": 6, "head": 7, "patch": 8}
 _PATH_PARAMETERS, _PATH_EXTENSION = 9, 10
 # Operation
 _OPERATION_STRINGS = {"description": 3, "operationId": 5}
 _OPERATION_LISTS = {"tags": 1, "produces": 6, "consumes": 7, "schemes": 10}
 _PARAMETERS, _RESPONSES, _OPERATION_EXTENSION = 8, 9, 13
-# ParametersItem, Parameter: what kind of parameter it is
+# ParametersItem, Parameter
 _PARAMETER, _BODY, _NON_BODY = 1, 1, 2
 # BodyParameter
 _BODY_FIELDS = {"description": 1, "name": 2, "in": 3}
 _BODY_REQUIRED, _BODY_SCHEMA = 4, 5
-# NonBodyParameter: (which of its kinds, the number of the type there); the other fields of the kinds have one number
+# NonBodyParameter: (field number of the variant, field number of `type` in that variant)
 _KINDS = {"query": (3, 6), "path": (4, 5)}
 _UNIQUE = {"query": 20, "path": 19}
 _PARAMETER_FIELDS = {"in": 2, "description": 3, "name": 4}
@@ -94,7 +94,7 @@ def _encode_additional_properties(value: JsonObject | bool) -> bytes:
 
 
 def _encode_constraints(schema: JsonObject) -> bytes:
-    """What the values of a custom type's field are limited to."""
+    """Encode the numeric, size and uniqueness constraints of a schema."""
     doubles = (put_double(number, schema[name]) for name, number in _SCHEMA_NUMBERS.items() if name in schema)
     counts = (put_number(number, schema[name]) for name, number in _SCHEMA_COUNTS.items() if name in schema)
     flags = (_encode_bool(number, schema.get(name, False)) for name, number in _SCHEMA_FLAGS.items())
@@ -123,30 +123,30 @@ def _encode_schema(schema: JsonObject) -> bytes:
 
 
 def _encode_parameter(parameter: JsonObject) -> bytes:
-    """A ParametersItem."""
-    place = parameter["in"]
+    """Encode a ParametersItem message."""
+    location = parameter["in"]
     required = parameter.get("required", False)
-    if place == "body":
+    if location == "body":
         body = _encode_strings(_BODY_FIELDS, parameter) + _encode_bool(_BODY_REQUIRED, required)
         return put_bytes(
             _PARAMETER, put_bytes(_BODY, body + put_bytes(_BODY_SCHEMA, _encode_schema(parameter["schema"])))
         )
-    kind, type_ = _KINDS[place]
-    told = (
+    kind, type_ = _KINDS[location]
+    fields = (
         _encode_bool(_PARAMETER_REQUIRED, required)
         + _encode_strings(_PARAMETER_FIELDS, parameter)
         + put_bytes(type_, parameter["type"])
     )
-    told += _encode_bool(_UNIQUE[place], parameter.get("uniqueItems", False))
-    return put_bytes(_PARAMETER, put_bytes(_NON_BODY, put_bytes(kind, told)))
+    fields += _encode_bool(_UNIQUE[location], parameter.get("uniqueItems", False))
+    return put_bytes(_PARAMETER, put_bytes(_NON_BODY, put_bytes(kind, fields)))
 
 
 def _encode_response(response: JsonObject) -> bytes:
-    """A ResponseValue."""
-    told = _encode_strings({"description": _RESPONSE_DESCRIPTION}, response)
+    """Encode a ResponseValue message."""
+    fields = _encode_strings({"description": _RESPONSE_DESCRIPTION}, response)
     if "schema" in response:
-        told += put_bytes(_RESPONSE_SCHEMA, put_bytes(_SCHEMA, _encode_schema(response["schema"])))
-    return put_bytes(_RESPONSE, told)
+        fields += put_bytes(_RESPONSE_SCHEMA, put_bytes(_SCHEMA, _encode_schema(response["schema"])))
+    return put_bytes(_RESPONSE, fields)
 
 
 def _encode_operation(operation: JsonObject) -> bytes:
@@ -167,14 +167,14 @@ def _encode_operation(operation: JsonObject) -> bytes:
 
 
 def _encode_path(item: JsonObject) -> bytes:
-    """A PathItem."""
+    """Encode a PathItem message."""
     operations = (put_bytes(number, _encode_operation(item[name])) for name, number in _METHODS.items() if name in item)
     parameters = (put_bytes(_PATH_PARAMETERS, _encode_parameter(parameter)) for parameter in item.get("parameters", ()))
     return b"".join((*operations, *parameters, _encode_extensions(_PATH_EXTENSION, item)))
 
 
 def _encode_security(document: JsonObject) -> bytes:
-    """What is required, and what it is: the one way in that documents tell of, tokens."""
+    """Encode the security requirements and definitions. Only API key schemes are supported."""
     required = b"".join(
         put_bytes(_SECURITY, _encode_named_entries((name, b"") for name in requirement))
         for requirement in document["security"]
@@ -187,7 +187,7 @@ def _encode_security(document: JsonObject) -> bytes:
 
 
 def encode(document: JsonObject) -> bytes:
-    """A swagger document (as JSON has it), paths and definitions, as a Document message."""
+    """Encode an OpenAPI v2 document as a Document message."""
     info = document["info"]
     definitions: Mapping[str, JsonObject] = document["definitions"]
     paths: Mapping[str, JsonObject] = document["paths"]

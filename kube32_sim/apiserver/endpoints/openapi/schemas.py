@@ -1,9 +1,8 @@
 """Build the schema definitions of an OpenAPI document, including defaults and enums.
 
-The definitions (`apimachinery/schema`) are JSON schema: optional fields have type lists with "null", kinds have enums
-for apiVersion and kind, references point into `$defs`.  OpenAPI 3.0 has plain types, references in `allOf` where
-something stands beside them, `#/components/schemas`, and defaults; OpenAPI 2.0 has `#/definitions`, no `oneOf` and no
-defaults.
+The source definitions in `apimachinery/schema` are JSON Schema, with nullable type lists and `$defs` references.
+OpenAPI 3.0 needs plain types, defaults, and an `allOf` around any reference that has sibling keys. The v2 document has
+no `oneOf` and no defaults.
 """
 
 from __future__ import annotations
@@ -16,9 +15,8 @@ from kube32_sim.apimachinery.schema import all_definitions, json_type
 from kube32_sim.apimachinery.serializer.decode.types import GoStruct, GoType, struct_for
 from kube32_sim.apimachinery.types import JsonObject
 
-# The defaults that OpenAPI v3 documents state: what Go has where a field is missing, and what a type says itself.
-# Version 2 states none. A struct that is no pointer has `{}`, a scalar that is always written has its zero value; items
-# of lists and values of maps are no pointers. Types that write themselves (times, quantities) state none.
+# In v3, non-pointer structs, scalars without omitempty, list items and map values default to their Go zero value. Types
+# with custom marshaling, such as times and quantities, have no default.
 
 _ZERO_VALUES: Mapping[str, Any] = {"struct": {}, "string": "", "bool": False, "int": 0, "float": 0}
 
@@ -43,39 +41,37 @@ _EXPLICIT_DEFAULTS: Mapping[str, Mapping[str, Any]] = {
     "ScaleIOVolumeSource": {"fsType": "xfs", "storageMode": "ThinProvisioned"},
     "ServicePort": {"protocol": "TCP"},
 }
-"""Kind -> field -> the default that the field itself is marked with."""
+"""Defaults that upstream declares with `+default` markers, by kind and field."""
 
 
 def field_default(struct: GoStruct, name: str) -> Any:
-    """The default of a field of a struct, None where none is stated."""
-    marked = _EXPLICIT_DEFAULTS.get(struct.name, {})
-    if name in marked:
-        return marked[name]
-    found = struct.field(name)
-    if found is None or not found.always_written or (struct.whole and name in _TYPE_META_FIELDS):
+    """Return the documented default of a struct field, or None."""
+    explicit = _EXPLICIT_DEFAULTS.get(struct.name, {})
+    if name in explicit:
+        return explicit[name]
+    field = struct.field(name)
+    if field is None or not field.always_written or (struct.top_level and name in _TYPE_META_FIELDS):
         return None
-    return get_element_default(found.type)
+    return get_element_default(field.type)
 
 
 def get_element_default(kind: GoType) -> Any:
-    """The default of the items of a list or the values of a map."""
+    """Return the documented default of a list item or map value, or None."""
     return _ZERO_VALUES.get(kind.kind)
 
 
-# The values that fields of a fixed set of values may have, as documents and `kubectl explain` state them. The schema
-# package comes from a snapshot that leaves them out. They are those of the types that k8s.io/api marks as enumerations;
-# fields of another fixed set that it does not mark have none here either.
+# The schema package omits enums. The tables below list the fields whose types k8s.io/api marks with `+enum`.
 
 
 def _parse_table(text: str) -> Mapping[tuple[str, str], list[str]]:
-    """Lines of `Kind.field …: values`; a group may stand first, and what one line cannot hold the next goes on with."""
-    found: dict[tuple[str, str], list[str]] = {}
+    """Parse lines of the form `[group.]Kind.field ...: values`. Values for a repeated field accumulate."""
+    enums: dict[tuple[str, str], list[str]] = {}
     for line in text.strip().splitlines():
         fields, _, values = line.partition(":")
         for field in fields.split():
             kind, _, name = field.rpartition(".")
-            found.setdefault((kind, name), []).extend(value.strip("'") for value in values.split())
-    return {field: sorted(values) for field, values in found.items()}
+            enums.setdefault((kind, name), []).extend(value.strip("'") for value in values.split())
+    return {field: sorted(values) for field, values in enums.items()}
 
 
 FIELD_ENUMS = _parse_table("""
@@ -171,12 +167,12 @@ ValidatingAdmissionPolicyBindingSpec.validationActions: Audit Deny Warn
 
 
 def field_enum(group: str, kind: str, name: str) -> list[str] | None:
-    """The values of a field of type string, None where any will do.  group: `core` of `io.k8s.api.core.v1.Event`."""
+    """Return the enum values of a string field, or None. `group` is the package name, such as `core`."""
     return FIELD_ENUMS.get((kind, name)) or FIELD_ENUMS.get((f"{group}.{kind}", name))
 
 
 def get_item_enum(kind: str, name: str) -> list[str] | None:
-    """The values of the items of a list."""
+    """Return the enum values of a list field's items, or None."""
     return ITEM_ENUMS.get((kind, name))
 
 
@@ -191,15 +187,15 @@ _DEFS_PREFIX_LENGTH = len("#/$defs/")
 _QUANTITY: JsonObject = {
     "description": (
         "Quantity is an amount of something, such as memory or processing time: a decimal number with an optional "
-        "unit behind it.\n\nUnits are powers of 1000 (n, u, m, k, M, G, T, P, E), powers of 1024 (Ki, Mi, Gi, Ti, Pi, "
-        "Ei), or an exponent of ten (e3, E6). Amounts are kept in the shortest form that says the same: 1500m stays, "
-        "1000m becomes 1. A plain number is taken like its text."
+        "unit suffix.\n\nUnits are powers of 1000 (n, u, m, k, M, G, T, P, E), powers of 1024 (Ki, Mi, Gi, Ti, Pi, "
+        "Ei), or an exponent of ten (e3, E6). Amounts are stored in their shortest equivalent form: 1500m stays, "
+        "1000m becomes 1. A plain number is also accepted."
     )
 }
 _INT_OR_STRING: JsonObject = {
     "description": (
-        "IntOrString is either a whole number of 32 bits or a text: a port by its number or by its name, an amount "
-        'as a count or as a percentage. It is written as what it is, 80 or "http".'
+        "IntOrString holds a 32-bit integer or a string, such as a port number or name, or an amount "
+        'as a count or as a percentage. It is serialized as the underlying type: 80 or "http".'
     ),
     "format": "int-or-string",
 }
@@ -209,62 +205,66 @@ _OVERRIDES: dict[tuple[str, OpenAPIVersion], JsonObject] = {
     (INT_OR_STRING, 2): {**_INT_OR_STRING, "type": "string"},
     (INT_OR_STRING, 3): {**_INT_OR_STRING, "oneOf": [{"type": "integer"}, {"type": "string"}]},
 }
-"""The definitions that the schema package tells least of: what Go reads and writes in a way of its own."""
+"""Overrides for types with custom marshaling, which the schema package describes incompletely."""
 _NESTED = ("items", "additionalProperties")
 
 
 class _Converter:
-    """Converts definitions; every definition that one refers to is reported to `used`."""
+    """Converter from JSON Schema to OpenAPI. It reports every referenced definition to `on_reference`."""
 
-    def __init__(self, flavour: OpenAPIVersion, used: Callable[[str], None]) -> None:
-        self._openapi_version: OpenAPIVersion = flavour
-        self._on_reference = used
+    def __init__(self, openapi_version: OpenAPIVersion, on_reference: Callable[[str], None]) -> None:
+        self._openapi_version: OpenAPIVersion = openapi_version
+        self._on_reference = on_reference
 
     def definition(self, key: str, schema: JsonObject) -> JsonObject:
-        special = _OVERRIDES.get((key, self._openapi_version), {})
-        made = {name: value for name, value in schema.items() if name not in ("properties", "type", "oneOf")}
+        override = _OVERRIDES.get((key, self._openapi_version), {})
+        converted = {name: value for name, value in schema.items() if name not in ("properties", "type", "oneOf")}
         kind = json_type(schema)
-        if kind is not None and "oneOf" not in special:
-            made["type"] = kind
+        if kind is not None and "oneOf" not in override:
+            converted["type"] = kind
         if "properties" in schema:
-            of = struct_for(key)
-            made["properties"] = {name: self._field(of, name, part) for name, part in schema["properties"].items()}
-        return {**made, **special}
+            struct = struct_for(key)
+            converted["properties"] = {
+                name: self._convert_field(struct, name, part) for name, part in schema["properties"].items()
+            }
+        return {**converted, **override}
 
-    def _field(self, struct: GoStruct, name: str, schema: JsonObject) -> JsonObject:
-        identity = struct.whole and name in _TYPE_META_FIELDS
-        found = struct.field(name)
-        converted = self._schema(schema, found.type if found else None)
-        if identity:
+    def _convert_field(self, struct: GoStruct, name: str, schema: JsonObject) -> JsonObject:
+        is_type_meta = struct.top_level and name in _TYPE_META_FIELDS
+        field = struct.field(name)
+        converted = self._convert_schema(schema, field.type if field else None)
+        if is_type_meta:
             converted.pop("enum", None)
         else:
             _add_enum(converted, struct, name)
         return self._complete(converted, field_default(struct, name))
 
-    def _schema(self, schema: JsonObject, kind: GoType | None) -> JsonObject:
-        """A schema without its default; kind: what Go has for it."""
-        made: JsonObject = {}
+    def _convert_schema(self, schema: JsonObject, kind: GoType | None) -> JsonObject:
+        """Convert a schema whose Go type is `kind`, without adding its default."""
+        converted: JsonObject = {}
         for key, value in schema.items():
             if key in _NESTED and isinstance(value, dict):
                 inner = kind.elem if kind is not None else None
-                stated = get_element_default(inner) if inner is not None else None
-                made[key] = self._complete(self._schema(value, inner), stated)
+                default = get_element_default(inner) if inner is not None else None
+                converted[key] = self._complete(self._convert_schema(value, inner), default)
             elif key == "properties":
-                made[key] = {name: self._complete(self._schema(part, None), None) for name, part in value.items()}
+                converted[key] = {
+                    name: self._complete(self._convert_schema(part, None), None) for name, part in value.items()
+                }
             elif key == "type":
-                made[key] = json_type(schema)
+                converted[key] = json_type(schema)
             elif key == "$ref":
-                made[key] = self._reference(value[_DEFS_PREFIX_LENGTH:])
+                converted[key] = self._reference(value[_DEFS_PREFIX_LENGTH:])
             else:
-                made[key] = value
-        return made
+                converted[key] = value
+        return converted
 
     def _reference(self, target: str) -> str:
         self._on_reference(target)
         return REF_PREFIX[self._openapi_version] + target
 
     def _complete(self, converted: JsonObject, default: Any) -> JsonObject:
-        """With its default, and with the reference in the form that may have something beside it."""
+        """Add the v3 default, and wrap a `$ref` that has sibling keys in `allOf`."""
         if self._openapi_version == 2:
             return converted
         if default is not None:
@@ -275,7 +275,7 @@ class _Converter:
 
 
 def _add_enum(converted: JsonObject, struct: GoStruct, name: str) -> None:
-    """State the values of a field that has a fixed set of them, or of the items of a list."""
+    """Add the enum values of a field or its items to the schema and its description."""
     values = field_enum(struct.group, struct.name, name)
     if values is not None:
         converted["enum"] = values
@@ -284,44 +284,43 @@ def _add_enum(converted: JsonObject, struct: GoStruct, name: str) -> None:
         if values is None:
             return
         converted["items"]["enum"] = values
-    told = "\n".join(f' - `"{value}"`' for value in values)
-    text = f"Possible enum values:\n{told}"
+    bullets = "\n".join(f' - `"{value}"`' for value in values)
+    text = f"Possible enum values:\n{bullets}"
     converted["description"] = f"{converted['description']}\n\n{text}" if converted.get("description") else text
 
 
 def collect_definitions(
-    roots: Iterable[str], flavour: OpenAPIVersion, custom: Mapping[str, JsonObject]
+    roots: Iterable[str], openapi_version: OpenAPIVersion, custom: Mapping[str, JsonObject]
 ) -> dict[str, JsonObject]:
-    """The roots and everything they refer to, by key, in key order.
+    """Return the root definitions and all that they refer to, sorted by key. Unknown keys are skipped.
 
-    custom: definitions by key, already in the form wanted, that built-in ones do not take the place of.  Roots that
-    exist nowhere are left out.
+    `custom` holds definitions that are already converted. They take precedence over built-in ones.
     """
-    known = all_definitions()
-    found: dict[str, JsonObject] = {}
+    builtin = all_definitions()
+    collected: dict[str, JsonObject] = {}
     pending = [*roots]
-    converter = _Converter(flavour, pending.append)
+    converter = _Converter(openapi_version, pending.append)
     while pending:
         key = pending.pop()
-        if key in found:
+        if key in collected:
             continue
         if key in custom:
-            found[key] = custom[key]
+            collected[key] = custom[key]
             pending.extend(find_references(custom[key]))
-        elif key in known:
-            found[key] = converter.definition(key, known[key])
-    return dict(sorted(found.items()))
+        elif key in builtin:
+            collected[key] = converter.definition(key, builtin[key])
+    return dict(sorted(collected.items()))
 
 
 def find_references(schema: Any) -> list[str]:
-    """Keys of the definitions that a converted schema, or anything with such in it, refers to."""
+    """Return the keys of all definitions referenced anywhere in a JSON value."""
     if isinstance(schema, list):
         return [key for item in schema for key in find_references(item)]
     if not isinstance(schema, dict):
         return []
     reference = schema.get("$ref")
-    own = [reference.rpartition("/")[2]] if isinstance(reference, str) else []
-    return own + [key for value in schema.values() for key in find_references(value)]
+    direct = [reference.rpartition("/")[2]] if isinstance(reference, str) else []
+    return direct + [key for value in schema.values() for key in find_references(value)]
 
 
 def has_definition(resource_type: ResourceType) -> bool:
@@ -329,7 +328,7 @@ def has_definition(resource_type: ResourceType) -> bool:
 
 
 def custom_key(group: str, version: str, kind: str) -> str:
-    """The definition's name of a type without a built-in schema: its group reversed, `com.example.v1.Widget`."""
+    """Return the definition key of a custom kind in reverse domain form, such as `com.example.v1.Widget`."""
     return ".".join([*reversed(group.split(".")), version, kind])
 
 
