@@ -1,7 +1,7 @@
-"""What pods take of a board: their requests, the free rest, and the capability firewall at admission.
+"""Account for pod resources on a node, and perform kubelet admission.
 
-Everything here is arithmetic on pod objects and a profile.  The scheduler looks at counts only; what it does not see
-(single pins, hardware capabilities, pods bound by hand) is refused here, in the words of a kubelet's admission.
+The scheduler only compares counts. Admission also checks individual pins, hardware capabilities and manually bound
+pods, and rejects them with the real kubelet's messages.
 """
 
 from __future__ import annotations
@@ -23,33 +23,32 @@ GPIO = "esp32.io/gpio"
 RMT = ("esp32.io/rmt-tx", "esp32.io/rmt-rx")
 KIB_RESOURCES = ("memory", PSRAM)
 ALIASES = {"esp.io/psram": PSRAM}
-IGNORED_RESOURCES = ("cpu", "ephemeral-storage", "pods")
-"""Never a reason to refuse a pod: a board has no more to say about them than the scheduler."""
+IGNORED_RESOURCES = ("cpu", "ephemeral-storage", "pods")  # never cause a rejection
 
 
 @dataclass(frozen=True, slots=True)
 class Rejection:
-    """Why a pod may not run on a board: status.reason and status.message, as a kubelet words them."""
+    """The `status.reason` and `status.message` of a pod that the kubelet fails."""
 
     reason: str
     message: str
 
 
 def pod_requests(pod: JsonObject) -> Amounts:
-    """What a pod asks for, by resource."""
+    """Return a pod's total requests by resource name."""
     return pod_totals(pod.get("spec") or {}, _container_requests)
 
 
 def _container_requests(container: JsonObject) -> Amounts:
-    wanted = dict(container_requests_or_limits(container))
+    requests = dict(container_requests_or_limits(container))
     for alias, name in ALIASES.items():
-        if alias in wanted:
-            wanted.setdefault(name, wanted.pop(alias))
-    return {name: _parse_amount(name, text) for name, text in wanted.items()}
+        if alias in requests:
+            requests.setdefault(name, requests.pop(alias))
+    return {name: _parse_amount(name, text) for name, text in requests.items()}
 
 
 def _parse_amount(name: str, text: Any) -> int:
-    """Whole units, of memory whole KiB; what cannot be read counts 0."""
+    """Parse a quantity, rounding memory up to a multiple of 1 KiB. An invalid quantity counts as 0."""
     try:
         value = quantity.value(str(text))
     except quantity.QuantityError:
@@ -59,35 +58,34 @@ def _parse_amount(name: str, text: Any) -> int:
 
 @lru_cache(maxsize=1024)
 def parse_device_unit(resource: str) -> DeviceUnit | None:
-    """The counted resource that a named one is a unit of, and its number: `esp32.io/gpio-5` is ("esp32.io/gpio", 5).
+    """Parse a device name such as `esp32.io/gpio-5` into ("esp32.io/gpio", 5), or return None.
 
-    A bus may have a word before its number (`esp32.io/i2c-bus-0` is `esp32.io/i2c-0`).  -1: a unit that there is not.
+    A bus may have a word before its number, as in `esp32.io/i2c-bus-0`. A malformed number is returned as -1.
     """
     for counted in COUNTED_RESOURCES:
         if resource.startswith(f"{counted}-"):
-            words = "" if counted == GPIO else "(?:[a-z]+-)?"
-            number = re.fullmatch(rf"{words}(0|[1-9][0-9]{{0,3}})", resource[len(counted) + 1 :])
+            infix = "" if counted == GPIO else "(?:[a-z]+-)?"
+            number = re.fullmatch(rf"{infix}(0|[1-9][0-9]{{0,3}})", resource[len(counted) + 1 :])
             return counted, int(number[1]) if number else -1
     return None
 
 
 def sum_requests(requests: Iterable[Amounts]) -> Amounts:
-    """What several pods take together, as counts.
+    """Sum the requests of several pods, converting named devices to counts.
 
-    A named bus takes one from the count of its kind beside what the pod asks for without naming it; named pins are
-    among the number of pins that the pod asks for, where it gives a number.
+    A named bus adds to the pod's requested bus count. Named pins are included in its requested pin count.
     """
     used: Amounts = {}
-    for wanted in requests:
-        for name, amount in _to_counts(wanted).items():
+    for amounts in requests:
+        for name, amount in _to_counts(amounts).items():
             used[name] = used.get(name, 0) + amount
     return used
 
 
-def _to_counts(wanted: Amounts) -> Amounts:
+def _to_counts(requests: Amounts) -> Amounts:
     counts: Amounts = {}
     pins = 0
-    for name, amount in wanted.items():
+    for name, amount in requests.items():
         unit = parse_device_unit(name)
         if name.startswith(HARDWARE_PREFIX) or (unit and amount <= 0):
             continue
@@ -104,61 +102,62 @@ def _to_counts(wanted: Amounts) -> Amounts:
 
 def compute_allocatable(node_type: NodeType, requests: Iterable[Amounts]) -> Amounts:
     """Return `status.allocatable`: constant on an ordinary node, net of `requests` (at least 0) on a board."""
-    rest = node_type.allocatable()
+    remaining = node_type.allocatable()
     if not node_type.reports_free:
-        return rest
+        return remaining
     used = sum_requests(requests)
-    for name in rest:
+    for name in remaining:
         if name not in IGNORED_RESOURCES and name in used:
-            rest[name] = max(0, rest[name] - used[name])
+            remaining[name] = max(0, remaining[name] - used[name])
     if node_type.chip is None:
-        return rest
+        return remaining
     channels = max(0, node_type.chip.rmt - sum(used.get(name, 0) for name in RMT))
-    return rest | {name: min(rest[name], channels) for name in RMT}
+    return remaining | {name: min(remaining[name], channels) for name in RMT}
 
 
 def admit(pod: JsonObject, node_type: NodeType, running: Iterable[Amounts]) -> Rejection | None:
-    """Whether the board takes a pod on beside those that run on it; None is yes.
+    """Return the reason to reject a pod given the requests of the running pods, or None to admit it.
 
-    First, in order of the resources' names, capabilities the board lacks and named units that it does not have or that
-    another pod holds; then counts and memory that are used up.
+    Hardware capabilities and named devices are checked first, in name order, followed by counts and memory.
     """
-    wanted, others = pod_requests(pod), list(running)
-    for name in sorted(wanted):
-        if wanted[name] > 0:
+    requests, others = pod_requests(pod), list(running)
+    for name in sorted(requests):
+        if requests[name] > 0:
             if name.startswith(HARDWARE_PREFIX):
-                refused = _check_capacity(name, wanted[name], 0, node_type.capacity().get(name, 0))
+                rejection = _check_capacity(name, requests[name], 0, node_type.capacity().get(name, 0))
             elif (unit := parse_device_unit(name)) is not None:
-                refused = _check_unit(name, unit, wanted, node_type, others)
+                rejection = _check_unit(name, unit, requests, node_type, others)
             else:
-                refused = None
-            if refused is not None:
-                return refused
-    return _check_counts(_to_counts(wanted), node_type, sum_requests(others))
+                rejection = None
+            if rejection is not None:
+                return rejection
+    return _check_counts(_to_counts(requests), node_type, sum_requests(others))
 
 
 def _check_unit(
-    name: str, unit: DeviceUnit, wanted: Amounts, node_type: NodeType, others: Sequence[Amounts]
+    name: str, unit: DeviceUnit, requests: Amounts, node_type: NodeType, others: Sequence[Amounts]
 ) -> Rejection | None:
-    """Nobody shares a unit, under whatever name: not with another pod, nor with another container."""
+    """Reject a device that the node lacks, or that another pod or container claims under any name."""
     used = sum(1 for other in others if _requested_units(other, unit) > 0)
-    return _check_capacity(name, _requested_units(wanted, unit), used, int(_has_unit(node_type, *unit)))
+    return _check_capacity(name, _requested_units(requests, unit), used, int(_has_unit(node_type, *unit)))
 
 
-def _requested_units(wanted: Amounts, unit: DeviceUnit) -> int:
-    return sum(amount for name, amount in wanted.items() if amount > 0 and parse_device_unit(name) == unit)
+def _requested_units(requests: Amounts, unit: DeviceUnit) -> int:
+    return sum(amount for name, amount in requests.items() if amount > 0 and parse_device_unit(name) == unit)
 
 
-def _check_counts(wanted: Amounts, node_type: NodeType, used: Amounts) -> Rejection | None:
+def _check_counts(requests: Amounts, node_type: NodeType, used: Amounts) -> Rejection | None:
     allocatable = node_type.allocatable()
-    for name in sorted(wanted):
-        if wanted[name] > 0 and name not in IGNORED_RESOURCES and not name.startswith(HARDWARE_PREFIX):
-            refused = _check_capacity(name, wanted[name], used.get(name, 0), allocatable.get(name, 0))
-            if refused is not None:
-                return refused
-    asked = [name for name in RMT if wanted.get(name, 0) > 0]
-    requested, taken = (sum(amounts.get(name, 0) for name in RMT) for amounts in (wanted, used))
-    return _check_capacity(asked[0], requested, taken, node_type.chip.rmt) if asked and node_type.chip else None
+    for name in sorted(requests):
+        if requests[name] > 0 and name not in IGNORED_RESOURCES and not name.startswith(HARDWARE_PREFIX):
+            rejection = _check_capacity(name, requests[name], used.get(name, 0), allocatable.get(name, 0))
+            if rejection is not None:
+                return rejection
+    rmt_names = [name for name in RMT if requests.get(name, 0) > 0]
+    requested, in_use = (sum(amounts.get(name, 0) for name in RMT) for amounts in (requests, used))
+    return (
+        _check_capacity(rmt_names[0], requested, in_use, node_type.chip.rmt) if rmt_names and node_type.chip else None
+    )
 
 
 def _check_capacity(name: str, requested: int, used: int, capacity: int) -> Rejection | None:
@@ -170,7 +169,7 @@ def _check_capacity(name: str, requested: int, used: int, capacity: int) -> Reje
 
 
 def _has_unit(node_type: NodeType, counted: str, number: int) -> bool:
-    """Pins go by their number; everything else is counted from 0, but UARTs from 1, as UART0 is the console."""
+    """Return whether the node has a device. Numbering starts at 0, but UART0 is reserved for the console."""
     if node_type.chip is None:
         return False
     if counted == GPIO:

@@ -1,4 +1,4 @@
-"""What a pod's annotations tell a simulated kubelet to do with its containers."""
+"""Parse the pod annotations that control how simulated containers behave."""
 
 from __future__ import annotations
 
@@ -7,13 +7,12 @@ from dataclasses import dataclass
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import EXIT_CODE, READY_AFTER_SECONDS, RUN_SECONDS, parse_exit_code, parse_seconds
 
-STDIN_ONCE_SECONDS = 2.0
-"""How long a container waits for input that nobody can send it: long enough for a client to try to attach."""
+STDIN_ONCE_SECONDS = 2.0  # lifetime of a stdinOnce container; long enough for a client to try to attach
 
 
 @dataclass(frozen=True, slots=True)
 class PodBehavior:
-    """run_seconds: when containers end by themselves (None: never)."""
+    """Simulated container behavior. Times are in seconds; containers never exit if `run_seconds` is None."""
 
     run_seconds: float | None = None
     exit_code: int = 0
@@ -24,7 +23,7 @@ DEFAULT_BEHAVIOR = PodBehavior()
 
 
 def parse_behavior(pod: JsonObject) -> PodBehavior:
-    """Read from the annotations as they are now; one that makes no sense counts as absent."""
+    """Read the behavior from a pod's annotations, ignoring invalid values."""
     annotations = pod["metadata"].get("annotations")
     if not annotations:
         return DEFAULT_BEHAVIOR
@@ -36,10 +35,10 @@ def parse_behavior(pod: JsonObject) -> PodBehavior:
 
 
 def run_duration(pod: JsonObject, container: JsonObject, behavior: PodBehavior) -> float | None:
-    """Seconds that a run of a container takes to its end; None: it has none.
+    """Return the seconds after which a container exits, or None if it runs forever.
 
-    A container with `stdinOnce` ends with its first client, and `kubectl run -i --restart=Never` waits for that end.
-    Nobody can attach here, so it comes by itself, but where the container would only be started again.
+    `kubectl run -i --restart=Never` waits for a `stdinOnce` container to exit. Attaching is unsupported, so such a
+    container exits by itself unless the restart policy is Always.
     """
     if behavior.run_seconds is None and container.get("stdinOnce"):
         return STDIN_ONCE_SECONDS if pod["spec"].get("restartPolicy", "Always") != "Always" else None

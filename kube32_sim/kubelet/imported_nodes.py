@@ -1,8 +1,7 @@
-"""Nodes that came with a snapshot, and the boards that run them from then on.
+"""Determine how to simulate nodes that were imported from a snapshot.
 
-An annotation of the Node says as what: a profile of the simulator's own, where it was one of its boards, or what its
-kubelet had reported as allocatable, before anything was taken off for the pods that run there.  A node of the latter
-kind keeps its labels, addresses and nodeInfo; its allocatable stays constant unless it is a kube32 board.
+The runs-as annotation holds either a built-in node type or the allocatable resources of the empty node. In the second
+case, the Node keeps its labels, addresses and nodeInfo, and its allocatable is constant unless it is a kube32 board.
 """
 
 from __future__ import annotations
@@ -25,10 +24,7 @@ from kube32_sim.kubelet.node_types import NodeType, builtin_node_types
 
 @dataclass(frozen=True)
 class ImportedNodeType(NodeType):
-    """What a node of another cluster has, by its own report: total, and for pods.
-
-    Of what no pod is refused for, such as cpu, the Node goes on saying what it says.
-    """
+    """A node type derived from an imported Node's status. Resources that admission ignores are not updated."""
 
     total: Mapping[str, int] = field(default_factory=dict)
     allocatable_amounts: Mapping[str, int] = field(default_factory=dict)
@@ -52,9 +48,9 @@ def format_runs_as(node: JsonObject, pods: Iterable[JsonObject] = ()) -> str:
         node: The Node object.
         pods: The pods bound to it. Only read for an external board, which has already subtracted those that run.
     """
-    kind = node_type_name(node)
-    if kind:
-        return kind
+    type_name = node_type_name(node)
+    if type_name:
+        return type_name
     status = node.get("status") or {}
     capacity = status.get("capacity") or {}
     allocatable = dict(status.get("allocatable") or capacity)
@@ -68,17 +64,17 @@ def format_runs_as(node: JsonObject, pods: Iterable[JsonObject] = ()) -> str:
 
 
 def annotated_node_type(node: JsonObject) -> NodeType | None:
-    """As what a node is run by its annotation; None where it has none that can be read."""
+    """Return the node type in the runs-as annotation, or None if it is missing or invalid."""
     return parse_runs_as((node["metadata"].get("annotations") or {}).get(RUNS_AS, ""), node)
 
 
 def parse_runs_as(text: str, node: JsonObject) -> NodeType | None:
-    """As what a node is run by such a description; None where it cannot be read."""
-    known = builtin_node_types().get(text)
-    if known is not None:
-        return known
-    for_pods = _parse_amounts(text)
-    if for_pods is None:
+    """Parse a runs-as annotation value into a node type. Return None if it is invalid."""
+    builtin = builtin_node_types().get(text)
+    if builtin is not None:
+        return builtin
+    allocatable = _parse_amounts(text)
+    if allocatable is None:
         return None
     status = node.get("status") or {}
     info = status.get("nodeInfo") or {}
@@ -93,11 +89,11 @@ def parse_runs_as(text: str, node: JsonObject) -> NodeType | None:
         cores=0,
         memory=0,
         system=0,
-        group_resource=0,
+        storage=0,
         host_ip=_host_ip(status),
         is_board=reports_free_resources(node),
-        total=total or for_pods,
-        allocatable_amounts={name: amount for name, amount in for_pods.items() if name not in IGNORED_RESOURCES},
+        total=total or allocatable,
+        allocatable_amounts={name: amount for name, amount in allocatable.items() if name not in IGNORED_RESOURCES},
     )
 
 
@@ -110,4 +106,4 @@ def _parse_amounts(text: str) -> Amounts | None:
 
 def _host_ip(status: JsonObject) -> str:
     addresses = status.get("addresses") or ()
-    return next((str(one.get("address")) for one in addresses if one.get("type") == "InternalIP"), "")
+    return next((str(address.get("address")) for address in addresses if address.get("type") == "InternalIP"), "")

@@ -1,10 +1,8 @@
-"""The kubelet of one simulated board.
+"""Run the kubelet of one simulated node.
 
-Three tasks follow and renew; they only note what they see and wake the fourth, `_run_top`, which does everything else,
-one thing at a time: pods first, then the report on the node, so that what the report counts as running is written
-down already.  The Node and its Lease are `NodeStatusManager`'s, the pods `PodManager`'s.
-
-The API server is only ever spoken to through a `Client`: in process and over HTTP this is the same code.
+Two tasks watch the Node and its pods, and a third renews the Lease. `_sync_loop` does all other work sequentially. It
+syncs pods before reporting node status, so a report only counts pods whose status is already stored. All API access
+goes through a `Client`, either in process or over HTTP.
 """
 
 from __future__ import annotations
@@ -26,20 +24,17 @@ from kube32_sim.kubelet.pod_manager import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY,
 from kube32_sim.kubelet.retry import list_and_watch, try_call
 
 RENEWALS_PER_LEASE = 3
-"""How often a lease is renewed while it lasts."""
-YIELD_EVERY = 8
-"""Pods that are tended before others have a turn: a machine may have thousands that are due at once."""
+YIELD_EVERY = 8  # pods synced before yielding to the event loop; thousands may be due at once
 
-BOOT_SECONDS = 3.0
-"""From a reset until the board is heard again: ESP-IDF's second-stage bootloader and start, Wi-Fi, DHCP and TLS."""
+BOOT_SECONDS = 3.0  # time from reset to first request: ESP-IDF startup, Wi-Fi, DHCP and TLS
 
 
 class BrownoutSchedule:
-    """The reset and boot schedule of a board with a brownout fault. `off` is the time of the last reset."""
+    """The reset and boot schedule of a board with a brownout fault. `reset_at` is the last reset time."""
 
     def __init__(self) -> None:
         self.reset_at = 0.0
-        self._next: float | None = None
+        self._next_reset_at: float | None = None
         self._boot_done_at: float | None = None
 
     @property
@@ -47,24 +42,24 @@ class BrownoutSchedule:
         return self._boot_done_at is not None
 
     def next_due(self) -> float | None:
-        """When there is something to do next."""
-        return self._boot_done_at if self._boot_done_at is not None else self._next
+        """Return the time of the next reset or boot completion, if any."""
+        return self._boot_done_at if self._boot_done_at is not None else self._next_reset_at
 
-    def changed(self, fault: NodeFault, now: float) -> None:
-        """The board has another fault: one that boots goes on with that, unless it is switched off."""
-        self._next = now if fault.kind == "brownout" else None
+    def on_fault_change(self, fault: NodeFault, now: float) -> None:
+        """Reschedule for a new fault. A boot in progress continues unless the node is stopped."""
+        self._next_reset_at = now if fault.kind == "brownout" else None
         if fault.kind == "stopped":
             self._boot_done_at = None
 
     def try_reset(self, fault: NodeFault, now: float) -> bool:
-        """Whether the chip is reset now."""
-        if self._boot_done_at is not None or self._next is None or now < self._next:
+        """Start a reset if one is due, and return whether it was."""
+        if self._boot_done_at is not None or self._next_reset_at is None or now < self._next_reset_at:
             return False
-        self.reset_at, self._boot_done_at, self._next = now, now + BOOT_SECONDS, now + fault.seconds
+        self.reset_at, self._boot_done_at, self._next_reset_at = now, now + BOOT_SECONDS, now + fault.seconds
         return True
 
     def try_finish_boot(self, now: float) -> bool:
-        """Whether it has booted now."""
+        """Complete the boot if it is due, and return whether it was."""
         if self._boot_done_at is None or now < self._boot_done_at:
             return False
         self._boot_done_at = None
@@ -73,20 +68,19 @@ class BrownoutSchedule:
 
 @dataclass(frozen=True, slots=True)
 class HeartbeatConfig:
-    """lease_seconds: seconds that a node's Lease lasts.  report_interval: seconds between two reports when nothing
-    changes."""
+    """The node Lease duration and the interval between unchanged status reports, both in seconds."""
 
     lease_seconds: int = 15
     report_interval: float = 10.0
 
 
 class Kubelet:
-    """`start` registers the board and lets it live on the clock; `stop` ends it, its objects stay as they are.
+    """A simulated kubelet. Routine heartbeats run in timer callbacks if the client supports that.
 
-    registered: set when the Node is there.  tried: set by then, too, or when that was refused; refusal: why, or "".
-
-    What is the same every time, renewals and reports in which nothing is new, is done by alarms that wait for nobody
-    where the client can do that; the tasks do it where it cannot.
+    Attributes:
+        registered: Set once the Node is registered.
+        registration_attempted: Set once registration has succeeded or been rejected.
+        registration_error: The reason for the last rejection, or "".
     """
 
     def __init__(
@@ -100,7 +94,7 @@ class Kubelet:
     ) -> None:
         self.name = name
         self._heartbeat = heartbeat_config or HeartbeatConfig()
-        self._renew_every = self._heartbeat.lease_seconds / RENEWALS_PER_LEASE
+        self._renew_interval = self._heartbeat.lease_seconds / RENEWALS_PER_LEASE
         self._pod_selector = f"spec.nodeName={name}"
         self._recorder = EventRecorder(client, clock, host=name)
         self._client = client
@@ -112,8 +106,7 @@ class Kubelet:
         )
         self._pods = PodManager(client, clock, self._recorder, name, node_type)
         self._report_at, self._report_backoff = 0.0, INITIAL_RETRY_DELAY
-        self._told = False
-        """Whether the last report arrived, or none was needed."""
+        self._report_succeeded = False  # the last report succeeded or was unnecessary
         self._renew_at = 0.0
         self._cancel_renewal: Callable[[], None] = lambda: None
         self._cancel_timer: Callable[[], None] = lambda: None
@@ -124,15 +117,14 @@ class Kubelet:
         self.registration_error = ""
         self._tasks: list[asyncio.Task[None]] = []
 
-    def start(self, *, resumes: bool = False) -> None:
-        """resumes: the Node, its Lease and its pods are as a board has left them a moment ago: none of it is written
-        anew, and everything falls due when it would have.
-        """
-        self._resuming = resumes
+    def start(self, *, resume: bool = False) -> None:
+        """Start the kubelet. With `resume`, adopt the existing objects and their timing without writing."""
+        self._resuming = resume
         self._recorder.start()
         self._spawn(self._sync_loop(), "work")
 
     async def stop(self) -> None:
+        """Stop the kubelet, leaving its API objects in place."""
         self._cancel_renewal()
         for task in self._tasks:
             task.cancel()
@@ -140,30 +132,30 @@ class Kubelet:
         self._tasks.clear()
         await self._recorder.stop()
 
-    def _spawn(self, work: Coroutine[Any, Any, None], what: str) -> None:
-        self._tasks.append(self._clock.spawn(work, f"board {self.name}: {what}"))
+    def _spawn(self, coroutine: Coroutine[Any, Any, None], task_name: str) -> None:
+        self._tasks.append(self._clock.spawn(coroutine, f"board {self.name}: {task_name}"))
 
     async def _sync_loop(self) -> None:
-        pause = INITIAL_RETRY_DELAY
-        while not await try_call(self._try_to_register, f"registering board {self.name}"):
-            await self._clock.sleep(pause)
-            pause = min(MAX_RETRY_DELAY, pause * 2)
+        delay = INITIAL_RETRY_DELAY
+        while not await try_call(self._try_to_register, f"registering node {self.name}"):
+            await self._clock.sleep(delay)
+            delay = min(MAX_RETRY_DELAY, delay * 2)
         self.registration_error = ""
         self.registered.set()
         self.registration_attempted.set()
         if not self._resuming:
             self._report_at = self._clock.now() + self._jitter(self._heartbeat.report_interval)
-        self._spawn(self._renew(), "lease")
+        self._spawn(self._renew_loop(), "lease")
         self._spawn(self._node.watch(self._register), "node")
         self._spawn(self._watch_pods(), "pods")
         while True:
             await self._wait_for_work()
             if self._node.fault != self._fault:
-                await self._fault_changed(self._node.fault)
+                await self._apply_fault(self._node.fault)
             await self._check_brownout()
             for number, entry in enumerate(self._pods.due() if self._running else (), 1):
                 if self._node.fault != self._fault:
-                    break  # it has changed while a slow board was late
+                    break  # The fault changed during a simulated delay.
                 await self._sync_pod(entry)
                 if number % YIELD_EVERY == 0:
                     await yield_to_loop()
@@ -180,33 +172,33 @@ class Kubelet:
             raise
 
     async def _register(self) -> None:
-        """The pods first: what runs already, from before the agent was restarted, is not free."""
+        """Register the node, listing pods first so that already running pods count as used resources."""
         pods = await self._client.list(PODS, field_selector=self._pod_selector)
         self._pods.replace_all(pods.items)
         self._pods.resume_all()
         if self._resuming:
-            known = await self._node.resume(self._pods.free())
-            if known is not None:
-                reported, renewed = known
-                self._told = reported > 0
+            last_heartbeats = await self._node.resume(self._pods.allocatable())
+            if last_heartbeats is not None:
+                reported, renewed = last_heartbeats
+                self._report_succeeded = reported > 0
                 self._report_at, self._renew_at = (
                     reported + self._heartbeat.report_interval,
-                    renewed + self._renew_every,
+                    renewed + self._renew_interval,
                 )
                 return
             self._resuming = False
-        await self._node.register(self._pods.free())
+        await self._node.register(self._pods.allocatable())
 
     def _jitter(self, interval: float) -> float:
-        """A first interval that is shorter by chance, so that boards started together do not all keep in step.
+        """Randomly shorten a first interval so that kubelets started together do not run in lockstep.
 
-        There are few lengths, for what falls due at the same moment costs a virtual clock less.
+        Only five lengths are used, because simultaneous timers are cheaper on a virtual clock.
         """
         return interval * (5 + self._ids.integer(5)) / 10
 
-    async def _renew(self) -> None:
+    async def _renew_loop(self) -> None:
         if not self._resuming or self._renew_at <= self._clock.now():
-            self._renew_at = self._clock.now() + self._jitter(self._renew_every)
+            self._renew_at = self._clock.now() + self._jitter(self._renew_interval)
         self._resuming = False
         self._cancel_renewal = self._clock.call_at(self._renew_at, self._on_renew_timer)
         while True:
@@ -217,26 +209,26 @@ class Kubelet:
         if not self._node.renew_nowait():
             self._renewal.set()
         now = self._clock.now()
-        self._renew_at = min(max(self._renew_at, now - self._renew_every), now) + self._renew_every
+        self._renew_at = min(max(self._renew_at, now - self._renew_interval), now) + self._renew_interval
         self._cancel_renewal = self._clock.call_at(self._renew_at, self._on_renew_timer)
 
     async def _watch_pods(self) -> None:
-        async def listed(pods: list[JsonObject]) -> None:
+        async def on_list(pods: list[JsonObject]) -> None:
             self._pods.replace_all(pods)
             self._wake.set()
 
-        def changed(event: WatchEvent) -> None:
+        def on_event(event: WatchEvent) -> None:
             self._pods.on_event(event)
             self._wake.set()
 
-        await list_and_watch(self._client, self._clock, PODS, self._pod_selector, listed, changed)
+        await list_and_watch(self._client, self._clock, PODS, self._pod_selector, on_list, on_event)
 
     @property
     def _running(self) -> bool:
         return self._fault.kind != "stopped" and not self._resets.booting
 
     async def _check_brownout(self) -> None:
-        """A brownout resets the chip, which boots then."""
+        """Start a brownout reset or finish the subsequent boot, if either is due."""
         now = self._clock.now()
         if self._resets.try_reset(self._fault, now):
             self._pods.halt()
@@ -246,13 +238,13 @@ class Kubelet:
             self._pods.requeue_all()
             await try_call(self._node.on_boot, f"booting {self.name}")
 
-    async def _fault_changed(self, fault: NodeFault) -> None:
-        """A board is cut off or switched off, or back: then it catches up at once."""
+    async def _apply_fault(self, fault: NodeFault) -> None:
+        """Apply a new or cleared fault, then resync all pods and renew the Lease."""
         before, since = self._fault, self._fault_since
         self._fault, self._fault_since = fault, self._clock.now()
         if before.kind == "stopped":
             self._pods.power_cycle(since)
-        self._resets.changed(fault, self._clock.now())
+        self._resets.on_fault_change(fault, self._clock.now())
         self._node.booting = self._resets.booting
         self._pods.requeue_all()
         await try_call(self._node.renew, f"renewing the lease of {self.name}")
@@ -270,9 +262,9 @@ class Kubelet:
             self._cancel_timer()
 
     def _on_sync_timer(self, due: float | None) -> None:
-        """It is time for pods, a reset, or a report, to which nothing has changed, or this were called off."""
+        """Send an unchanged status report directly if possible, and otherwise wake the sync loop."""
         now = self._clock.now()
-        if (due is not None and due <= now) or not (self._told and self._node.report_nowait()):
+        if (due is not None and due <= now) or not (self._report_succeeded and self._node.report_nowait()):
             self._wake.set()
             return
         self._report_at = now + self._heartbeat.report_interval
@@ -282,21 +274,22 @@ class Kubelet:
     async def _sync_pod(self, entry: PodEntry) -> None:
         await self._node.simulate_latency()
         silent = self._node.silent
-        if await try_call(lambda: self._pods.sync(entry, silent=silent), f"pod on {self.name}"):
+        if await try_call(lambda: self._pods.sync(entry, silent=silent), f"syncing a pod on {self.name}"):
             entry.backoff = INITIAL_RETRY_DELAY
         else:
             entry.requeue(self._clock.now() + entry.backoff)
             entry.backoff = min(MAX_RETRY_DELAY, entry.backoff * 2)
 
     async def _report(self) -> None:
-        free, now = self._pods.free(), self._clock.now()
-        waits = (
-            now < self._report_at <= now + self._heartbeat.report_interval
-        )  # longer only after the clock was set back
-        if waits and free == self._node.reported:
+        free, now = self._pods.allocatable(), self._clock.now()
+        # The deadline is more than one interval away only if the clock was set back.
+        not_due = now < self._report_at <= now + self._heartbeat.report_interval
+        if not_due and free == self._node.reported:
             return
-        self._told = await try_call(lambda: self._node.report(free), f"reporting board {self.name}")
-        if self._told:
+        self._report_succeeded = await try_call(
+            lambda: self._node.report(free), f"reporting the status of node {self.name}"
+        )
+        if self._report_succeeded:
             self._report_at, self._report_backoff = now + self._heartbeat.report_interval, INITIAL_RETRY_DELAY
         else:
             self._report_at = now + self._report_backoff

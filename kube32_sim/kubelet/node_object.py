@@ -1,7 +1,4 @@
-"""The API objects that a node keeps of itself: its Node, the Node's status and its Lease.
-
-Pure: figures in, objects out.  Reasons and messages of the conditions are a kubelet's.
-"""
+"""Build a kubelet's Node, node status and Lease. Condition messages match the real kubelet's."""
 
 from __future__ import annotations
 
@@ -27,7 +24,7 @@ CONDITIONS = (
 
 
 def node_labels(name: str, node_type: NodeType) -> dict[str, str]:
-    """Where a pod may ask to go: the usual labels, and of a board what it is, its chip and what it can do."""
+    """Return the well-known node labels, plus a board's type, chip and capability labels."""
     labels = {
         "kubernetes.io/hostname": name,
         "kubernetes.io/arch": node_type.arch,
@@ -35,33 +32,35 @@ def node_labels(name: str, node_type: NodeType) -> dict[str, str]:
         "node.kubernetes.io/instance-type": node_type.instance_type,
     }
     chip = node_type.chip
-    if chip is None:  # in an ordinary cluster the labels of before 1.14 are there still, and old charts select by them
+    if chip is None:  # Real nodes still have the pre-1.14 beta labels, and old charts select on them.
         return labels | {"beta.kubernetes.io/arch": node_type.arch, "beta.kubernetes.io/os": node_type.os}
     labels |= {"esp32.io/board": node_type.name, "esp32.io/chip": chip.name.lower()}
     return labels | {HARDWARE_PREFIX + capability: "true" for capability in chip.hardware}
 
 
 def node_type_name(node: JsonObject) -> str:
-    """The name of the profile that a board of ours gave a Node last; "" where none did.
+    """Return the built-in node type that last registered this Node, or "" if there is none.
 
-    Its labels say so: the providerID is that of the first one for ever.
+    The instance-type label takes precedence, because the immutable providerID names the original type.
     """
     provider_id = str((node.get("spec") or {}).get("providerID") or "")
     if not provider_id.startswith(PROVIDER):
         return ""
-    told = _labels(node).get("node.kubernetes.io/instance-type")
-    by_label = (node_type.name for node_type in builtin_node_types().values() if node_type.instance_type == told)
+    instance_type = _labels(node).get("node.kubernetes.io/instance-type")
+    by_label = (
+        node_type.name for node_type in builtin_node_types().values() if node_type.instance_type == instance_type
+    )
     kind = next(by_label, provider_id.removeprefix(PROVIDER).partition("/")[0])
     return kind if kind in builtin_node_types() else ""
 
 
 def label_changes(node: JsonObject, name: str, node_type: NodeType) -> dict[str, str | None]:
-    """What a merge patch of a Node's labels has to say: the board's own, and no more those of another kind of board."""
-    there, wanted = _labels(node), node_labels(name, node_type)
-    before = builtin_node_types().get(node_type_name(node))
-    old = node_labels(name, before) if before is not None else {}
-    gone = {label: None for label, value in old.items() if label not in wanted and there.get(label) == value}
-    return {label: value for label, value in wanted.items() if there.get(label) != value} | gone
+    """Return a label merge patch that sets this node type's labels and removes the previous type's."""
+    current, desired = _labels(node), node_labels(name, node_type)
+    previous_type = builtin_node_types().get(node_type_name(node))
+    old = node_labels(name, previous_type) if previous_type is not None else {}
+    removed = {label: None for label, value in old.items() if label not in desired and current.get(label) == value}
+    return {label: value for label, value in desired.items() if current.get(label) != value} | removed
 
 
 def _labels(node: JsonObject) -> JsonObject:
@@ -69,14 +68,14 @@ def _labels(node: JsonObject) -> JsonObject:
 
 
 def stale_resources_patch(node: JsonObject, node_type: NodeType) -> JsonObject:
-    """What only other kinds of boards have, of a Node that says it of itself: a strategic merge patch of its status."""
-    ours = {name for each in builtin_node_types().values() for name in each.capacity()} - node_type.capacity().keys()
+    """Return a status patch that removes the resources which only other node types have."""
+    stale = {name for other in builtin_node_types().values() for name in other.capacity()} - node_type.capacity().keys()
     status = node.get("status") or {}
-    return {field: dict.fromkeys(ours & (status.get(field) or {}).keys()) for field in _RESOURCE_FIELDS}
+    return {field: dict.fromkeys(stale & (status.get(field) or {}).keys()) for field in _RESOURCE_FIELDS}
 
 
 def build_node(name: str, node_type: NodeType, free: Mapping[str, int], now: float) -> JsonObject:
-    """What a node registers itself with."""
+    """Build the Node object that a kubelet registers."""
     cidr = addresses.pod_cidr(addresses.node_cidr_index(name))
     return {
         "apiVersion": "v1",
@@ -90,7 +89,7 @@ def build_node(name: str, node_type: NodeType, free: Mapping[str, int], now: flo
 def build_node_status(
     name: str, node_type: NodeType, free: Mapping[str, int], node: JsonObject | None, now: float
 ) -> JsonObject:
-    """The whole report.  `node`: the Node as it is, whose transition times are kept where a status stays the same."""
+    """Build the full node status, preserving the transition times of unchanged conditions in `node`."""
     return {
         "capacity": format_amounts(node_type.capacity()),
         "addresses": [
@@ -104,7 +103,7 @@ def build_node_status(
 
 
 def heartbeat_patch(free: Mapping[str, int], node: JsonObject | None, now: float) -> JsonObject:
-    """The part of the report that moves: what is free, and the conditions.  A strategic merge patch of status."""
+    """Build a strategic merge patch of the node status with allocatable resources and conditions."""
     before = {
         condition.get("type"): condition for condition in ((node or {}).get("status") or {}).get("conditions") or ()
     }
@@ -125,18 +124,15 @@ def heartbeat_patch(free: Mapping[str, int], node: JsonObject | None, now: float
 
 
 def last_report_time(node: JsonObject, free: Mapping[str, int]) -> str:
-    """The time of the board's last report, where the next one would say all the same; "" where others have written it.
-
-    free: what is to be reported.
-    """
+    """Return the last heartbeat time if reporting `free` would change nothing else, and otherwise ""."""
     status = node.get("status") or {}
     conditions = status.get("conditions") or ()
-    told = next((one.get("lastHeartbeatTime") for one in conditions if one.get("type") == "Ready"), None)
-    if not told:
+    timestamp = next((item.get("lastHeartbeatTime") for item in conditions if item.get("type") == "Ready"), None)
+    if not timestamp:
         return ""
-    again = heartbeat_patch(free, node, parse_time(told))
-    same = again["allocatable"].items() <= (status.get("allocatable") or {}).items()
-    return told if same and all(condition in conditions for condition in again["conditions"]) else ""
+    expected = heartbeat_patch(free, node, parse_time(timestamp))
+    same = expected["allocatable"].items() <= (status.get("allocatable") or {}).items()
+    return timestamp if same and all(condition in conditions for condition in expected["conditions"]) else ""
 
 
 def _transition_time(before: JsonObject | None, status: str, now: float) -> str:
@@ -146,7 +142,7 @@ def _transition_time(before: JsonObject | None, status: str, now: float) -> str:
 
 
 def format_amounts(values: Mapping[str, int]) -> dict[str, str]:
-    """Resource amounts as quantities: bytes in powers of two, everything else a plain number."""
+    """Format amounts as quantities, using binary suffixes for bytes."""
     return {
         name: quantity.from_nanos(
             value * quantity.NANO, quantity.BINARY_SI if name in BYTE_RESOURCES else quantity.DECIMAL_SI
@@ -174,14 +170,14 @@ def node_info(name: str, node_type: NodeType) -> JsonObject:
 
 
 def _preserve_boot_id(info: JsonObject, node: JsonObject | None) -> JsonObject:
-    """The boot that the Node told last, if it is the same machine: an agent that is started anew is no boot."""
-    told = ((node or {}).get("status") or {}).get("nodeInfo") or {}
-    same = told.get("bootID") and told.get("machineID") == info["machineID"]
-    return info | ({"bootID": told["bootID"]} if same else {})
+    """Keep the Node's boot ID if the machine is the same, since a kubelet restart is not a reboot."""
+    reported = ((node or {}).get("status") or {}).get("nodeInfo") or {}
+    same = reported.get("bootID") and reported.get("machineID") == info["machineID"]
+    return info | ({"bootID": reported["bootID"]} if same else {})
 
 
 def boot_id(name: str, now: float) -> str:
-    """Of the boot that was at a time."""
+    """Derive a boot ID from the node name and boot time."""
     return _uuid(hashlib.sha256(f"{name} booted {rfc3339_micro(now)}".encode()).hexdigest())
 
 
@@ -190,7 +186,7 @@ def _uuid(identity: str) -> str:
 
 
 def build_lease(node: JsonObject, seconds: int, now: float) -> JsonObject:
-    """A node's Lease, owned by the Node so that it goes with it."""
+    """Build a node's Lease. The Node owns it, so both are deleted together."""
     meta = node["metadata"]
     owner = {"apiVersion": "v1", "kind": "Node", "name": meta["name"], "uid": meta["uid"]}
     return {

@@ -1,4 +1,4 @@
-"""A board's Node and Lease: registering, renewing, reporting, and noticing what others do to them."""
+"""Register a Node, renew its Lease, report its status and watch it for changes."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ log = logging.getLogger(__name__)
 
 
 class NodeStatusManager:
-    """node: as last seen, None while there is none.  changed: called when the report should be looked at again."""
+    """Maintainer of one Node and its Lease. It calls `on_change` when a new status report is needed."""
 
     def __init__(
         self,
@@ -50,50 +50,40 @@ class NodeStatusManager:
         recorder: EventRecorder,
         name: str,
         node_type: NodeType,
-        changed: Callable[[], None],
+        on_change: Callable[[], None],
         lease_seconds: int,
     ) -> None:
         self.name = name
-        self.profile = node_type
+        self.node_type = node_type
         self.node: JsonObject | None = None
-        self.reported: Amounts | None = None
-        """What the Node says is free; None where that is not known, or everything is to be reported anew."""
+        self.reported: Amounts | None = None  # last reported allocatable; None forces a full report
         self._client = client
         self._heartbeats = client if isinstance(client, HeartbeatClient) else None
         self._clock = clock
         self._recorder = recorder
-        self._on_change = changed
+        self._on_change = on_change
         self._lease_seconds = lease_seconds
-        self._last_revision = 0
-        """The revision of the last event."""
-        self._lease: JsonObject | None = None
-        """As last written; ours alone, as `node` is."""
-        self.fault = NO_FAULT
-        """What is wrong with the board, by its Node's annotation."""
-        self.booting = False
-        """It has been reset, and says nothing until it has booted."""
-        self._boot_id = ""
-        """Of the last reset, until it is reported."""
+        self._last_revision = 0  # of the last watch event
+        self._lease: JsonObject | None = None  # private copy, as last written
+        self.fault = NO_FAULT  # from the Node's annotation
+        self.booting = False  # nothing is sent while booting
+        self._boot_id = ""  # set from a reboot until it is reported
         self._node_heartbeat: HeartbeatWriter | None = None
         self._lease_heartbeat: HeartbeatWriter | None = None
-        self._warnings: list[str] = []
-        """What is wrong with the Node's annotations, as far as it has been told."""
+        self._warnings: list[str] = []  # annotation problems already reported
 
     async def register(self, free: Amounts) -> None:
-        """Make the Node, or take over the one that is there; then the first lease.
-
-        One that has a fault is as it was before the agent was started anew: cut off, or switched off.
-        """
+        """Create or adopt the Node, then renew its Lease. A fault on an existing Node stays in effect."""
         now = self._clock.now()
         try:
-            if not self.profile.fully_specified:
+            if not self.node_type.fully_specified:
                 raise already_exists("", "nodes", self.name)
-            node = await self._client.create(NODES, "", build_node(self.name, self.profile, free, now))
+            node = await self._client.create(NODES, "", build_node(self.name, self.node_type, free, now))
         except ApiError as error:
             if error.reason != "AlreadyExists":
                 raise
             node = await self._client.get(NODES, "", self.name)
-            if get_node_fault(node).silent:  # nothing of what it would say arrives
+            if get_node_fault(node).silent:  # The fault prevents the kubelet from writing.
                 self._set_lease(None)
                 self._set_node(node)
                 return
@@ -102,16 +92,16 @@ class NodeStatusManager:
         self._set_lease(None)
         self._set_node(node)
         await self.renew()
-        about = object_reference("v1", "Node", node)
-        self._recorder.record(Emit(about, "Normal", "Starting", "Starting kubelet.", COMPONENT))
+        reference = object_reference("v1", "Node", node)
+        self._recorder.record(Emit(reference, "Normal", "Starting", "Starting kubelet.", COMPONENT))
         self._warnings = []
         self._warn_invalid_annotations(node)
 
     async def resume(self, free: Amounts) -> tuple[float, float] | None:
-        """Go on as the board that was here a moment ago; answers when that reported last, and when it renewed.
+        """Adopt the existing Node and Lease without writing. A deleted Node is not recreated.
 
-        0.0 for a report that says something else than there is to say now.  None where there is no Lease: then it is to
-        register.  A Node that has gone meanwhile stays away.
+        Returns:
+            The times of the last report (0.0 if outdated) and renewal, or None if registration is needed.
         """
         try:
             node = await self._client.get(NODES, "", self.name)
@@ -122,37 +112,37 @@ class NodeStatusManager:
             return 0.0, 0.0
         self._warnings = validate_sim_annotations("Node", node["metadata"])
         self.fault = get_node_fault(node)
-        told = last_report_time(node, free)
-        self.reported = free if told else None
+        reported_at = last_report_time(node, free)
+        self.reported = free if reported_at else None
         self._set_node(node)
         if self.fault.kind:
-            return parse_time(told or EPOCH), 0.0
+            return parse_time(reported_at or EPOCH), 0.0
         try:
             lease = await self._client.get(LEASES, LEASE_NAMESPACE, self.name)
             renewed = parse_time(lease["spec"]["renewTime"])
         except (ApiError, KeyError, TypeError, ValueError):
             return None
         self._set_lease(lease)
-        return parse_time(told or EPOCH), renewed
+        return parse_time(reported_at or EPOCH), renewed
 
     async def _adopt_node(self, node: JsonObject, free: Amounts, now: float) -> JsonObject:
-        """It may have been another kind of board before."""
-        labels = label_changes(node, self.name, self.profile) if self.profile.fully_specified else {}
+        """Update the labels and status of an existing Node, which may have had another node type."""
+        labels = label_changes(node, self.name, self.node_type) if self.node_type.fully_specified else {}
         if labels:
             node = await self._client.patch(NODES, "", self.name, {"metadata": {"labels": labels}})
         status = {"status": self._full_status(free, node, now)}
         return await self._client.patch(NODES, "", self.name, status, subresource="status", kind="strategic")
 
     def _full_status(self, free: Amounts, node: JsonObject, now: float) -> JsonObject:
-        """A Node that came with a snapshot keeps what it says of itself."""
+        """Build a complete status patch. An imported Node keeps its capacity, addresses and system info."""
         boot = {"bootID": self._boot_id} if self._boot_id else {}
-        if self.profile.fully_specified:
-            status, gone = (
-                build_node_status(self.name, self.profile, free, node, now),
-                stale_resources_patch(node, self.profile),
+        if self.node_type.fully_specified:
+            status, stale = (
+                build_node_status(self.name, self.node_type, free, node, now),
+                stale_resources_patch(node, self.node_type),
             )
             status["nodeInfo"] |= boot
-            return status | {field: status[field] | names for field, names in gone.items()}
+            return status | {field: status[field] | names for field, names in stale.items()}
         return heartbeat_patch(free, node, now) | ({"nodeInfo": boot} if boot else {})
 
     def renew_nowait(self) -> bool:
@@ -165,7 +155,7 @@ class NodeStatusManager:
         return writer is not None and writer.beat(rfc3339_micro(self._clock.now()))
 
     def report_nowait(self) -> bool:
-        """Report that everything is as it was, without waiting, if the client can."""
+        """Send an unchanged status through `HeartbeatClient`. Return False if a normal write is needed."""
         writer = self._node_heartbeat
         if writer is None or self.silent or self.fault.kind == "slow" or self.reported is None:
             return False
@@ -173,27 +163,27 @@ class NodeStatusManager:
 
     @property
     def silent(self) -> bool:
-        """Whether nothing that it would say arrives."""
+        """Whether a boot or a fault prevents the kubelet from writing to the API server."""
         return self.booting or self.fault.silent
 
     async def simulate_latency(self) -> None:
-        """What everything takes longer on a slow board."""
+        """Sleep for the configured delay if the node has the `slow` fault."""
         if self.fault.kind == "slow":
             await self._clock.sleep(self.fault.seconds)
 
     async def on_boot(self) -> None:
-        """It has booted after a reset: report everything anew, under a boot ID of its own."""
+        """Finish a reboot: generate a boot ID, force a full status report and renew the Lease."""
         self.booting, self.reported = False, None
         self._boot_id = boot_id(self.name, self._clock.now())
         await self.renew()
 
     async def renew(self) -> None:
-        """One renewal of the lease; one that somebody removed or changed is made anew or read again."""
+        """Renew the Lease, recreating or refetching it if another client deleted or changed it."""
         await self.simulate_latency()
         if self.node is None or self.silent:
             return
         if self._lease is not None:
-            with suppress(ApiError):  # it was removed or changed by somebody: below
+            with suppress(ApiError):  # A deleted or changed Lease is handled below.
                 if self._lease_heartbeat is not None:
                     self._lease["metadata"]["resourceVersion"] = str(self._lease_heartbeat.revision)
                 await self._update_lease(self._lease)
@@ -204,8 +194,8 @@ class NodeStatusManager:
         except ApiError as error:
             if error.reason != "AlreadyExists":
                 raise
-            there = await self._client.get(LEASES, LEASE_NAMESPACE, self.name)
-            await self._update_lease({**there, "metadata": {**there["metadata"], **_owner_references(lease)}})
+            existing = await self._client.get(LEASES, LEASE_NAMESPACE, self.name)
+            await self._update_lease({**existing, "metadata": {**existing["metadata"], **_owner_references(lease)}})
 
     async def _update_lease(self, lease: JsonObject) -> None:
         self._set_lease(None)
@@ -213,7 +203,7 @@ class NodeStatusManager:
         self._set_lease(await self._client.update(LEASES, LEASE_NAMESPACE, {**lease, "spec": spec}))
 
     def _set_lease(self, lease: JsonObject | None) -> None:
-        """The Lease as it is now, and what writes its next renewals."""
+        """Cache the Lease and prepare its heartbeat writer."""
         self._lease, self._lease_heartbeat = lease, None
         if lease is not None and self._heartbeats:
             heartbeat = Heartbeat("renewTime", lease["spec"]["renewTime"])
@@ -223,7 +213,7 @@ class NodeStatusManager:
             )
 
     async def report(self, free: Amounts) -> None:
-        """Write what is free, and that the board is well; everything else too where the Node may not know it."""
+        """Report allocatable resources and conditions, or the full status if it may be outdated."""
         await self.simulate_latency()
         if self.node is None or self.silent:
             return
@@ -238,7 +228,7 @@ class NodeStatusManager:
         except ApiError as error:
             if error.code != 404:
                 raise
-            log.info("node %s is gone", self.name)
+            log.info("node %s was deleted", self.name)
             self._set_node(None)
         else:
             self.reported = free
@@ -246,51 +236,51 @@ class NodeStatusManager:
             self._record_reboot(node)
 
     def _record_reboot(self, node: JsonObject) -> None:
-        """That it was reset, once the Node says so."""
+        """Emit the events for a reboot, if a new boot ID was just reported."""
         boot, self._boot_id = self._boot_id, ""
         if boot:
-            about = object_reference("v1", "Node", node)
-            self._recorder.record(Emit(about, "Normal", "Starting", "Starting kubelet.", COMPONENT))
+            reference = object_reference("v1", "Node", node)
+            self._recorder.record(Emit(reference, "Normal", "Starting", "Starting kubelet.", COMPONENT))
             reason = f"Node {self.name} has been rebooted, boot id: {boot}"
-            self._recorder.record(Emit(about, "Warning", "Rebooted", reason, COMPONENT))
+            self._recorder.record(Emit(reference, "Warning", "Rebooted", reason, COMPONENT))
 
     async def watch(self, register: Callable[[], Any]) -> None:
-        """Follow the Node for ever.  A server that does not know it was started anew: `register` again."""
+        """Watch the Node until cancelled. Call `register` if a list lacks it, as after a server restart."""
 
-        async def listed(nodes: list[JsonObject]) -> None:
+        async def on_list(nodes: list[JsonObject]) -> None:
             if nodes:
                 self._observe(nodes[0])
             else:
                 await register()
 
-        mine = f"metadata.name={self.name}"
-        await list_and_watch(self._client, self._clock, NODES, mine, listed, self._on_event, heartbeats=False)
+        selector = f"metadata.name={self.name}"
+        await list_and_watch(self._client, self._clock, NODES, selector, on_list, self._on_event, heartbeats=False)
 
     def _on_event(self, event: WatchEvent) -> None:
-        """A Node that was deleted stays away, as with a real kubelet, until somebody makes it again."""
+        """Handle a Node event. As with a real kubelet, a deleted Node is not recreated."""
         before, self._last_revision = self._last_revision, _revision(event.object)
         if event.type == "DELETED":
             self._set_node(None)
         else:
-            self._observe(event.object, undone=self._last_revision < before)
+            self._observe(event.object, rolled_back=self._last_revision < before)
 
-    def _observe(self, node: JsonObject, *, undone: bool = False) -> None:
-        """undone: it is again what it was before something that could not be kept."""
-        known = self.node is not None and self.node["metadata"]["uid"] == node["metadata"]["uid"]
-        if known and not undone and _revision(node) < _revision(self.node):
-            return  # an answer that the watch has overtaken
+    def _observe(self, node: JsonObject, *, rolled_back: bool = False) -> None:
+        """Process a new Node version. Older revisions are ignored unless the store `rolled_back` to them."""
+        same_node = self.node is not None and self.node["metadata"]["uid"] == node["metadata"]["uid"]
+        if same_node and not rolled_back and _revision(node) < _revision(self.node):
+            return  # The watch already delivered a newer version.
         fault = self.fault
         self._set_node(node)
-        if not known:
+        if not same_node:
             self._set_lease(None)
             self._warnings = []
         self._warn_invalid_annotations(node)
-        if not known or undone or not is_ready(node) or fault != self.fault:
+        if not same_node or rolled_back or not is_ready(node) or fault != self.fault:
             self.reported = None
             self._on_change()
 
     def _set_node(self, node: JsonObject | None) -> None:
-        """The Node as it is now, and what follows from it."""
+        """Cache the Node and its fault, and prepare its heartbeat writer."""
         self.node = node
         self.fault = get_node_fault(node) if node is not None else NO_FAULT
         self._node_heartbeat = None
@@ -301,18 +291,19 @@ class NodeStatusManager:
             self._node_heartbeat = self._heartbeats.heartbeat_writer(NODES, "", self.name, version, heartbeat)
 
     def _warn_invalid_annotations(self, node: JsonObject) -> None:
-        """Tell what is newly wrong with the annotations; a board that is not heard cannot."""
+        """Emit a warning event for each new annotation problem, unless the node is silent."""
         if self.silent:
             return
-        found = validate_sim_annotations("Node", node["metadata"])
-        for problem in found:
+        problems = validate_sim_annotations("Node", node["metadata"])
+        for problem in problems:
             if problem not in self._warnings:
-                about = object_reference("v1", "Node", node)
-                self._recorder.record(Emit(about, "Warning", "InvalidAnnotation", problem, COMPONENT))
-        self._warnings = found
+                reference = object_reference("v1", "Node", node)
+                self._recorder.record(Emit(reference, "Warning", "InvalidAnnotation", problem, COMPONENT))
+        self._warnings = problems
 
 
 def get_node_fault(node: JsonObject) -> NodeFault:
+    """Return the fault in a Node's annotation, or NO_FAULT if it is missing or invalid."""
     text = (node["metadata"].get("annotations") or {}).get(FAULT, "")
     return (steering.parse_fault(text) if text else None) or NO_FAULT
 
@@ -327,5 +318,5 @@ def is_ready(node: JsonObject) -> bool:
 
 
 def _owner_references(lease: JsonObject) -> JsonObject:
-    """The owner may have been an earlier Node of the same name."""
+    """Return the owner references that replace those of an earlier Node with the same name."""
     return {"ownerReferences": lease["metadata"]["ownerReferences"]}

@@ -1,10 +1,7 @@
-"""Profiles: the figures of `boards.toml` and `load_machine_types.toml` as values, and the resources they come to on a
-Node.
+"""Load the node types from `boards.toml` and `machines.toml`.
 
-A board has a chip, of which a pod can use pins and buses; a machine has none: it is an ordinary node.  The data file of
-the boards has what a chip has, and says what becomes of the rest.
-
-Amounts are whole units of a resource; memory and PSRAM are counted in bytes here and always a multiple of 1 KiB.
+A board has a chip whose pins and buses pods can claim. A machine is an ordinary node without one. Amounts are integers;
+memory and PSRAM are in bytes and always a multiple of 1 KiB.
 """
 
 from __future__ import annotations
@@ -26,19 +23,17 @@ COUNTED_RESOURCES = (
     "esp32.io/rmt-tx",
     "esp32.io/rmt-rx",
 )
-"""Resources of which a board has a number, and single ones of which may be claimed by name."""
+"""Board peripherals that a pod can request by count or claim individually by name."""
 PSRAM = "esp32.io/psram"
 HARDWARE_PREFIX = "hardware.kube32.io/"
-MAX_PODS = 110
-"""What a kubelet reports unless configured; nothing here refuses a pod for it."""
+MAX_PODS = 110  # the kubelet's default; reported but not enforced
 
 
 @dataclass(frozen=True, slots=True)
 class Chip:
-    """What a board has beside processor and memory.  psram is bytes; counts as `COUNTED_RESOURCES` names them, without
-    prefix.
+    """A board's peripherals.
 
-    pins: which a pod may claim.  rmt: channels in all, where each may send or receive; no more can be given away.
+    `psram` is in bytes, `pins` are the GPIOs that pods can claim, and `rmt` limits the TX and RX channels combined.
     """
 
     name: str
@@ -53,7 +48,7 @@ class Chip:
     hardware: tuple[str, ...]
 
     def resources(self) -> dict[str, int]:
-        """Of each resource that only boards have, how much."""
+        """Return the amounts of the chip's extended resources."""
         amounts = {
             "esp32.io/gpio": len(self.pins),
             "esp32.io/i2c": self.i2c,
@@ -69,10 +64,7 @@ class Chip:
 
 @dataclass(frozen=True, slots=True)
 class NodeType:
-    """One kind of node.  memory, system and storage are bytes; system is the part of memory that no pod can have.
-
-    instance_type: the label node.kubernetes.io/instance-type.  os, os_image, kernel: as nodeInfo has them.
-    """
+    """A node's hardware and OS. Sizes are in bytes; `system` is the memory reserved for the system."""
 
     name: str
     instance_type: str
@@ -83,14 +75,13 @@ class NodeType:
     cores: int
     memory: int
     system: int
-    group_resource: int
+    storage: int
     chip: Chip | None = None
-    host_ip: str = ""
-    """The node's address; "": one by its name (`addresses`)."""
+    host_ip: str = ""  # derived from the node name if empty
 
     @property
     def fully_specified(self) -> bool:
-        """Whether it says all that the node tells of itself; else the Node does (`played`)."""
+        """Whether this type defines the entire Node. False for imported types."""
         return bool(self.cores)
 
     @property
@@ -99,84 +90,86 @@ class NodeType:
         return self.chip is not None
 
     def capacity(self) -> dict[str, int]:
-        """What the node has: its status.capacity."""
+        """Return the node's `status.capacity`."""
         amounts = {
             "cpu": self.cores,
             "memory": self.memory,
-            "ephemeral-storage": self.group_resource,
+            "ephemeral-storage": self.storage,
             "pods": MAX_PODS,
         }
         return amounts | (self.chip.resources() if self.chip else {})
 
     def allocatable(self) -> dict[str, int]:
-        """What pods can have of it while none runs."""
+        """Return the allocatable resources of a node without pods."""
         return self.capacity() | {"memory": self.memory - self.system}
 
 
 @lru_cache
 def builtin_node_types() -> dict[str, NodeType]:
-    """All profiles by name."""
+    """Return all built-in node types by name."""
     return load_board_types() | load_machine_types()
 
 
 @lru_cache
 def load_board_types() -> dict[str, NodeType]:
-    """Those with a chip."""
-    return {name: _parse_board(name, row) for name, row in _load_toml("boards.toml").items() if name != "capabilities"}
+    """Load the ESP32 board types by name."""
+    return {
+        name: _parse_board(name, config) for name, config in _load_toml("boards.toml").items() if name != "capabilities"
+    }
 
 
 @lru_cache
 def load_machine_types() -> dict[str, NodeType]:
-    """Those without: ordinary nodes."""
-    return {name: _parse_machine(name, row) for name, row in _load_toml("machines.toml").items()}
+    """Load the ordinary node types by name."""
+    return {name: _parse_machine(name, config) for name, config in _load_toml("machines.toml").items()}
 
 
 def _load_toml(file: str) -> dict[str, dict[str, Any]]:
     return tomllib.loads(Path(__file__).with_name(file).read_text(encoding="utf-8"))
 
 
-def _parse_board(name: str, row: dict[str, Any]) -> NodeType:
+def _parse_board(name: str, config: dict[str, Any]) -> NodeType:
     return NodeType(
         name=name,
-        instance_type=row["module"],
-        arch=row["arch"],
+        instance_type=config["module"],
+        arch=config["arch"],
         os="freertos",
-        os_image=f"FreeRTOS (ESP-IDF v5.4, {row['chip']})",
+        os_image=f"FreeRTOS (ESP-IDF v5.4, {config['chip']})",
         kernel="v10.5.1",
-        cores=row["cores"],
-        memory=row["heap"] * KIB,
-        system=row["system"] * KIB,
-        group_resource=row["flash"] * KIB,
-        chip=_parse_chip(row),
+        cores=config["cores"],
+        memory=config["heap"] * KIB,
+        system=config["system"] * KIB,
+        storage=config["flash"] * KIB,
+        chip=_parse_chip(config),
     )
 
 
-def _parse_chip(row: dict[str, Any]) -> Chip:
-    led_out = frozenset(row["chip-pins"]) - set(row["memory-pins"]) - set(row["absent-pins"])
+def _parse_chip(config: dict[str, Any]) -> Chip:
+    exposed_pins = frozenset(config["chip-pins"]) - set(config["memory-pins"]) - set(config["absent-pins"])
     return Chip(
-        name=row["chip"],
-        psram=row["psram"] * KIB,
-        pins=led_out - set(row["console"]),
-        i2c=row["i2c"],
-        uart=row["uart"],
-        adc=len(led_out & set(row["adc-pins"])),
-        rmt=row["rmt"],
-        rmt_tx=row["rmt-tx"],
-        rmt_rx=row["rmt-rx"],
-        hardware=tuple(row["hardware"]),
+        name=config["chip"],
+        psram=config["psram"] * KIB,
+        pins=exposed_pins - set(config["console"]),
+        i2c=config["i2c"],
+        uart=config["uart"],
+        adc=len(exposed_pins & set(config["adc-pins"])),
+        rmt=config["rmt"],
+        rmt_tx=config["rmt-tx"],
+        rmt_rx=config["rmt-rx"],
+        hardware=tuple(config["hardware"]),
     )
 
 
-def _parse_machine(name: str, row: dict[str, Any]) -> NodeType:
+def _parse_machine(name: str, config: dict[str, Any]) -> NodeType:
     return NodeType(
         name=name,
-        instance_type=row["instance-type"],
-        arch=row["arch"],
-        os=row["os"],
-        os_image=row["os-image"],
-        kernel=row["kernel"],
-        cores=row["cores"],
-        memory=quantity.value(row["memory"]),
-        system=quantity.value(row["system"]),
-        group_resource=quantity.value(row["storage"]),
+        instance_type=config["instance-type"],
+        arch=config["arch"],
+        os=config["os"],
+        os_image=config["os-image"],
+        kernel=config["kernel"],
+        cores=config["cores"],
+        memory=quantity.value(config["memory"]),
+        system=quantity.value(config["system"]),
+        storage=quantity.value(config["storage"]),
     )

@@ -1,12 +1,11 @@
-"""The life of a pod on a board, as a pure state machine: what its containers have done, and what is due next.
+"""Model the lifecycle of a pod as a pure state machine.
 
-A `PodState` is what a kubelet remembers of a pod.  `start_pod` starts one, `advance` moves it on to a point in time,
-from due moment to due moment, so that it comes to the same whether it is looked at often or once.  `pod_status.py`
-prints a life as `status` (and reads one back); `kubelet.py` keeps the lives of one board and talks to the API server.
+`start_pod` creates a `PodState`, and `advance` applies each due transition in order, so the result does not depend on
+how often it is called. `pod_status` converts between this state and the pod's status.
 
-Containers start at once; init containers are done at once, in their order.  How long the others run and how they end
-is in the pod's annotations (`behavior.py`).  SIGTERM ends a container at once, after the sleep of a preStop hook.
-Restarts wait as a kubelet's do: the first not at all, then 10 s, doubled up to 5 min.
+Containers start and init containers complete immediately. Annotations control run time and exit code (see `behavior`).
+SIGTERM stops a container immediately after any preStop sleep. As with a real kubelet, the first restart is immediate,
+and the backoff then doubles from 10 seconds to 5 minutes.
 """
 
 from __future__ import annotations
@@ -21,20 +20,16 @@ from kube32_sim.kubelet.behavior import PodBehavior, parse_behavior, run_duratio
 
 INITIAL_BACKOFF = 10.0
 MAX_BACKOFF = 300.0
-BACKOFF_RESET_SECONDS = 600.0
-"""A container that ran this long starts its back-off anew."""
+BACKOFF_RESET_SECONDS = 600.0  # a longer run resets the backoff
 EXIT_SIGTERM = 143
-"""Exit code of a process that SIGTERM ended."""
-EXIT_POWER_LOSS = 255
-"""Exit code of a container that ended without a kubelet to see it."""
-BROWNOUT_MESSAGE = "Brownout detector was triggered"
-"""What an ESP32 prints when its supply voltage has dropped, and it resets."""
-POWER_LOSS_FAILURE = Rejection("Terminated", "The board was switched off, and nothing is left of the pod")
+EXIT_POWER_LOSS = 255  # reported when no kubelet observed the exit
+BROWNOUT_MESSAGE = "Brownout detector was triggered"  # printed by an ESP32 when low voltage resets it
+POWER_LOSS_FAILURE = Rejection("Terminated", "Pod was lost because the node was powered off")
 
 
 @dataclass(frozen=True, slots=True)
 class TerminatedState:
-    """One finished run of a container.  message: what is known of its end besides."""
+    """The exit code, times and termination message of a finished container run."""
 
     code: int
     started: float
@@ -44,12 +39,13 @@ class TerminatedState:
 
 @dataclass(frozen=True, slots=True)
 class ContainerState:
-    """running_since: since when.  terminated: the run that was the final one.  last_terminated: the latest run before a
-    restart.
+    """The state of one container. It never started if it is neither running, terminated nor waiting.
 
-    waiting_until: when the back-off ends; None unless in back-off.  backoff: seconds that the latest restart waited,
-    None before the first.
-    A container with none of running, ended and waiting_until was never started.
+    Attributes:
+        terminated: The final run, after which the container is not restarted.
+        last_terminated: The run before the latest or pending restart.
+        backoff: Delay of the latest restart in seconds, or None before the first.
+        waiting_until: End of the current backoff, if any.
     """
 
     name: str
@@ -63,13 +59,13 @@ class ContainerState:
 
 @dataclass(frozen=True, slots=True)
 class PodState:
-    """seen: how far the life has been followed.  stopping_since: since when the pod is being deleted.
+    """The kubelet's state for one pod, current as of `updated_at`.
 
-    failure: why the pod as a whole failed: refused at admission, past its deadline, or lost with its board.
+    `stopping_since` is when deletion started. `failure` is set after a rejection, an exceeded deadline or power loss.
     """
 
     started: float
-    seen: float
+    updated_at: float
     init: tuple[ContainerState, ...]
     containers: tuple[ContainerState, ...]
     stopping_since: float | None = None
@@ -77,13 +73,13 @@ class PodState:
 
     @property
     def is_terminal(self) -> bool:
-        """Nothing runs, and nothing will again."""
+        """Whether the pod has failed or all of its containers have terminated permanently."""
         return self.failure is not None or all(container.terminated for container in self.containers)
 
 
 @dataclass(frozen=True, slots=True)
 class PodLifecycleEvent:
-    """Something to tell as an event.  field: path of the container concerned, "" for the pod itself."""
+    """An Event to record. `field` is the container's field path, or "" for the pod itself."""
 
     type: str
     reason: str
@@ -93,7 +89,7 @@ class PodLifecycleEvent:
 
 @dataclass(frozen=True, slots=True)
 class AdvanceResult:
-    """requeue_at: when to look again though nothing changes.  can_delete: stopped, the object can be removed."""
+    """A pod's new state and events, the time of its next transition, and whether it can be deleted."""
 
     state: PodState
     events: tuple[PodLifecycleEvent, ...] = ()
@@ -102,7 +98,7 @@ class AdvanceResult:
 
 
 def start_pod(pod: JsonObject, now: float) -> tuple[PodState, tuple[PodLifecycleEvent, ...]]:
-    """A pod that the board takes on: its init containers are done, the others run."""
+    """Return the state and events of an admitted pod, with init containers done and the others running."""
     spec = pod["spec"]
     events: list[PodLifecycleEvent] = []
     init = []
@@ -118,68 +114,70 @@ def start_pod(pod: JsonObject, now: float) -> tuple[PodState, tuple[PodLifecycle
     return PodState(now, now, tuple(init), containers), tuple(events)
 
 
-def reject_pod(pod: JsonObject, now: float, why: Rejection) -> tuple[PodState, tuple[PodLifecycleEvent, ...]]:
-    """A pod that the board does not take on: it has failed, and no container was started."""
+def reject_pod(pod: JsonObject, now: float, rejection: Rejection) -> tuple[PodState, tuple[PodLifecycleEvent, ...]]:
+    """Return the failed state and the warning event of a pod rejected at admission."""
     spec = pod["spec"]
     init = tuple(ContainerState(container["name"]) for container in spec.get("initContainers") or ())
     containers = tuple(ContainerState(container["name"]) for container in spec["containers"])
-    message = why.message.removeprefix("Pod was rejected: ")
-    return PodState(now, now, init, containers, failure=why), (PodLifecycleEvent("Warning", why.reason, message),)
+    message = rejection.message.removeprefix("Pod was rejected: ")
+    return PodState(now, now, init, containers, failure=rejection), (
+        PodLifecycleEvent("Warning", rejection.reason, message),
+    )
 
 
 def advance(pod: JsonObject, state: PodState, now: float) -> AdvanceResult:
-    """Follow a life up to `now`."""
+    """Apply all of a pod's transitions that are due by `now`."""
     events: list[PodLifecycleEvent] = []
     behavior = parse_behavior(pod)
     if state.stopping_since is None and pod["metadata"].get("deletionTimestamp"):
         state = replace(state, stopping_since=now)
         events.extend(killing_events(pod, state))
     while (due := _next_transition_time(pod, state, behavior)) is not None and due <= now:
-        state = _step_pod(pod, state, behavior, max(due, state.seen), events)
-    state = replace(state, seen=max(now, state.seen))
+        state = _step_pod(pod, state, behavior, max(due, state.updated_at), events)
+    state = replace(state, updated_at=max(now, state.updated_at))
     if state.stopping_since is not None and state.is_terminal:
         return AdvanceResult(state, tuple(events), can_delete=True)
-    moments = [moment for moment in (due, _next_ready_time(state, behavior)) if moment is not None]
-    return AdvanceResult(state, tuple(events), min(moments, default=None))
+    times = [time for time in (due, _next_ready_time(state, behavior)) if time is not None]
+    return AdvanceResult(state, tuple(events), min(times, default=None))
 
 
-def fail_after_power_loss(state: PodState, off: float, now: float) -> tuple[PodState, PodLifecycleEvent]:
-    """The board was off since `off` and is back: it knows nothing of its pods any more, and they are to be removed."""
+def fail_after_power_loss(state: PodState, stopped_at: float, now: float) -> tuple[PodState, PodLifecycleEvent]:
+    """Fail a pod and mark it for deletion, because its node lost power at `stopped_at`."""
     lost = replace(
         state,
-        init=tuple(_power_off_container(container, off) for container in state.init),
-        containers=tuple(_power_off_container(container, off) for container in state.containers),
+        init=tuple(_power_off_container(container, stopped_at) for container in state.init),
+        containers=tuple(_power_off_container(container, stopped_at) for container in state.containers),
         stopping_since=now,
         failure=POWER_LOSS_FAILURE,
-        seen=now,
+        updated_at=now,
     )
     return lost, PodLifecycleEvent("Warning", POWER_LOSS_FAILURE.reason, POWER_LOSS_FAILURE.message)
 
 
-def _power_off_container(container: ContainerState, off: float) -> ContainerState:
+def _power_off_container(container: ContainerState, stopped_at: float) -> ContainerState:
     if container.running_since is None:
-        return _stop_container(container, off)
-    terminated = TerminatedState(EXIT_POWER_LOSS, container.running_since, max(off, container.running_since))
+        return _stop_container(container, stopped_at)
+    terminated = TerminatedState(EXIT_POWER_LOSS, container.running_since, max(stopped_at, container.running_since))
     return replace(container, running_since=None, terminated=terminated)
 
 
 def restart_after_reset(
-    pod: JsonObject, state: PodState, off: float, now: float
+    pod: JsonObject, state: PodState, reset_at: float, now: float
 ) -> tuple[PodState, tuple[PodLifecycleEvent, ...]]:
-    """The chip was reset at `off` and has booted: what ran is started again where the pod's policy has it so.
+    """Restart a pod's containers after a chip reset, as their restart policies allow.
 
-    `state` has been followed up to `off`.  As with a kubelet's machine that was restarted, back-off begins anew.
+    `state` must be advanced to `reset_at`. As after a real node reboot, the backoff is reset.
     """
     if state.is_terminal:
         return state, ()
     events = [PodLifecycleEvent("Normal", "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.")]
     spec = pod["spec"]
 
-    def again(container: JsonObject, before: ContainerState) -> ContainerState:
+    def restart(container: JsonObject, before: ContainerState) -> ContainerState:
         terminated = (
             before.last_terminated
             if before.running_since is None
-            else TerminatedState(EXIT_POWER_LOSS, before.running_since, off, BROWNOUT_MESSAGE)
+            else TerminatedState(EXIT_POWER_LOSS, before.running_since, reset_at, BROWNOUT_MESSAGE)
         )
         if before.terminated is not None or terminated is None:
             return before
@@ -191,21 +189,20 @@ def restart_after_reset(
         events.extend(_start_events(pod, container))
         return ContainerState(before.name, running_since=now, last_terminated=terminated, restarts=before.restarts + 1)
 
-    init = tuple(again(*pair) for pair in zip(spec.get("initContainers") or (), state.init, strict=True))
-    containers = tuple(again(*pair) for pair in zip(spec["containers"], state.containers, strict=True))
-    after = replace(state, init=init, containers=containers, seen=now)
+    init = tuple(restart(*pair) for pair in zip(spec.get("initContainers") or (), state.init, strict=True))
+    containers = tuple(restart(*pair) for pair in zip(spec["containers"], state.containers, strict=True))
+    after = replace(state, init=init, containers=containers, updated_at=now)
     if after.is_terminal:
         return _stop_pod(after, now), ()
     return after, tuple(events)
 
 
 def is_sidecar(container: JsonObject) -> bool:
-    """An init container that keeps running beside the others."""
+    """Return whether an init container is a sidecar."""
     return container.get("restartPolicy") == "Always"
 
 
 def _next_transition_time(pod: JsonObject, state: PodState, behavior: PodBehavior) -> float | None:
-    """When the next thing happens in this life."""
     return None if state.is_terminal else min(_transition_times(pod, state, behavior), default=None)
 
 
@@ -224,8 +221,8 @@ def _transition_times(pod: JsonObject, state: PodState, behavior: PodBehavior) -
 
 
 def _next_ready_time(state: PodState, behavior: PodBehavior) -> float | None:
-    moments = [c.running_since + behavior.ready_after for c in state.containers if c.running_since is not None]
-    return min((moment for moment in moments if moment > state.seen), default=None)
+    times = [c.running_since + behavior.ready_after for c in state.containers if c.running_since is not None]
+    return min((time for time in times if time > state.updated_at), default=None)
 
 
 def _deadline(pod: JsonObject, state: PodState) -> float | None:
@@ -234,7 +231,7 @@ def _deadline(pod: JsonObject, state: PodState) -> float | None:
 
 
 def _pre_stop_seconds(pod: JsonObject) -> float:
-    """How long a pod that is deleted goes on: the longest sleep of its preStop hooks, within its grace period."""
+    """Return the longest preStop sleep of a pod's containers, limited to its grace period."""
     grace = pod["metadata"].get("deletionGracePeriodSeconds", 30)
     sleeps = [0.0]
     for container in pod["spec"]["containers"]:
@@ -246,7 +243,7 @@ def _pre_stop_seconds(pod: JsonObject) -> float:
 def _step_pod(
     pod: JsonObject, state: PodState, behavior: PodBehavior, now: float, events: list[PodLifecycleEvent]
 ) -> PodState:
-    """What is due at one moment."""
+    """Apply the transitions that are due at `now`."""
     if state.stopping_since is not None and state.stopping_since + _pre_stop_seconds(pod) <= now:
         return _stop_pod(state, now)
     deadline = _deadline(pod, state)
@@ -259,8 +256,8 @@ def _step_pod(
         _step_container(pod, spec, container, behavior, now, events)
         for spec, container in zip(pod["spec"]["containers"], state.containers, strict=True)
     )
-    state = replace(state, containers=containers, seen=now)
-    return _stop_pod(state, now) if state.is_terminal else state  # sidecars end with the containers
+    state = replace(state, containers=containers, updated_at=now)
+    return _stop_pod(state, now) if state.is_terminal else state  # Sidecars stop with the main containers.
 
 
 def _step_container(
@@ -284,22 +281,21 @@ def _step_container(
 
 
 def should_restart(pod: JsonObject, spec: JsonObject, code: int) -> bool:
-    """Whether a container that ended with this code is started again: by a rule of its own, its own policy, or the
-    pod's, the first that there is."""
+    """Return whether to restart after this exit code, by container rules, container policy or pod policy."""
     if pod["metadata"].get("deletionTimestamp"):
         return False
-    own = spec.get("restartPolicy")
-    if own is not None and any(_rule_matches(rule, code) for rule in spec.get("restartPolicyRules") or ()):
+    container_policy = spec.get("restartPolicy")
+    if container_policy is not None and any(_rule_matches(rule, code) for rule in spec.get("restartPolicyRules") or ()):
         return True
-    policy = own or pod["spec"].get("restartPolicy", "Always")
+    policy = container_policy or pod["spec"].get("restartPolicy", "Always")
     return policy == "Always" or (policy == "OnFailure" and code != 0)
 
 
 def _rule_matches(rule: JsonObject, code: int) -> bool:
-    """Whether a rule, all of which restart, is about this exit code."""
+    """Return whether a `restartPolicyRules` entry matches the exit code."""
     codes = rule.get("exitCodes") or {}
-    among = code in (codes.get("values") or ())
-    return among if codes.get("operator") == "In" else not among
+    listed = code in (codes.get("values") or ())
+    return listed if codes.get("operator") == "In" else not listed
 
 
 def _restart(
@@ -309,16 +305,16 @@ def _restart(
     terminated: TerminatedState,
     events: list[PodLifecycleEvent],
 ) -> ContainerState:
-    """Start a container again, at once or after its back-off."""
-    wait = _next_backoff(container, terminated.finished - terminated.started)
-    if wait == 0.0:
+    """Restart a container immediately or start its backoff."""
+    delay = _next_backoff(container, terminated.finished - terminated.started)
+    if delay == 0.0:
         events.extend(_start_events(pod, spec))
         return replace(
             container,
             running_since=terminated.finished,
             last_terminated=terminated,
             restarts=container.restarts + 1,
-            backoff=wait,
+            backoff=delay,
         )
     message = f"Back-off restarting failed container {container.name} in pod {format_pod(pod)}"
     events.append(PodLifecycleEvent("Warning", "BackOff", message, _field_path(pod, spec)))
@@ -326,24 +322,24 @@ def _restart(
         container,
         running_since=None,
         last_terminated=terminated,
-        waiting_until=terminated.finished + wait,
-        backoff=wait,
+        waiting_until=terminated.finished + delay,
+        backoff=delay,
     )
 
 
-def _next_backoff(container: ContainerState, ran: float) -> float:
-    if container.backoff is None or ran > BACKOFF_RESET_SECONDS:
+def _next_backoff(container: ContainerState, run_seconds: float) -> float:
+    if container.backoff is None or run_seconds > BACKOFF_RESET_SECONDS:
         return 0.0
     return min(MAX_BACKOFF, container.backoff * 2 or INITIAL_BACKOFF)
 
 
 def _stop_pod(state: PodState, now: float) -> PodState:
-    """End what still runs.  A container that waits for its restart has ended already: that run was its last."""
+    """Terminate all running containers and cancel pending restarts."""
     return replace(
         state,
         init=tuple(_stop_container(container, now) for container in state.init),
         containers=tuple(_stop_container(container, now) for container in state.containers),
-        seen=now,
+        updated_at=now,
     )
 
 
@@ -366,11 +362,11 @@ def _start_events(pod: JsonObject, spec: JsonObject) -> Iterator[PodLifecycleEve
 
 
 def killing_events(pod: JsonObject, state: PodState) -> Iterator[PodLifecycleEvent]:
-    """What is told of a pod whose containers are being stopped."""
+    """Yield a Killing event for each running container."""
     spec = pod["spec"]
     specs = (*(spec.get("initContainers") or ()), *spec["containers"])
-    for container, life_of_it in zip(specs, (*state.init, *state.containers), strict=True):
-        if life_of_it.running_since is not None:
+    for container, container_state in zip(specs, (*state.init, *state.containers), strict=True):
+        if container_state.running_since is not None:
             message = f"Stopping container {container['name']}"
             yield PodLifecycleEvent("Normal", "Killing", message, _field_path(pod, container))
 
@@ -381,12 +377,12 @@ def _field_path(pod: JsonObject, spec: JsonObject) -> str:
 
 
 def format_pod(pod: JsonObject) -> str:
-    """As kubelet messages name a pod: `name_namespace(uid)`."""
+    """Format a pod as `name_namespace(uid)`, as in kubelet messages."""
     meta = pod["metadata"]
     return f"{meta['name']}_{meta.get('namespace', '')}({meta.get('uid', '')})"
 
 
 def backoff_message(pod: JsonObject, container: ContainerState) -> str:
-    """status message of a container that waits to be restarted."""
-    wait = format_duration(container.backoff or 0.0)
-    return f"back-off {wait} restarting failed container={container.name} pod={format_pod(pod)}"
+    """Return the CrashLoopBackOff message of a waiting container."""
+    delay = format_duration(container.backoff or 0.0)
+    return f"back-off {delay} restarting failed container={container.name} pod={format_pod(pod)}"

@@ -1,8 +1,4 @@
-"""The pods of one board: which there are, what each is doing, and writing that down at the API server.
-
-What happens to a pod is decided in `pod_lifecycle.py`, what a board takes on in `admission.py`; here is who remembers
-it and how it is told.
-"""
+"""Track a node's pods, apply `admission` and `pod_lifecycle` to them, and publish status and events."""
 
 from __future__ import annotations
 
@@ -44,10 +40,12 @@ MAX_RETRY_DELAY = 10.0
 
 @dataclass(slots=True)
 class PodEntry:
-    """One pod.  due: when to look at it next, None until it changes.  pending_events: events still to be recorded.
+    """A pod tracked by the kubelet.
 
-    warnings: what is wrong with its annotations, as far as it has been noted.
-    backoff: how long to wait should the API server not take what there is to tell.
+    Attributes:
+        due: Time of the next sync, or None to wait for a change.
+        warnings: Annotation problems that were already reported.
+        backoff: Seconds to wait before retrying a failed sync.
     """
 
     pod: JsonObject
@@ -62,12 +60,12 @@ class PodEntry:
 
     @property
     def holds_resources(self) -> bool:
-        """Whether it has a part of the board."""
+        """Whether the pod was admitted and has not terminated."""
         return self.state is not None and not self.state.is_terminal
 
     @property
     def reported(self) -> bool:
-        """Whether the board's report counts it: running as the API server knows it, and not waiting to restart.
+        """Whether the node report counts this pod: its stored phase is Running and no container is in backoff.
 
         The scheduler subtracts all other pods itself.
         """
@@ -81,13 +79,13 @@ class PodEntry:
         )
 
     def requeue(self, at: float | None) -> None:
-        """Be due at `at`, unless it is sooner already: the pod may have changed meanwhile."""
+        """Schedule a sync at `at`, unless an earlier one is already scheduled."""
         if at is not None and (self.due is None or at < self.due):
             self.due = at
 
 
 class PodManager:
-    """All pods bound to one board.  Only `tend` talks to the API server."""
+    """Manager of the pods bound to one node. Only `sync` calls the API server."""
 
     def __init__(self, client: Client, clock: Clock, recorder: EventRecorder, name: str, node_type: NodeType) -> None:
         self._client = client
@@ -99,8 +97,8 @@ class PodManager:
         self._entries: dict[PodKey, PodEntry] = {}
         self._addresses: set[str] = set()
 
-    def free(self) -> Amounts:
-        """What the board measures as left."""
+    def allocatable(self) -> Amounts:
+        """Return the allocatable resources to report for the node."""
         return compute_allocatable(
             self._node_type, (entry.requests for entry in self._entries.values() if entry.reported)
         )
@@ -109,19 +107,19 @@ class PodManager:
         return min((entry.due for entry in self._entries.values() if entry.due is not None), default=None)
 
     def due(self) -> list[PodEntry]:
-        """Pods to look at now, in the order in which they came."""
+        """Return the pods that are due for a sync, in arrival order."""
         now = self._clock.now()
         return [entry for entry in self._entries.values() if entry.due is not None and entry.due <= now]
 
     def replace_all(self, pods: list[JsonObject]) -> None:
-        """The whole truth about which pods are bound to the board."""
+        """Replace the tracked pods with the result of a list request."""
         for key in self._entries.keys() - {_key(pod) for pod in pods}:
             self._forget(key)
         for pod in pods:
             self._observe(pod)
 
     def resume_all(self) -> None:
-        """Go on with the pods that run already."""
+        """Restore the state of pods that a previous kubelet started."""
         for entry in self._entries.values():
             if entry.state is None and restore_pod_state(entry.pod, self._clock.now()) is not None:
                 self._admit(entry)
@@ -130,34 +128,33 @@ class PodManager:
         for entry in self._entries.values():
             entry.due = 0.0
 
-    def power_cycle(self, off: float) -> None:
-        """The board was off since `off`, and keeps nothing in flash.
+    def power_cycle(self, stopped_at: float) -> None:
+        """Fail all unfinished pods and discard unsent events after a power loss at `stopped_at`.
 
-        Pods that it had, and had not reported as finished, are gone, and so is what it had to tell of others.  Those
-        that came meanwhile are new to it.
+        Pods that were bound while the node was off are unaffected.
         """
         for entry in self._entries.values():
             if entry.state is None:
                 continue
             entry.pending_events.clear()
             if (entry.pod.get("status") or {}).get("phase") not in ("Succeeded", "Failed"):
-                entry.state, lost = fail_after_power_loss(entry.state, off, self._clock.now())
-                entry.pending_events.append(lost)
+                entry.state, event = fail_after_power_loss(entry.state, stopped_at, self._clock.now())
+                entry.pending_events.append(event)
 
     def halt(self) -> None:
-        """Follow all up to now, when the chip is reset; what there was to tell is lost with its memory."""
+        """Advance all pods to the time of a chip reset, and discard their unsent events."""
         for entry in self._entries.values():
             if entry.state is not None:
                 self._advance(entry, entry.state)
                 entry.pending_events.clear()
 
-    def reset(self, off: float) -> None:
-        """It has booted, having been reset at `off`: its pods go on as far as their policies have it so."""
+    def reset(self, reset_at: float) -> None:
+        """Restart containers according to their policies after booting from a reset at `reset_at`."""
         now = self._clock.now()
         for entry in self._entries.values():
             if entry.state is not None:
-                entry.state, happenings = restart_after_reset(entry.pod, entry.state, off, now)
-                entry.pending_events.extend(happenings)
+                entry.state, events = restart_after_reset(entry.pod, entry.state, reset_at, now)
+                entry.pending_events.extend(events)
 
     def on_event(self, event: WatchEvent) -> None:
         pod = event.object
@@ -165,7 +162,7 @@ class PodManager:
         if event.type == "DELETED":
             if entry is not None and _uid(entry.pod) == _uid(pod):
                 self._forget(_key(pod))
-        elif entry is None or _revision(entry.pod) != _revision(pod):  # equal: the board's own write
+        elif entry is None or _revision(entry.pod) != _revision(pod):  # Skip the kubelet's own writes.
             self._observe(pod)
 
     def _observe(self, pod: JsonObject) -> None:
@@ -176,13 +173,12 @@ class PodManager:
         if entry is None:
             entry = self._entries[_key(pod)] = PodEntry(pod, pod_requests(pod))
         elif entry.pod["metadata"].get("generation") != pod["metadata"].get("generation"):
-            entry.requests = pod_requests(pod)  # it was resized
+            entry.requests = pod_requests(pod)  # The pod may have been resized.
         if entry.state is not None and annotations_of(entry.pod) != annotations_of(pod):
-            self._advance(entry, entry.state)  # what it was told before holds until now
+            self._advance(entry, entry.state)  # The old annotations apply up to now.
         entry.pod, entry.due = pod, 0.0
 
     def _advance(self, entry: PodEntry, state: PodState) -> AdvanceResult:
-        """Its life up to now."""
         step = advance(entry.pod, state, self._clock.now())
         entry.state = step.state
         entry.pending_events.extend(step.events)
@@ -192,12 +188,9 @@ class PodManager:
         self._addresses.discard(self._entries.pop(key).ip)
 
     async def sync(self, entry: PodEntry, *, silent: bool = False) -> None:
-        """Bring one pod up to date: its life, then what the API server knows of it.
-
-        silent: the board is cut off; the pod goes on, and what there is to tell waits.
-        """
+        """Advance a pod and publish its status. If `silent`, defer all API writes."""
         if self._entries.get(_key(entry.pod)) is not entry:
-            return  # it has gone since it was due
+            return  # The pod was deleted after it became due.
         entry.due = None
         if entry.state is None:
             self._admit(entry)
@@ -212,23 +205,20 @@ class PodManager:
             await self._publish(entry, step.state, step.can_delete)
 
     def _admit(self, entry: PodEntry) -> None:
-        """A pod that is new to the agent: it may run already, from before the agent was restarted.
-
-        One that is being deleted is not started any more: it gets no life.
-        """
+        """Restore, start or reject a newly seen pod. A terminating pod that never started gets no state."""
         pod, now = entry.pod, self._clock.now()
         entry.ip = self._allocate_ip(pod)
         entry.state = restore_pod_state(pod, now)
         if entry.state is not None:
-            entry.warnings = validate_sim_annotations("Pod", pod["metadata"])  # the agent before has told them
+            entry.warnings = validate_sim_annotations("Pod", pod["metadata"])  # Reported by the previous kubelet.
             entry.pending_events.extend(
                 killing_events(pod, entry.state) if entry.state.stopping_since is not None else ()
             )
         if entry.state is not None or pod["metadata"].get("deletionTimestamp"):
             return
-        refused = admit(pod, self._node_type, [other.requests for other in self._other_active_pods(entry)])
-        entry.state, happenings = start_pod(pod, now) if refused is None else reject_pod(pod, now, refused)
-        entry.pending_events.extend(happenings)
+        rejection = admit(pod, self._node_type, [other.requests for other in self._other_active_pods(entry)])
+        entry.state, events = start_pod(pod, now) if rejection is None else reject_pod(pod, now, rejection)
+        entry.pending_events.extend(events)
 
     def _allocate_ip(self, pod: JsonObject) -> str:
         if pod["spec"].get("hostNetwork"):
@@ -240,21 +230,21 @@ class PodManager:
     def _other_active_pods(self, entry: PodEntry) -> Iterator[PodEntry]:
         return (other for other in self._entries.values() if other is not entry and other.holds_resources)
 
-    async def _publish(self, entry: PodEntry, state: PodState, gone: bool) -> None:
-        """Write the status where it differs, then the events, then remove a pod that has stopped."""
+    async def _publish(self, entry: PodEntry, state: PodState, can_delete: bool) -> None:
+        """Write any status changes, record pending events, and delete the pod if it has stopped."""
         if entry.deleted:
             return
         try:
             await self._write_status(entry, state)
-            for told in entry.pending_events:
-                about = object_reference("v1", "Pod", entry.pod, told.field)
-                self._recorder.record(Emit(about, told.type, told.reason, told.message, COMPONENT))
+            for event in entry.pending_events:
+                reference = object_reference("v1", "Pod", entry.pod, event.field)
+                self._recorder.record(Emit(reference, event.type, event.reason, event.message, COMPONENT))
             entry.pending_events.clear()
-            if gone:
+            if can_delete:
                 await self._remove(entry)
         except ApiError as error:
             if error.code != 404:
-                raise  # a conflict too: the newer pod comes by watch, or the next try sees it
+                raise  # Conflicts are retried once the watch has delivered the newer pod.
 
     async def _write_status(self, entry: PodEntry, state: PodState) -> None:
         pod, meta = entry.pod, entry.pod["metadata"]
@@ -268,7 +258,7 @@ class PodManager:
             entry.pod = written
 
     async def _remove(self, entry: PodEntry) -> None:
-        """The last word on a pod that has stopped; it may stay on for its finalizers."""
+        """Delete a stopped pod without a grace period. Finalizers may still retain it."""
         meta = entry.pod["metadata"]
         options = {"gracePeriodSeconds": 0, "preconditions": {"uid": meta["uid"]}}
         try:
@@ -280,11 +270,11 @@ class PodManager:
 
 
 def _warn_invalid_annotations(entry: PodEntry) -> None:
-    """Note what is newly wrong with the pod's annotations."""
-    found = validate_sim_annotations("Pod", entry.pod["metadata"])
-    new = (problem for problem in found if problem not in entry.warnings)
+    """Queue a warning event for each new annotation problem."""
+    problems = validate_sim_annotations("Pod", entry.pod["metadata"])
+    new = (problem for problem in problems if problem not in entry.warnings)
     entry.pending_events.extend(PodLifecycleEvent("Warning", "InvalidAnnotation", problem) for problem in new)
-    entry.warnings = found
+    entry.warnings = problems
 
 
 def _key(pod: JsonObject) -> PodKey:

@@ -1,7 +1,6 @@
-"""A pod's life as its `status`, and back: what a kubelet writes, and what one that was restarted reads.
+"""Convert between `PodState` and a pod's `status`.
 
-Only the fields that a kubelet owns are touched; conditions of others (PodScheduled, DisruptionTarget, readiness
-gates) are kept as they are.
+Only kubelet-owned fields change. Other conditions, such as DisruptionTarget and readiness gates, are preserved.
 """
 
 from __future__ import annotations
@@ -27,16 +26,16 @@ from kube32_sim.kubelet.pod_lifecycle import (
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """One condition of a pod, before it is compared with the one that is there."""
+    """A desired pod condition, without timestamps."""
 
     type: str
-    true: bool
+    satisfied: bool
     reason: str = ""
     message: str = ""
 
 
 def generate_pod_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: str) -> JsonObject:
-    """The whole status: the pod's own with the kubelet's fields brought up to date.  `state` says what time it is."""
+    """Return the pod's full status with the kubelet's fields updated from `state`."""
     behavior = parse_behavior(pod)
     spec, old = pod["spec"], pod.get("status") or {}
     specs = spec.get("initContainers") or ()
@@ -58,20 +57,20 @@ def generate_pod_status(pod: JsonObject, state: PodState, host_ip: str, pod_ip: 
         for spec, container in zip(spec["containers"], state.containers, strict=True)
     ]
     status["conditions"] = _merge_conditions(
-        pod, old.get("conditions") or [], _conditions(pod, state, behavior), state.seen
+        pod, old.get("conditions") or [], _conditions(pod, state, behavior), state.updated_at
     )
     return _with_generation(pod, status)
 
 
 def status_patch(old: JsonObject, new: JsonObject) -> JsonObject:
-    """The fields in which they differ, as a merge patch of status."""
+    """Return a merge patch with the top-level status fields that changed."""
     return {key: value for key, value in new.items() if old.get(key) != value}
 
 
 def restore_pod_state(pod: JsonObject, now: float) -> PodState | None:
-    """The life of a pod that runs (or has run) already, as its status tells; None for one that was never started.
+    """Rebuild a pod's state from its status, or return None if it never started.
 
-    One that is being deleted stops since it was asked to, and not anew.
+    A terminating pod keeps its original grace period.
     """
     status = pod.get("status") or {}
     phase, statuses = status.get("phase"), _by_name(status.get("containerStatuses"))
@@ -83,7 +82,7 @@ def restore_pod_state(pod: JsonObject, now: float) -> PodState | None:
     end = _parse_time_or(meta.get("deletionTimestamp"), now)
     state = PodState(
         started=_parse_time_or(status.get("startTime"), now),
-        seen=now,
+        updated_at=now,
         init=tuple(
             _restore_container(container, inits.get(container["name"]), now, is_sidecar(container))
             for container in spec.get("initContainers") or ()
@@ -98,14 +97,14 @@ def restore_pod_state(pod: JsonObject, now: float) -> PodState | None:
 
 
 def _mark_finished(state: PodState, now: float) -> PodState:
-    """Nothing of a pod in a final phase runs, whatever its container statuses say."""
-    ended = tuple(
+    """Mark all containers of a Succeeded or Failed pod as stopped, regardless of their statuses."""
+    terminated = tuple(
         container
         if container.terminated
         else ContainerState(container.name, terminated=TerminatedState(0, state.started, now))
         for container in state.containers
     )
-    return replace(state, init=tuple(replace(c, running_since=None) for c in state.init), containers=ended)
+    return replace(state, init=tuple(replace(c, running_since=None) for c in state.init), containers=terminated)
 
 
 def _phase(state: PodState) -> str:
@@ -119,7 +118,6 @@ def _phase(state: PodState) -> str:
 
 
 def _has_started(state: PodState) -> bool:
-    """Not refused at admission."""
     return any(
         c.running_since is not None or c.terminated is not None or c.last_terminated is not None
         for c in state.containers
@@ -127,7 +125,7 @@ def _has_started(state: PodState) -> bool:
 
 
 def _is_ready(container: ContainerState, behavior: PodBehavior, state: PodState) -> bool:
-    return container.running_since is not None and container.running_since + behavior.ready_after <= state.seen
+    return container.running_since is not None and container.running_since + behavior.ready_after <= state.updated_at
 
 
 def _with_generation(pod: JsonObject, status: JsonObject) -> JsonObject:
@@ -186,7 +184,7 @@ def _digest(*parts: str) -> str:
 
 
 def _conditions(pod: JsonObject, state: PodState, behavior: PodBehavior) -> Iterator[Condition]:
-    """In the order in which a kubelet writes them.  Reasons and messages are a kubelet's."""
+    """Yield the pod's conditions with the real kubelet's order, reasons and messages."""
     yield Condition("PodReadyToStartContainers", not state.is_terminal)
     if state.is_terminal:
         reason = "PodFailed" if _phase(state) == "Failed" else "PodCompleted"
@@ -207,47 +205,47 @@ def _conditions(pod: JsonObject, state: PodState, behavior: PodBehavior) -> Iter
 
 
 def _readiness_gate_message(pod: JsonObject) -> str:
-    """What is wrong with the pod's readiness gates; "" where nothing is."""
+    """Describe the unsatisfied readiness gates, or return "" if there are none."""
     gates = [gate.get("conditionType") for gate in pod["spec"].get("readinessGates") or ()]
-    there = {c.get("type"): c.get("status") for c in (pod.get("status") or {}).get("conditions") or ()}
-    complaints = [
+    statuses = {c.get("type"): c.get("status") for c in (pod.get("status") or {}).get("conditions") or ()}
+    messages = [
         f'corresponding condition of pod readiness gate "{gate}" does not exist.'
-        if gate not in there
-        else f'the status of pod readiness gate "{gate}" is not "True", but {there[gate]}'
+        if gate not in statuses
+        else f'the status of pod readiness gate "{gate}" is not "True", but {statuses[gate]}'
         for gate in gates
-        if there.get(gate) != "True"
+        if statuses.get(gate) != "True"
     ]
-    return f"[{', '.join(complaints)}]" if len(complaints) > 1 else "".join(complaints)
+    return f"[{', '.join(messages)}]" if len(messages) > 1 else "".join(messages)
 
 
 def _merge_conditions(
-    pod: JsonObject, old: Sequence[JsonObject], wanted: Iterator[Condition], now: float
+    pod: JsonObject, old: Sequence[JsonObject], desired: Iterator[Condition], now: float
 ) -> list[JsonObject]:
-    """The wanted conditions, then those of others; lastTransitionTime moves only when the status flips."""
+    """Return the desired conditions, then the other existing ones, keeping unchanged transition times."""
     before = {condition.get("type"): condition for condition in old}
     generation = pod["metadata"].get("generation")
-    merged = [_build_condition(before.pop(condition.type, None), condition, generation, now) for condition in wanted]
-    if "PodScheduled" not in before:  # bound by hand: as a kubelet does
+    merged = [_build_condition(before.pop(condition.type, None), condition, generation, now) for condition in desired]
+    if "PodScheduled" not in before:  # Like a real kubelet, add it for manually bound pods.
         merged.append(_build_condition(None, Condition("PodScheduled", True), generation, now))
     return merged + list(before.values())
 
 
-def _build_condition(old: JsonObject | None, wanted: Condition, generation: Any, now: float) -> JsonObject:
-    status = "True" if wanted.true else "False"
+def _build_condition(old: JsonObject | None, desired: Condition, generation: Any, now: float) -> JsonObject:
+    status = "True" if desired.satisfied else "False"
     same = old is not None and old.get("status") == status and old.get("lastTransitionTime")
     condition: JsonObject = {
-        "type": wanted.type,
+        "type": desired.type,
         "status": status,
         "lastTransitionTime": old["lastTransitionTime"] if old is not None and same else rfc3339(now),
     }
     if generation:
         condition["observedGeneration"] = generation
-    if old is not None and "lastProbeTime" in old:  # as it is stored; left out it would count as a difference
+    if old is not None and "lastProbeTime" in old:  # Omitting it would count as a change.
         condition["lastProbeTime"] = old["lastProbeTime"]
-    if wanted.reason:
-        condition["reason"] = wanted.reason
-    if wanted.message:
-        condition["message"] = wanted.message
+    if desired.reason:
+        condition["reason"] = desired.reason
+    if desired.message:
+        condition["message"] = desired.message
     return condition
 
 
@@ -262,13 +260,13 @@ def _parse_time_or(text: Any, default: float) -> float:
         return default
 
 
-def _restore_container(spec: JsonObject, status: JsonObject | None, now: float, runs_on: bool) -> ContainerState:
-    """A container as its status tells.  One that no status speaks of was started just now (or is done, by init)."""
+def _restore_container(spec: JsonObject, status: JsonObject | None, now: float, long_running: bool) -> ContainerState:
+    """Rebuild a container's state. Without a status, it starts now if `long_running` and is otherwise done."""
     name = spec["name"]
     if status is None:
         return (
             ContainerState(name, running_since=now)
-            if runs_on
+            if long_running
             else ContainerState(name, terminated=TerminatedState(0, now, now))
         )
     state = status.get("state") or {}
@@ -280,8 +278,8 @@ def _restore_container(spec: JsonObject, status: JsonObject | None, now: float, 
     if state.get("terminated"):
         return replace(container, terminated=_parse_terminated(state["terminated"], now))
     if state.get("waiting") and last is not None:
-        wait = _restart_backoff(restarts + 1)
-        return replace(container, backoff=wait, waiting_until=last.finished + wait)
+        delay = _restart_backoff(restarts + 1)
+        return replace(container, backoff=delay, waiting_until=last.finished + delay)
     return replace(container, running_since=_parse_time_or((state.get("running") or {}).get("startedAt"), now))
 
 
@@ -298,5 +296,5 @@ def _parse_terminated(terminated: Any, now: float) -> TerminatedState | None:
 
 
 def _restart_backoff(restart: int) -> float:
-    """How long the restart of that number waits, after runs that were all short."""
+    """Return the delay before the nth restart, assuming that the backoff was never reset."""
     return 0.0 if restart < 2 else min(MAX_BACKOFF, INITIAL_BACKOFF * 2.0 ** min(restart - 2, 10))

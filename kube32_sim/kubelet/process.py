@@ -1,4 +1,4 @@
-"""Many boards at once: inside `serve`, or in a process of their own (`kube32-sim kubelet`) that speaks only HTTP."""
+"""Run groups of kubelets, either inside `serve` or over HTTP in a `kube32-sim kubelet` process."""
 
 from __future__ import annotations
 
@@ -17,45 +17,41 @@ from kube32_sim.kubelet.imported_nodes import annotated_node_type
 from kube32_sim.kubelet.kubelet import RENEWALS_PER_LEASE, HeartbeatConfig, Kubelet
 from kube32_sim.kubelet.node_types import NodeType, builtin_node_types
 
-START_INTERVAL = 0.003
-"""Seconds between two boards of a process, so that a thousand do not all register in one moment."""
+START_INTERVAL = 0.003  # seconds between kubelet starts, to spread out registrations
 
-RESUME_BATCH_SIZE = 4
-"""Boards that go on in one turn."""
+RESUME_BATCH_SIZE = 4  # kubelets resumed per event loop iteration
 
-REGISTRATION_TIMEOUT = 5.0
-"""Seconds of real time in which another board should have come, where boards are waited for that may never come."""
+REGISTRATION_TIMEOUT = 5.0  # real seconds to wait for each kubelet's first registration attempt
 
-PROGRAM = "kubelet"
-"""What boards are called in managedFields."""
+PROGRAM = "kubelet"  # manager name in managedFields
 
 log = logging.getLogger(__name__)
 
 
 class KubeletGroup:
-    """Boards by (node name, profile) that live on one clock.  client_of: the client of a node by its name."""
+    """Kubelets that share a clock. `nodes` holds (name, node type); `client_factory` takes a node name."""
 
     def __init__(
         self,
-        client_of: Callable[[str], Client],
+        client_factory: Callable[[str], Client],
         clock: Clock,
         ids: IdGenerator,
-        boards: Sequence[tuple[str, str]],
+        nodes: Sequence[tuple[str, str]],
         heartbeat_config: HeartbeatConfig | None = None,
         node_types: Mapping[str, NodeType] | None = None,
     ) -> None:
         node_types = node_types or builtin_node_types()
-        self._client_factory = client_of
+        self._client_factory = client_factory
         self._clock = clock
         self._ids = ids
         self._heartbeat = heartbeat_config
-        self._kubelets = [self._create_kubelet(name, node_types[profile]) for name, profile in boards]
+        self._kubelets = [self._create_kubelet(name, node_types[type_name]) for name, type_name in nodes]
 
     def _create_kubelet(self, name: str, node_type: NodeType) -> Kubelet:
         return Kubelet(self._client_factory(name), self._clock, self._ids, name, node_type, self._heartbeat)
 
     async def start(self) -> None:
-        """Answers when all are registered; or have tried to, and go on trying."""
+        """Start all kubelets and wait for their first registration attempts. Failed ones keep retrying."""
         await self._start_kubelets(self._kubelets)
 
     @property
@@ -63,57 +59,51 @@ class KubeletGroup:
         return frozenset(kubelet.name for kubelet in self._kubelets)
 
     async def start_imported(self, nodes: Iterable[JsonObject]) -> int:
-        """Run boards for nodes that came with a snapshot, and that none runs for yet; answers how many.
-
-        When it answers is as with `start`.
-        """
-        there = self.names
-        found = [(node["metadata"]["name"], annotated_node_type(node)) for node in nodes]
+        """Start kubelets for imported nodes that have none, waiting as `start` does. Return their number."""
+        running = self.names
+        imported = [(node["metadata"]["name"], annotated_node_type(node)) for node in nodes]
         new = [
             self._create_kubelet(name, node_type)
-            for name, node_type in found
-            if node_type is not None and name not in there
+            for name, node_type in imported
+            if node_type is not None and name not in running
         ]
         self._kubelets += new
         await self._start_kubelets(new)
         return len(new)
 
     async def resume(self, nodes: Iterable[tuple[str, NodeType]]) -> None:
-        """Go on with nodes where others have left them a moment ago; nothing is written for that.
-
-        Answers when all have begun to: some at a time, for they may be many.
-        """
+        """Start kubelets that adopt existing nodes without writing to them."""
         for number, (name, node_type) in enumerate(nodes, 1):
             kubelet = self._create_kubelet(name, node_type)
             self._kubelets.append(kubelet)
-            kubelet.start(resumes=True)
+            kubelet.start(resume=True)
             if number % RESUME_BATCH_SIZE == 0:
                 await yield_to_loop()
 
-    async def _start_kubelets(self, boards: Sequence[Kubelet]) -> None:
-        """Who starts them must not depend on what others make of their writes: webhooks, policies, quotas."""
-        for kubelet in boards:
+    async def _start_kubelets(self, kubelets: Sequence[Kubelet]) -> None:
+        """Start kubelets, with a timeout so that webhooks or policies cannot block startup."""
+        for kubelet in kubelets:
             kubelet.start()
         with suppress(TimeoutError):
-            for kubelet in boards:
+            for kubelet in kubelets:
                 if not kubelet.registration_attempted.is_set():
                     async with asyncio.timeout(REGISTRATION_TIMEOUT):
                         await kubelet.registration_attempted.wait()
-        _log_unregistered(boards)
+        _log_unregistered(kubelets)
 
     async def wait_until_attempted(self) -> None:
-        """Wait until all have been answered, and tell of those that were refused."""
+        """Wait for every kubelet's first registration attempt, and log any rejections."""
         for kubelet in self._kubelets:
             await kubelet.registration_attempted.wait()
         _log_unregistered(self._kubelets)
 
     async def wait_until_registered(self) -> None:
-        """Wait until all are."""
+        """Wait until every node is registered."""
         for kubelet in self._kubelets:
             await kubelet.registered.wait()
 
     async def start_staggered(self) -> None:
-        """One after the other, without waiting for any of them."""
+        """Start the kubelets at short intervals, without waiting for registration."""
         for kubelet in self._kubelets:
             kubelet.start()
             await self._clock.sleep(START_INTERVAL)
@@ -123,44 +113,41 @@ class KubeletGroup:
 
 
 async def run_kubelets(
-    servers: Sequence[Access], names: Sequence[str], profile: str, heartbeat_config: HeartbeatConfig
+    servers: Sequence[Access], names: Sequence[str], type_name: str, heartbeat_config: HeartbeatConfig
 ) -> None:
-    """Run boards over HTTP until cancelled.  A server that is not there (yet) is waited for.
-
-    servers: one, or several of one cluster, of which another is used when one is lost.
-    """
+    """Run kubelets over HTTP until cancelled, retrying and failing over among the replicas in `servers`."""
     clock = RealClock()
     async with _connect(servers, clock, heartbeat_config) as client:
-        boards = KubeletGroup(
-            lambda _: client, clock, IdGenerator(), [(name, profile) for name in names], heartbeat_config
+        kubelets = KubeletGroup(
+            lambda _: client, clock, IdGenerator(), [(name, type_name) for name in names], heartbeat_config
         )
         log.info(
-            "boards of kind %s for %s: %s",
-            profile,
-            ", ".join(each.server for each in servers),
+            "starting %s nodes for %s: %s",
+            type_name,
+            ", ".join(access.server for access in servers),
             _format_name_range(names),
         )
         await _warn_if_virtual_clock(client)
         try:
-            await boards.start_staggered()
-            await boards.wait_until_attempted()
-            await boards.wait_until_registered()
+            await kubelets.start_staggered()
+            await kubelets.wait_until_attempted()
+            await kubelets.wait_until_registered()
             log.info("registered: %s", _format_name_range(names))
             await asyncio.get_running_loop().create_future()
         finally:
-            await boards.stop()
+            await kubelets.stop()
 
 
-def _log_unregistered(boards: Sequence[Kubelet]) -> None:
-    missing = [kubelet for kubelet in boards if not kubelet.registered.is_set()]
+def _log_unregistered(kubelets: Sequence[Kubelet]) -> None:
+    missing = [kubelet for kubelet in kubelets if not kubelet.registered.is_set()]
     if missing:
         reason = next(
-            (kubelet.registration_error for kubelet in missing if kubelet.registration_error), "no answer yet"
+            (kubelet.registration_error for kubelet in missing if kubelet.registration_error), "no response yet"
         )
         log.warning(
-            "%d of %d boards cannot register yet, and try again: %s: %s",
+            "%d of %d nodes are not registered yet and will retry: %s: %s",
             len(missing),
-            len(boards),
+            len(kubelets),
             missing[0].name,
             reason,
         )
@@ -169,29 +156,26 @@ def _log_unregistered(boards: Sequence[Kubelet]) -> None:
 def _connect(
     servers: Sequence[Access], clock: Clock, heartbeat_config: HeartbeatConfig
 ) -> AbstractAsyncContextManager[Client]:
-    """Where there are several, a call may take as long as there is between two renewals of a lease.
-
-    So there is still time for a renewal at the next server when the one in use has become silent.
-    """
+    """Create the client. With replicas, requests time out early enough to renew the Lease on another one."""
     from kube32_sim.client.failover import FailoverClient
     from kube32_sim.client.http import HttpClient
 
     if len(servers) == 1:
-        return HttpClient(servers[0], tells=True, program=PROGRAM)
+        return HttpClient(servers[0], log_reachability=True, program=PROGRAM)
     timeout = heartbeat_config.lease_seconds / RENEWALS_PER_LEASE
     return FailoverClient([HttpClient(access, timeout=timeout, program=PROGRAM) for access in servers], clock)
 
 
 async def _warn_if_virtual_clock(client: Client) -> None:
-    """Warn of one whose clock is driven: these boards cannot keep up with it."""
+    """Warn if the server uses a virtual clock, which external kubelets cannot follow."""
     try:
         clock = await client.get(CLOCKS, "", "cluster")
     except (ApiError, UnreachableError):
-        return  # it is no simulator, or not there yet
+        return  # The server is not a simulator or is not up yet.
     if clock["status"]["mode"] == VirtualClock.mode:
         log.warning(
-            "the server's clock is virtual: these boards go by real time, and count as lost whenever it is advanced by "
-            "more than their lease lasts; boards that `serve --nodes` starts go by its clock"
+            "the server's clock is virtual: these nodes use real time and become NotReady when it advances by "
+            "more than their lease duration; use `serve --nodes` to run nodes on the virtual clock"
         )
 
 

@@ -1,4 +1,4 @@
-"""Which nodes of a cluster are run by boards at a moment, whoever runs them, and as what they go on in its fork."""
+"""Find the nodes that need a simulated kubelet in a fork of a cluster."""
 
 from __future__ import annotations
 
@@ -17,15 +17,14 @@ NODES, PODS, LEASES = ("", "nodes"), ("", "pods"), ("coordination.k8s.io", "leas
 
 
 def running_nodes(store: Store, now: float) -> Iterator[tuple[str, NodeType]]:
-    """(name, profile) of each, in the order of their names.
+    """Yield the name and type of each node that has a kubelet, in name order.
 
-    A node is run where its lease is good, where it is in a snapshot that the simulator plays, and where its board has
-    a fault by its annotation.  One that nobody has renewed stays as it is: it was lost before.
+    These are the nodes with a valid Lease, a runs-as annotation or an injected fault.
     """
     for stored in store.list(NODES):
         node = stored.object()
-        played = RUNS_AS in (node["metadata"].get("annotations") or {})
-        if played or get_node_fault(node).kind or _has_valid_lease(store, stored.name, now):
+        imported = RUNS_AS in (node["metadata"].get("annotations") or {})
+        if imported or get_node_fault(node).kind or _has_valid_lease(store, stored.name, now):
             node_type = _resolve_node_type(store, node)
             if node_type is not None:
                 yield stored.name, node_type

@@ -1,4 +1,4 @@
-"""How a board deals with an API server that may be away: follow objects whatever breaks, try things and carry on."""
+"""Keep a kubelet's watches and API calls going while the API server is unavailable."""
 
 from __future__ import annotations
 
@@ -27,13 +27,12 @@ async def list_and_watch(
     *,
     heartbeats: bool = True,
 ) -> None:
-    """Hand over all objects of a selection, then every change, for ever.
+    """List and then watch the selected objects until cancelled, retrying with exponential backoff.
 
-    `on_list` gets the whole truth, at first and whenever changes may have been missed; it may raise what a client
-    raises, and is called again then.  A stream that the server ends is taken up where it ended.  Failures are waited
-    out, twice as long each time.  heartbeats: as `Client.watch` has it.
+    `on_list` receives all objects at the start and whenever events may have been missed, and is retried if it raises. A
+    watch that the server closes resumes from its last revision. `heartbeats` is passed to `Client.watch`.
     """
-    revision, pause = "", INITIAL_BACKOFF
+    revision, delay = "", INITIAL_BACKOFF
     while True:
         try:
             if not revision:
@@ -46,15 +45,15 @@ async def list_and_watch(
             )
             revision = await _watch(stream, resource, revision, on_event)
             if clock.now() - started >= 1.0:
-                pause = INITIAL_BACKOFF
+                delay = INITIAL_BACKOFF
         except (ApiError, UnreachableError) as error:
-            log.debug("following %s (%s): %s", resource.plural, field_selector, error)
+            log.debug("watching %s (%s): %s", resource.plural, field_selector, error)
             revision = ""
         except Exception:
-            log.exception("following %s (%s) failed", resource.plural, field_selector)
+            log.exception("watching %s (%s) failed", resource.plural, field_selector)
             revision = ""
-        await clock.sleep(pause)
-        pause = min(MAX_BACKOFF, pause * 2)
+        await clock.sleep(delay)
+        delay = min(MAX_BACKOFF, delay * 2)
 
 
 async def _watch(
@@ -63,7 +62,7 @@ async def _watch(
     revision: str,
     on_event: Callable[[WatchEvent], None],
 ) -> str:
-    """One stream; answers the revision to go on from, "" where only a new list helps."""
+    """Consume one watch stream. Return the revision to resume from, or "" if a new list is needed."""
     async with stream as events:
         async for event in events:
             if event.type == "ERROR":
@@ -75,14 +74,14 @@ async def _watch(
     return revision
 
 
-async def try_call(work: Callable[[], Awaitable[None]], what: str) -> bool:
-    """Whether it went well.  A failure of any kind is logged and otherwise left to the caller's next try."""
+async def try_call(operation: Callable[[], Awaitable[None]], description: str) -> bool:
+    """Await `operation` and return whether it succeeded. Exceptions are logged instead of raised."""
     try:
-        await work()
+        await operation()
     except (ApiError, UnreachableError) as error:
-        log.debug("%s: %s", what, error)
+        log.debug("%s: %s", description, error)
         return False
     except Exception:
-        log.exception("%s failed", what)
+        log.exception("%s failed", description)
         return False
     return True
